@@ -1,4 +1,4 @@
-//! The judgement of a run that has come to rest.
+//! The final checks of a run, made after it has settled.
 
 use std::collections::BTreeSet;
 
@@ -15,12 +15,12 @@ use crate::topics;
 use crate::wire;
 use crate::world::World;
 
-/// How long after its due time a trigger may still be on its way at the end.
+/// The time after its due time for which a trigger may still be undelivered at the end of a run.
 const GRACE_MS: i64 = 10_000;
-/// States the search for an order may visit per id.
+/// The number of states that the linearizability search may visit per id.
 const SEARCH_STEPS: usize = 200_000;
 
-/// Why a world that was healed is not at rest; `None` when it is.
+/// Returns the reason why a healed world has not settled yet, or `None` if it has.
 #[must_use]
 pub fn unrest(world: &World) -> Option<String> {
     let Some(leader) = (0..NODES).find(|&node| world.nodes[node].office.is_some()) else {
@@ -41,7 +41,7 @@ pub fn unrest(world: &World) -> Option<String> {
     world.held_back(leader)
 }
 
-/// Reads everything, asks every checker, and returns what is broken.
+/// Reads the final state, runs every checker, and returns the violations as (promise, detail).
 pub fn judge(world: &mut World) -> Vec<(String, String)> {
     let mut found: Vec<(String, String)> = world.broken.iter().map(|what| ("core".to_owned(), what.clone())).collect();
     resolve_unknown(world);
@@ -89,7 +89,7 @@ pub fn judge(world: &mut World) -> Vec<(String, String)> {
     found
 }
 
-/// What became of the entries whose leader never learned it.
+/// Counts how many entries with an unknown outcome were committed, and how many were lost.
 fn resolve_unknown(world: &mut World) {
     if let Some(cluster) = &world.cluster {
         let applied = cluster.laws.contents();
@@ -104,7 +104,7 @@ fn resolve_unknown(world: &mut World) {
     }
 }
 
-/// What a reader sees at the end of everything that was ever asked about.
+/// Records a final read of every trigger that appears in an operation.
 fn final_reads(world: &mut World, leader: usize) {
     let keys: BTreeSet<Key> = world.history.operations.iter().map(|operation| operation.trigger.clone()).collect();
     let read_us = world.recorded_us();

@@ -1,4 +1,4 @@
-//! Planted mistakes, and how many seeds it takes to find each.
+//! The list of injected ("planted") bugs, and the search for a seed that detects each one.
 
 use checkers::{graceful, sales};
 use scheduler::planted::Bug;
@@ -7,18 +7,18 @@ use crate::coverage::Agreement;
 use crate::delivery_rate;
 use crate::topics::{PACE, STANDING};
 
-/// A mistake, its name on the command line, and the promise whose checker is to find it.
+/// An injected bug, and the checkers that should detect it.
 #[derive(Clone, Copy, Debug)]
 pub struct Planted {
-    /// Which.
     pub bug: Bug,
-    /// What agrees on the log where it is looked for.
+    /// The consensus implementation to run with.
     pub agreement: Agreement,
-    /// As it is asked for and reported.
+    /// The name on the command line and in reports.
     pub name: &'static str,
-    /// Checkers of which at least one has to find it.
+    /// The promises of which at least one must be reported as broken.
     pub killers: &'static [&'static str],
-    /// Where a short search begins: at a seed that finds it, as long as the simulation draws its dice in the same order.
+    /// The first seed of a short search. It detects the bug as long as the simulation generates its random numbers in
+    /// the same order.
     pub near: u64,
 }
 
@@ -38,7 +38,7 @@ const SENT: &str = checkers::gifts::PROMISES[3];
 const MONEY: &str = checkers::gifts::PROMISES[4];
 const CORE: &str = "core";
 
-/// Every mistake there is, and where it is looked for; some in both simulations.
+/// Every injected bug. Some are listed twice, once for each consensus implementation.
 pub const PLANTED: [Planted; 47] = [
     ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 82),
     ideal(Bug::CommitsAlone, "commits-alone", &[LOST, REPLICAS], 2),
@@ -97,19 +97,19 @@ const fn openraft(bug: Bug, name: &'static str, killers: &'static [&'static str]
     Planted { bug, agreement: Agreement::Openraft, name, killers, near }
 }
 
-/// How a mistake was found.
+/// The detection of an injected bug.
 #[derive(Clone, Debug)]
 pub struct Kill {
-    /// Seeds it took.
+    /// The number of seeds that were run.
     pub seeds: u64,
-    /// The seed that found it.
+    /// The seed that detected the bug.
     pub seed: u64,
-    /// The promise it broke, and how.
+    /// The broken promise and the detail.
     pub violation: (String, String),
 }
 
-/// Runs seeds from `first` on with the mistake planted, until one of its checkers finds it, at most as long as `more`
-/// says with the number of seeds run.
+/// Injects the bug and runs seeds from `first` on, until one of its checkers detects it or `more` returns false. `more`
+/// gets the number of seeds run so far.
 #[cfg(feature = "planted-bugs")]
 #[must_use]
 pub fn hunt(planted: &Planted, first: u64, mut more: impl FnMut(u64) -> bool) -> Option<Kill> {
@@ -135,7 +135,7 @@ mod tests {
 
     use super::*;
 
-    /// Red when a mistake is added and nobody looks for it.
+    /// Fails if a new bug is missing from `PLANTED`.
     #[test]
     fn every_mistake_is_looked_for() {
         let listed: BTreeSet<Bug> = PLANTED.iter().map(|planted| planted.bug).collect();

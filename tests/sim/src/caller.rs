@@ -1,4 +1,4 @@
-//! A caller: sequential calls, tried again by the client's own rules, and recorded with what came of them.
+//! Simulated callers. Each makes one call at a time, retries it by the real client's rules, and records the outcome.
 
 mod control;
 mod outcome;
@@ -21,29 +21,28 @@ use crate::rng::Rng;
 use crate::swarm::NODES;
 use crate::world::{About, Ask, Call, CallerEvent, Event, Said, World, duration, endpoint, micros, node_at};
 
-/// Tenant of everything.
+/// The namespace of all calls.
 pub const NAMESPACE: &str = "default";
-/// The caller that gives up a call about a trigger when the try after an unknown outcome fails too.
+/// The caller that abandons a call about a trigger if the retry after an unknown outcome also fails.
 const IMPATIENT: usize = 3;
 
-/// A call under way.
+/// A call in flight.
 #[derive(Debug)]
 struct Current {
     number: u64,
     attempt: u32,
     attempts: Attempts,
     ask: Ask,
-    /// What a record calls it, or whose work it is.
+    /// How the call is recorded, or the executor job that it belongs to.
     about: About,
     invoked_us: i64,
     endpoint: String,
-    /// Where the next try must go.
+    /// The endpoint that the next attempt must use.
     named: Option<String>,
-    /// How the last try failed.
+    /// The error of the last attempt.
     last: Option<Error>,
 }
 
-/// One caller.
 #[derive(Debug)]
 pub struct Caller {
     number: usize,
@@ -52,19 +51,18 @@ pub struct Caller {
     policy: Policy,
     calls: u64,
     current: Option<Current>,
-    /// Ids it scheduled, with the version it knows.
+    /// The ids that this caller scheduled, each with its last known generation.
     ids: Vec<(String, u64)>,
     last: Option<Schedule>,
-    /// To be cancelled just when it is due.
+    /// A trigger to cancel just as it becomes due.
     racing: Option<String>,
     topics_set: u64,
 }
 
 impl Caller {
-    /// A caller that has made no call.
     pub fn new(number: usize, rng: &mut Rng) -> Self {
         let mut rng = rng.fork();
-        // Not everybody asks the same node first.
+        // Callers start with different nodes.
         let seeds = (0..NODES).map(|node| endpoint((node + number) % NODES)).collect();
         let attempt = duration(rng.between(500, 3_000) * MS);
         Caller {
@@ -81,13 +79,13 @@ impl Caller {
         }
     }
 
-    /// Whether it waits for an answer.
+    /// Returns whether a call is in flight.
     #[must_use]
     pub fn is_calling(&self) -> bool {
         self.current.is_some()
     }
 
-    /// A UUIDv7 in 16 bytes.
+    /// Generates a 16-byte request id in the form of a UUIDv7.
     fn request_id(&mut self, true_ms: u64) -> Bytes {
         let mut id = [0; 16];
         id[..6].copy_from_slice(&true_ms.to_be_bytes()[2..]);
@@ -99,7 +97,6 @@ impl Caller {
 }
 
 impl World {
-    /// Something happens to a caller.
     pub fn caller_event(&mut self, number: usize, event: CallerEvent) {
         match event {
             CallerEvent::Next => self.next_call(number),
@@ -144,7 +141,7 @@ impl World {
         self.begin_call(number, ask, about);
     }
 
-    /// A caller makes a call.
+    /// Starts a call.
     pub fn begin_call(&mut self, number: usize, ask: Ask, about: About) {
         let (now, invoked_us) = (duration(self.now()), self.recorded_us());
         let caller = &mut self.callers[number];
@@ -165,7 +162,7 @@ impl World {
         self.try_call(number);
     }
 
-    /// Keeps beliefs about leaders fresh without waiting for it.
+    /// Asks a node for the current leader if a refresh is due. Does not wait for the response.
     fn refresh(&mut self, number: usize) {
         let now = duration(self.now());
         let caller = &mut self.callers[number];
@@ -219,9 +216,9 @@ impl World {
         self.queue.at(until, Event::Caller(number, CallerEvent::TimeOut(call, attempt)));
     }
 
-    /// A node answers a try.
+    /// Sends a node's response to one attempt of a call.
     pub fn answer_caller(&mut self, node: usize, caller: usize, call: u64, attempt: u32, answer: Result<Said, Error>) {
-        // Of a process that has died only the broken connection is seen.
+        // If the node has crashed, the caller sees only a broken connection.
         let answer = if self.nodes[node].up {
             answer
         } else {
@@ -326,7 +323,7 @@ impl World {
         self.queue.at(next, Event::Caller(number, CallerEvent::Next));
     }
 
-    /// A client of an executor calls again: the server that gets it draws anew.
+    /// Generates a new link and code for an executor's retry of `BeginSend`, as the server does for every request.
     fn draw_again(&mut self, number: usize) {
         let Some(gifts) = &mut self.gifts else { return };
         let Some(current) = &mut self.callers[number].current else { return };
@@ -354,7 +351,7 @@ impl World {
         self.callers[number].ids.push((trigger.id.clone(), *generation));
     }
 
-    /// Now and then what was just scheduled is cancelled at the very moment it is due; says when to call.
+    /// Sometimes arranges to cancel the trigger that was just scheduled at exactly its due time. Returns when to call.
     fn race(&mut self, number: usize, ask: &Ask) -> Option<Micros> {
         let Ask::Decide(Kind::Schedule(Schedule { when: Some(When::At(due)), id, .. })) = ask else { return None };
         let left = (due * MS).checked_sub(self.epoch + self.now()).filter(|left| *left < 3 * SECOND)?;
@@ -363,7 +360,7 @@ impl World {
             return None;
         }
         caller.racing = Some(id.clone());
-        // A call takes a millisecond or so to be stamped.
+        // A call takes about a millisecond to get its timestamp.
         let early = caller.rng.below(4 * MS);
         Some(self.now() + left.saturating_sub(early))
     }
@@ -381,7 +378,7 @@ fn id_of(kind: &Kind) -> Option<&str> {
     }
 }
 
-/// How a call ended, by its last failure and those before.
+/// Returns the final error of a call, which depends on the last failure and on the earlier ones.
 fn verdict(attempts: &Attempts, last: Error) -> Error {
     if planted::is(Bug::ForgetsTimeOut) { last } else { attempts.verdict(last) }
 }

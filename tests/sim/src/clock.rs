@@ -1,4 +1,4 @@
-//! The clocks of a node: one that shows the time of day and may be wrong or set, and one that only counts on.
+//! The two clocks of a node: a wall clock, which may be wrong or may jump, and a monotonic clock.
 
 use std::time::Duration;
 
@@ -9,32 +9,33 @@ use crate::events::{MS, Micros};
 /// The clocks of one node, as functions of the world's time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Clock {
-    /// How far the time of day is off, in microseconds.
+    /// The error of the wall clock, in microseconds.
     pub offset: i64,
-    /// How much faster the count of time runs, in millionths. Fixed for a run. The time of day is kept right by others.
+    /// The drift of the monotonic clock, in parts per million; positive is fast. It is fixed for a run. The wall clock
+    /// does not drift, as if it were synchronized.
     pub drift_ppm: i64,
 }
 
 impl Clock {
-    /// Time since the beginning as this node counts it. Never steps.
+    /// Returns the monotonic time since the start of the run.
     #[must_use]
     pub fn mono(&self, now: Micros) -> Micros {
         now.saturating_add_signed(self.skew(now))
     }
 
-    /// The same, as the rules of time take it.
+    /// Returns the monotonic time as a `Duration`, which the leader's time rules take.
     #[must_use]
     pub fn mono_duration(&self, now: Micros) -> Duration {
         Duration::from_micros(self.mono(now))
     }
 
-    /// Time of day; `epoch` is what it truly was at the beginning, in microseconds.
+    /// Returns the wall-clock time. `epoch` is the true time at the start of the run, in microseconds.
     #[must_use]
     pub fn wall(&self, epoch: Micros, now: Micros) -> Timestamp {
         Timestamp::from_millis((epoch + now).saturating_add_signed(self.offset) / MS)
     }
 
-    /// How long this node takes to count `length`.
+    /// Returns the world time that passes while this node's monotonic clock advances by `length`.
     #[must_use]
     pub fn lasts(&self, length: Micros) -> Micros {
         length.saturating_add_signed(-self.skew(length))

@@ -1,4 +1,7 @@
-//! What a sweep has met. A sweep that has met too little proves nothing, and fails for that.
+//! Counts the situations that a sweep has covered. A sweep that covers too little proves nothing, and fails as vacuous.
+//!
+//! A counter marked "required" must be nonzero in every sweep. One marked "ideal" or "openraft" must be nonzero in
+//! sweeps with that consensus implementation.
 
 use std::fmt;
 
@@ -6,18 +9,18 @@ use crate::swarm::FAULTS;
 
 macro_rules! counters {
     ($($(#[$doc:meta])+ $name:ident $(: $required:literal)?,)+) => {
-        /// How often what was met.
+        /// The number of times that each situation occurred.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct Coverage {
             $($(#[$doc])+ pub $name: u64,)+
             /// Faults by kind.
             pub by_fault: [u64; FAULTS.len()],
-            /// Entries whose outcome their leader never learned: index and term.
+            /// The (index, term) of entries whose leader never learned their outcome.
             pub unknown_at: Vec<(u64, u64)>,
         }
 
         impl Coverage {
-            /// Adds what another run has met.
+            /// Adds the counts of another run.
             pub fn add(&mut self, other: &Coverage) {
                 $(self.$name += other.$name;)+
                 for (sum, count) in self.by_fault.iter_mut().zip(other.by_fault) {
@@ -25,13 +28,13 @@ macro_rules! counters {
                 }
             }
 
-            /// Everything, by name.
+            /// Returns every counter with its name.
             #[must_use]
             pub fn all(&self) -> Vec<(&'static str, u64)> {
                 vec![$((stringify!($name), self.$name),)+]
             }
 
-            /// What a sweep has to have met, when this is what agrees.
+            /// Returns the counters that must be nonzero in a sweep with this consensus implementation.
             #[must_use]
             pub fn required(&self, agreement: Agreement) -> Vec<(&'static str, u64)> {
                 let mut required = Vec::new();
@@ -49,17 +52,17 @@ macro_rules! counters {
 counters! {
     /// Calls that ended.
     operations,
-    /// With an answer, a refusal by the log among them.
+    /// Calls with a definite response, including rejections by the state machine.
     answered,
-    /// Certainly without effect.
+    /// Calls that failed without any effect.
     refused,
-    /// Nobody knows.
+    /// Calls with an unknown outcome.
     unanswered,
-    /// Tries after the first.
+    /// Retries of calls.
     tried_again: "required",
-    /// Events.
+    /// Simulation events.
     events,
-    /// Faults.
+    /// Injected faults.
     faults: "required",
     /// Entries applied.
     entries,
@@ -67,25 +70,25 @@ counters! {
     commands,
     /// Entries without commands.
     bare_entries: "required",
-    /// Times that the next entry waited for callers.
+    /// Times that an entry waited for more commands.
     lingered: "required",
     /// Terms of leadership.
     terms,
-    /// A node was elected while another believed that it led.
+    /// Elections while another node still believed that it was the leader.
     two_leaders: "required",
-    /// A leader was lost that had handed something out.
+    /// Terms that ended while executors held leases.
     leader_lost_with_leases: "required",
-    /// A leader had something to hand out and was not sure to lead.
+    /// Times that a dispatcher stopped delivering because the leader's lease was not valid.
     withheld: "required",
-    /// Commands a leader refused because no majority had answered it.
+    /// Commands that a leader rejected because no majority had acknowledged it recently.
     refused_without_lease: "required",
-    /// A new leader committed what its predecessor never knew the fate of.
+    /// Entries whose leader never learned their outcome, and that were committed.
     unknown_committed: "required",
-    /// Or it was gone.
+    /// Entries whose leader never learned their outcome, and that were lost.
     unknown_lost: "required",
-    /// A node died.
+    /// Node crashes.
     crashes: "required",
-    /// Entries that a crash took because they were not synced.
+    /// Entries lost in a crash because they were not synced.
     unsynced_lost: "required",
     /// Logs that ended in the middle of a frame.
     torn_tails: "required",
@@ -93,49 +96,49 @@ counters! {
     checkpoints: "required",
     /// Snapshots installed.
     snapshots: "required",
-    /// Slots of the wheel counted again one level finer.
+    /// Wheel slots that were split into slots of the next finer level.
     splits: "required",
-    /// Counts of a slot that came for a wheel that had been replaced.
+    /// Slot counts that arrived after their wheel had been replaced.
     stale_counts,
-    /// A clock was set while its node led.
+    /// Wall-clock jumps on a leader.
     leader_clock_steps: "required",
-    /// Stamps made while the clock was not followed.
+    /// Timestamps chosen while the leader's clock alarm was raised.
     clock_alarms: "required",
-    /// A cancellation was too late by the very entry it was in.
+    /// Cancellations that were too late because their own entry fired the trigger.
     cancel_raced_fire: "required",
-    /// A Schedule was answered as one before it.
+    /// Schedule requests that were recognized as duplicates.
     repeated_schedules: "required",
-    /// A request was answered as when it was made first.
+    /// Other duplicate requests that got the original response.
     repeated_requests: "required",
     /// Deliveries.
     deliveries: "required",
     /// Deliveries after a failed attempt.
     second_attempts: "required",
-    /// Leases that ran out and were logged as an attempt.
+    /// Leases that expired and were logged as a failed attempt.
     leases_expired: "required",
     /// Leases extended.
     extended: "required",
     /// Leases adopted by a new leader or stream.
     adopted: "required",
-    /// Handlers dropped.
+    /// Handlers that their executor aborted.
     aborted: "required",
     /// Reports about an older attempt than the newest.
     superseded: "required",
-    /// Triggers given up.
+    /// Triggers that were dead-lettered.
     dead_letters: "required",
-    /// Merged successes proposed.
+    /// Proposed runs of merged completions.
     runs: "required",
-    /// Positions of runs that had ended otherwise.
+    /// Positions in such runs whose trigger had already ended in another way.
     rejected_in_runs,
-    /// Releases of limited lanes proposed.
+    /// Proposed releases of rate-limited lanes.
     releases: "required",
-    /// Settings of topics changed at random, whatever was under way.
+    /// Random changes of topic settings while work was in flight.
     settings_changed: "required",
-    /// Marks or settings of lanes changed.
+    /// Changes to the marks or settings of lanes.
     lanes_changed: "required",
     /// Streams that broke.
     streams_broken: "required",
-    /// Executors that died.
+    /// Executor crashes.
     workers_killed: "required",
     /// Executors that drained after a request to stop.
     graceful_stops: "required",
@@ -169,49 +172,49 @@ counters! {
     revoked: "required",
     /// Successful calls of retry-now.
     retried_now: "required",
-    /// Ids whose answers were put into an order.
+    /// Ids for which the linearizability search finished.
     searched: "required",
-    /// Ids for which that was given up.
+    /// Ids for which the search reached a limit.
     undecided,
-    /// Nodes that were exchanged for a newer build.
+    /// Nodes that were upgraded to a newer build.
     builds_exchanged: "required",
-    /// Entries a leader wrote at a lower level than its build knows, because others were older.
+    /// Entries that a leader wrote below its build's feature level, because other nodes were older.
     levels_held_back: "required",
-    /// Replicas that went over to a higher level.
+    /// Replicas that switched to a higher feature level.
     levels_raised: "required",
     /// Replicas that went from level 2 to a higher level.
     levels_raised_from_second: "required",
-    /// Times all machines slept until a gift was due.
+    /// Times that all machines were suspended until a gift was due.
     midnights: "required",
-    /// Gifts that were asked for.
+    /// Gifts that callers tried to reserve.
     gifts: "required",
-    /// Messages with gifts that providers took.
+    /// Gift messages that providers accepted.
     gifts_sent: "required",
-    /// Cancellations in time,
+    /// Gift cancellations that succeeded.
     gifts_cancelled: "required",
-    /// and too late.
+    /// Gift cancellations that were too late.
     gifts_too_late: "required",
-    /// Gifts that were passed on.
+    /// Gifts that were transferred.
     gifts_passed_on: "required",
-    /// Codes that shops took.
+    /// Codes that shops redeemed.
     gifts_used: "required",
     /// Gifts that expired.
     gifts_expired: "required",
-    /// Gifts whose money went back.
+    /// Gifts that were refunded.
     gifts_refunded: "required",
-    /// Reservations that were withdrawn, or never came in.
+    /// Reservations that were withdrawn or never arrived.
     gifts_withdrawn: "required",
-    /// Gifts that waited for a human at the end.
+    /// Gifts that needed manual review at the end.
     gifts_unknown: "required",
-    /// Users who came through a waiting line.
+    /// Users who were admitted from a line (waiting room).
     line_entered: "required",
     /// Orders that were paid.
     orders_paid: "required",
-    /// Of these, from a wallet.
+    /// Orders that were paid from a wallet.
     orders_from_wallets: "required",
-    /// Orders that were not paid.
+    /// Orders that failed.
     orders_failed: "required",
-    /// Orders for which money went back.
+    /// Orders with a refund.
     orders_refunded: "required",
     /// Orders that got vouchers after an approval.
     orders_approved: "required",
@@ -219,7 +222,7 @@ counters! {
     orders_rejected: "required",
     /// Orders whose hold ended before a decision.
     orders_undecided: "required",
-    /// Of these, orders that an executor approved too late.
+    /// Orders that an executor approved after their hold had ended.
     orders_approved_too_late: "ideal",
     /// Orders that were rejected for a seat that the other price class of its show had.
     seats_taken_in_other_class: "required",
@@ -243,55 +246,55 @@ counters! {
     cards_refunded_in_full: "required",
     /// Gift cards that lost a part of their balance, because they were cancelled after their expiry.
     cards_with_forfeit: "ideal",
-    /// Turns to send that went on with one that had begun before.
+    /// Send attempts that resumed an earlier, unfinished one.
     turns_resumed: "required",
-    /// Providers that were not there.
+    /// Requests that could not connect to their provider.
     providers_not_reached: "required",
-    /// Providers that gave no answer.
+    /// Requests to which a provider gave no response.
     providers_silent: "required",
-    /// Triggers that a node ran itself.
+    /// Internal triggers that a node ran itself.
     internal_runs: "required",
     /// Polls of tasks.
     polls,
-    /// Proposals of which openraft could not say what became of them.
+    /// Proposals for which openraft reported no definite outcome.
     outcomes_unknown: "openraft",
-    /// Questions of replicas whether they would be elected.
+    /// Pre-vote requests.
     pre_votes: "openraft",
-    /// Candidates that a replica refused because it had only just started.
+    /// Vote requests that a replica rejected because it had just started.
     votes_too_early: "openraft",
-    /// Entries that were cut off because another leader had others there.
+    /// Entries that were truncated because they conflicted with another leader's.
     truncated: "openraft",
-    /// Logs that were cut behind a checkpoint.
+    /// Log purges after a checkpoint.
     purges: "openraft",
     /// Replicas that started with rows beyond the end of their log.
     rows_ahead_of_log,
-    /// Snapshots offered to a replica that had what was in them.
+    /// Snapshots offered to a replica that already had their entries.
     needless_snapshots,
     /// Snapshots that did not arrive.
     transfers_broken: "openraft",
-    /// Read barriers that asked nobody.
+    /// Read barriers that passed under the lease, without a round trip.
     barriers_leased: "openraft",
     /// Read barriers that did not pass.
     barriers_failed: "openraft",
-    /// Read barriers that openraft let pass on an answer from before.
+    /// Read barriers that were repeated because openraft passed them on an earlier response.
     barriers_repeated,
-    /// Voters that lost their power as they voted.
+    /// Voters that lost power as they voted.
     voters_cut: "openraft",
-    /// Followers that restarted while another one wanted to be elected.
+    /// Followers that restarted while the other follower was starting an election.
     leases_forgotten: "openraft",
-    /// Leaders that were told to hand over.
+    /// Leadership transfers that were requested.
     handed_over: "openraft",
     /// Connections between replicas that broke.
     lines_broken: "openraft",
 }
 
-/// What agrees on the log in a run.
+/// The consensus implementation of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Agreement {
-    /// The rules of Raft with an onlooker: [`crate::log`].
+    /// The simplified Raft in [`crate::log`].
     #[default]
     Ideal,
-    /// The library: [`mod@crate::openraft`].
+    /// The real library, in [`mod@crate::openraft`].
     Openraft,
 }
 
@@ -305,12 +308,12 @@ impl Agreement {
 }
 
 impl Coverage {
-    /// A leader is gone that does not know what became of an entry.
+    /// Records an entry whose leader's term ended before it learned the outcome.
     pub fn unknown(&mut self, index: u64, term: u64) {
         self.unknown_at.push((index, term));
     }
 
-    /// What makes a sweep worthless; empty when it is not.
+    /// Returns the reasons why a sweep covered too little. The list is empty if it covered enough.
     #[must_use]
     pub fn vacuous(&self, agreement: Agreement) -> Vec<String> {
         let mut why: Vec<String> = self

@@ -1,9 +1,9 @@
-//! Short hashes: of what happened, of what an entry wrote, of what a request said.
+//! Short hashes of a run's events, of an entry's writes, and of a request's content.
 
 use scheduler::command::Schedule;
 use scheduler::store::Write;
 
-/// A hash that grows with everything that is added. Not for adversaries.
+/// An incremental hash. It is not cryptographic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trace(u64);
 
@@ -14,13 +14,12 @@ impl Default for Trace {
 }
 
 impl Trace {
-    /// Adds a number.
     pub fn add(&mut self, number: u64) {
         self.0 = (self.0 ^ number).wrapping_mul(0xff51_afd7_ed55_8ccd);
         self.0 ^= self.0 >> 32;
     }
 
-    /// Adds bytes, and how many they are.
+    /// Adds bytes and their length.
     pub fn add_bytes(&mut self, bytes: &[u8]) {
         self.add(bytes.len() as u64);
         for chunk in bytes.chunks(8) {
@@ -30,14 +29,14 @@ impl Trace {
         }
     }
 
-    /// The hash so far.
+    /// Returns the current hash.
     #[must_use]
     pub fn value(&self) -> u64 {
         self.0
     }
 }
 
-/// What an entry wrote.
+/// Hashes the writes of an entry.
 #[must_use]
 pub fn of_writes(writes: &[Write]) -> u64 {
     let mut trace = Trace::default();
@@ -65,7 +64,7 @@ pub fn of_writes(writes: &[Write]) -> u64 {
     trace.value()
 }
 
-/// What a request says, for whoever has to know it again.
+/// Returns the fingerprint of a schedule request, by which the state machine recognizes a duplicate.
 #[must_use]
 pub fn of_schedule(command: &Schedule) -> u64 {
     let plain = Schedule { fingerprint: 0, ..command.clone() };
@@ -78,7 +77,7 @@ pub fn of_schedule(command: &Schedule) -> u64 {
 mod tests {
     use super::*;
 
-    /// Red when a value, a key or the order does not count.
+    /// Fails if the hash ignores a value, a key or the order of writes.
     #[test]
     fn everything_counts() {
         let put = |key: &[u8], value: &[u8]| Write::Put { key: key.to_vec(), value: value.to_vec() };

@@ -1,7 +1,7 @@
-//! The disk under a node's log: what was written, what is safe, and what a crash leaves.
+//! The simulated disk of [`crate::log`]: tracks which entries are written, which are synced, and which survive a crash.
 //!
-//! A log is a file of frames. A crash keeps some beginning of it that holds at least everything synced; it may end in the
-//! middle of a frame, which recovery finds torn and cuts off.
+//! A log is a file of frames. A crash keeps a prefix of it that includes everything synced. The prefix may end in the
+//! middle of a frame, and recovery then truncates that torn frame.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -10,17 +10,16 @@ use bytes::Bytes;
 
 use crate::rng::Rng;
 
-/// Bytes of a frame around its payload.
+/// The size of a frame without its payload.
 const FRAME_BYTES: u64 = 24;
 
 /// One entry of the log.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Its place.
     pub index: u64,
-    /// Of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// `None` for the entry a leader begins its term with: the state machine never sees it.
+    /// `None` for the first entry of a term, which the state machine never sees.
     pub payload: Option<Bytes>,
 }
 
@@ -33,49 +32,49 @@ impl Entry {
 /// The log of one node.
 #[derive(Debug, Default)]
 pub struct Log {
-    /// Everything up to here is in the checkpoint: index and term.
+    /// The (index, term) of the last purged entry. The checkpoint covers everything up to it.
     base: (u64, u64),
     entries: VecDeque<Rc<Entry>>,
-    /// Safe up to this index.
+    /// The last durable index.
     synced: u64,
-    /// Counts cuts, so that a sync that was under way says nothing about entries written since.
+    /// Counts truncations, so that a sync that began before one does not cover entries written after it.
     cuts: u64,
-    /// A sync is under way.
+    /// Whether a sync is in progress.
     pub syncing: bool,
 }
 
-/// What a crash left.
+/// The damage that a crash did to a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Crashed {
-    /// Entries that are gone.
+    /// The number of entries lost.
     pub lost: u64,
     /// The file ended in the middle of a frame.
     pub torn: bool,
 }
 
 impl Log {
-    /// Index and term of the last entry.
+    /// Returns the index and term of the last entry.
     pub fn last(&self) -> (u64, u64) {
         self.entries.back().map_or(self.base, |entry| (entry.index, entry.term))
     }
 
-    /// Everything up to here is in the checkpoint.
+    /// Returns the index and term of the last purged entry.
     pub fn base(&self) -> (u64, u64) {
         self.base
     }
 
-    /// Safe up to this index.
+    /// Returns the last durable index.
     pub fn synced(&self) -> u64 {
         self.synced
     }
 
-    /// Names the present state for [`Self::sync_done`].
+    /// Starts a sync, and returns the token to pass to [`Self::sync_done`].
     pub fn sync_begun(&mut self) -> (u64, u64) {
         self.syncing = true;
         (self.cuts, self.last().0)
     }
 
-    /// A sync that began with this name is through.
+    /// Completes a sync. It has no effect on the durable index if the log was truncated meanwhile.
     pub fn sync_done(&mut self, (cuts, up_to): (u64, u64)) {
         self.syncing = false;
         if cuts == self.cuts {
@@ -83,27 +82,23 @@ impl Log {
         }
     }
 
-    /// The entry at an index, unless it is in the checkpoint or was never written.
+    /// Returns the entry at an index, unless it was purged or never written.
     pub fn get(&self, index: u64) -> Option<&Rc<Entry>> {
         self.entries.get(usize::try_from(index.checked_sub(self.base.0 + 1)?).ok()?)
     }
 
-    /// The term of the entry at an index, as far as it is known.
+    /// Returns the term of the entry at an index, if it is known.
     pub fn term_at(&self, index: u64) -> Option<u64> {
         if index == self.base.0 { Some(self.base.1) } else { self.get(index).map(|entry| entry.term) }
     }
 
-    /// Writes an entry behind the last one.
-    ///
-    /// # Panics
-    ///
-    /// If it is not the next one.
+    /// Appends an entry. Panics if its index is not the next one.
     pub fn append(&mut self, entry: Rc<Entry>) {
         assert_eq!(entry.index, self.last().0 + 1, "a log has no holes");
         self.entries.push_back(entry);
     }
 
-    /// Cuts off everything from an index on.
+    /// Removes the entries at and after `from`.
     pub fn truncate(&mut self, from: u64) {
         let keep = from.saturating_sub(self.base.0 + 1);
         if (self.entries.len() as u64) > keep {
@@ -113,7 +108,7 @@ impl Log {
         }
     }
 
-    /// Drops what a checkpoint holds.
+    /// Removes the entries up to and including `up_to`, which a checkpoint covers.
     pub fn purge(&mut self, up_to: u64) {
         while let Some(first) = self.entries.front().filter(|entry| entry.index <= up_to) {
             self.base = (first.index, first.term);
@@ -121,7 +116,7 @@ impl Log {
         }
     }
 
-    /// Begins anew behind a snapshot.
+    /// Empties the log, so that it continues after a snapshot.
     pub fn reset(&mut self, base: (u64, u64)) {
         self.entries.clear();
         self.base = base;
@@ -129,7 +124,7 @@ impl Log {
         self.cuts += 1;
     }
 
-    /// The process dies. With the power gone, what was not synced is kept up to a random byte; without, all of it is.
+    /// Simulates a crash. With power loss, unsynced data survives up to a random byte. Otherwise all of it survives.
     pub fn crash(&mut self, rng: &mut Rng, power_lost: bool) -> Crashed {
         self.cuts += 1;
         self.syncing = false;
@@ -169,7 +164,7 @@ mod tests {
         log
     }
 
-    /// Red when a crash may take what was synced, or always keeps everything, or never tears.
+    /// Fails if a crash can lose synced entries, never loses anything, or never tears a frame.
     #[test]
     fn a_crash_keeps_what_was_synced_and_some_of_the_rest() {
         let (mut seen, mut torn) = (std::collections::BTreeSet::new(), 0);
@@ -185,7 +180,7 @@ mod tests {
         assert!(seen.contains(&3) && seen.contains(&7) && torn > 100, "{seen:?} {torn}");
     }
 
-    /// Red when `sync_done` believes a sync that began before entries were replaced.
+    /// Fails if `sync_done` trusts a sync that began before entries were replaced.
     #[test]
     fn a_sync_says_nothing_about_what_was_written_since() {
         let mut log = log(5, 2);

@@ -1,4 +1,5 @@
-//! Drives the dispatcher of a term: entries and decisions in, deliveries and proposals out. It stands for the server's dispatch thread.
+//! Replaces the server's dispatch thread. Feeds applied entries and decisions to the dispatcher of a term, and carries
+//! out its deliveries and proposals.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -25,10 +26,10 @@ use crate::events::{MS, Micros};
 use crate::wire;
 use crate::world::{Call, NodeEvent, World, endpoint};
 
-/// Triggers the node's own session may have in hand.
+/// The maximum number of triggers in flight in the node's internal session.
 const INTERNAL_MAX: u32 = 64;
 
-/// The dispatcher of a term and what waits for it.
+/// The dispatcher of a term, with its queued inputs.
 #[derive(Debug)]
 pub struct Desk {
     driver: Driver,
@@ -37,12 +38,12 @@ pub struct Desk {
     /// Sessions by stream, with the name of the executor.
     streams: BTreeMap<u64, (SessionId, Arc<str>)>,
     fed: VecDeque<Fed>,
-    /// When each is told, in order.
+    /// Decisions in order, each with the time at which the dispatcher receives it.
     decisions: VecDeque<(Micros, Proposal, Decision)>,
     inbox: VecDeque<Heard>,
-    /// The node's own session for triggers that are pure changes of state, in a run that has such.
+    /// The node's internal session, for triggers that only change state. Only runs with gifts or sales have one.
     internal: Option<SessionId>,
-    /// The only alarm that counts, and when it rings.
+    /// The number and time of the current timer. Timers with other numbers are stale.
     alarm: (u64, Micros),
     withheld: bool,
     /// Aborts that wait for their result, by the number of their origin.
@@ -51,11 +52,11 @@ pub struct Desk {
     rates: DeliveryRates,
 }
 
-/// A hello that waits for somebody to lead.
+/// An executor's hello that waits for a leader.
 #[derive(Clone, Debug)]
 pub struct Hello(pub v1::Hello);
 
-/// What executors tell.
+/// An input to the dispatcher from an executor, a caller or the internal session.
 #[derive(Debug)]
 enum Heard {
     Open(u64, v1::Hello),
@@ -66,12 +67,12 @@ enum Heard {
     Extend(u64, Vec<HeldLease>, bool),
     Abort(Origin, Abort, Generation),
     Report(u64, Vec<Outcome>),
-    /// The node's own session has run these.
+    /// The outcomes of the node's internal session.
     Internal(Vec<Outcome>),
 }
 
 impl World {
-    /// The dispatcher begins to listen: what was applied before is told to nobody, its rows are there to be read.
+    /// Starts the dispatcher of a term. It is not notified of entries applied earlier: it reads their rows instead.
     pub fn begin_dispatch(&mut self, number: usize, term: u64) {
         let now = self.clocks(number);
         let node = &self.nodes[number];
@@ -109,7 +110,7 @@ impl World {
         self.turn_in(number, 0);
     }
 
-    /// As the server's `internal.rs` does: the node that leads completes such triggers with their own payload.
+    /// Opens the internal session. As in the server, the leader completes internal triggers with their own payload.
     fn open_internal(&mut self, number: usize, desk: &mut Desk, now: Now) {
         let hello = scheduler::dispatcher::Hello {
             executor: triggers::INTERNAL.into(),
@@ -129,7 +130,7 @@ impl World {
         self.nodes[number].office.as_mut()?.desk.as_mut()
     }
 
-    /// Sees to it that the dispatcher works within this.
+    /// Ensures that the dispatcher runs within `wait`.
     fn turn_in(&mut self, number: usize, wait: Micros) {
         let at = self.now() + wait;
         let Some(desk) = self.desk(number) else { return };
@@ -141,7 +142,7 @@ impl World {
         self.at_node(at, number, NodeEvent::Turn(alarm));
     }
 
-    /// An entry was applied here: the dispatcher of the term is told, sooner or later.
+    /// Queues an applied entry for the dispatcher, after a random delay.
     pub fn feed_dispatcher(&mut self, number: usize, mut fed: Fed) {
         if planted::is(Bug::DispatchesAborted) && fed.effects.iter().any(|one| matches!(one, Effect::Aborted { .. })) {
             fed.effects.retain(|effect| !matches!(effect, Effect::Ended { .. }));
@@ -154,7 +155,7 @@ impl World {
         }
     }
 
-    /// Passes an abort to the dispatcher, as the server's `services/fired.rs` does.
+    /// Passes an abort to the dispatcher, as the server does.
     pub fn abort(&mut self, number: usize, call: Call, command: Abort) {
         let found = read::get(&self.nodes[number].store, &command.namespace, &command.id).ok().flatten();
         let generation = found.map_or(Generation::from_number(0), |view| view.generation);
@@ -167,7 +168,7 @@ impl World {
         self.turn_in(number, 0);
     }
 
-    /// What became of a command of the dispatcher.
+    /// Queues the result of one of the dispatcher's proposals. `None` means that it must be proposed again.
     pub fn decided(&mut self, number: usize, proposal: Proposal, how: Option<(u64, Timestamp, Reply)>) {
         let decision = match how {
             Some((index, time, reply)) => Decision::Applied { index, time, reply },
@@ -182,11 +183,11 @@ impl World {
         }
     }
 
-    /// The dispatcher's alarm rings.
+    /// Runs the dispatcher when its timer expires.
     pub fn turn_alarm(&mut self, number: usize, alarm: u64) {
         let Some(desk) = self.desk(number).filter(|desk| desk.alarm.0 == alarm) else { return };
         desk.alarm.1 = Micros::MAX;
-        // Taken out while it works: it looks at everything else of the node.
+        // Take the dispatcher out of the node while it runs, because it borrows the rest of the node.
         let Some(mut desk) = self.nodes[number].office.as_mut().and_then(|office| office.desk.take()) else { return };
         let wait = self.turn(number, &mut desk);
         let told = desk.decisions.front().map(|(at, ..)| at.saturating_sub(self.now()));
@@ -200,7 +201,7 @@ impl World {
         self.propose_soon(number);
     }
 
-    /// Works; says how long until it has to again.
+    /// Runs the dispatcher once, and returns the time until it must run again.
     fn turn(&mut self, number: usize, desk: &mut Desk) -> Option<Micros> {
         let now = self.clocks(number);
         while let Some(fed) = desk.fed.pop_front() {
@@ -292,7 +293,7 @@ impl World {
         }
     }
 
-    /// Withdraws an undelivered payment at the end of its order's hold, as the server's `dispatch.rs` does.
+    /// Withdraws an undelivered payment at the end of its order's hold, as the server does.
     fn withdraw_payment(&mut self, number: usize, desk: &mut Desk, lease: &HeldLease) {
         let rows = &self.nodes[number].store;
         let withdrawn = domain::sale::withdrawal(rows, &lease.namespace, &lease.id)
@@ -304,7 +305,7 @@ impl World {
     }
 
     fn open_session(&mut self, number: usize, desk: &mut Desk, stream: u64, mut hello: v1::Hello, now: Now) {
-        // An older build runs today's dispatcher here, and differs in the parts of the protocol that it knows.
+        // An older build is simulated by the current dispatcher, without the newer parts of the protocol.
         let accepts_release = self.nodes[number].build >= LEVEL_CONTROL;
         if !accepts_release {
             hello.instance = 0;
@@ -346,7 +347,7 @@ impl World {
                 }
                 let deliveries: Vec<v1::Delivery> = deliveries.into_iter().map(wire::delivery).collect();
                 for delivery in &deliveries {
-                    // What a leader may not do is to send: when it arrives is the network's business.
+                    // Record the delivery when it is sent. The leader controls that time, but not the time of arrival.
                     let sent = convert::delivery(&executor, delivery, self.recorded_us());
                     self.coverage.deliveries += 1;
                     self.coverage.second_attempts += u64::from(sent.attempt > 1);
@@ -385,7 +386,7 @@ impl World {
                     self.answer_caller(number, call.caller, call.number, call.attempt, wire::aborted(result));
                 }
             }
-            // Shares are only informative.
+            // Shard assignments are only informational.
             Action::Assigned { .. } => {}
         }
     }
@@ -404,19 +405,19 @@ impl World {
         Now { time: self.stamp(number), up }
     }
 
-    /// How long until the node's monotonic clock says this.
+    /// Returns the time until the node's monotonic clock reaches `at`.
     fn until_up(&self, number: usize, at: Uptime) -> Micros {
         let clock = self.nodes[number].clock;
         clock.lasts((at.as_millis() * MS).saturating_sub(clock.mono(self.now())))
     }
 
-    /// Whether a row is handed out, as far as the leader knows.
+    /// Returns whether the node's dispatcher has this row in flight.
     pub fn holds(&self, number: usize, lane: LaneId, position: Position) -> bool {
         let desk = self.nodes[number].office.as_ref().and_then(|office| office.desk.as_ref());
         desk.is_some_and(|desk| desk.driver.dispatcher.holds(lane, position))
     }
 
-    /// A term is over: its sessions are told where the leader is.
+    /// Closes the dispatcher at the end of a term, and redirects its executors to the new leader.
     pub fn close_desk(&mut self, number: usize, desk: Desk, leader: Option<usize>) {
         let holds = desk.driver.dispatcher.status(Now::default()).held > 0;
         self.coverage.leader_lost_with_leases += u64::from(holds);
@@ -430,7 +431,7 @@ impl World {
         }
     }
 
-    /// A segment of a stream reaches its node.
+    /// Handles a stream message that arrives at a node.
     pub fn stream_up(&mut self, stream: u64, request: v1::WorkRequest) {
         use v1::work_request::Message;
         let Some(open) = self.streams.get(&stream) else { return };
@@ -444,7 +445,7 @@ impl World {
             Some(Message::Drain(_)) => Heard::Drain(stream),
             Some(Message::Outcomes(report)) => {
                 let outcomes = report.outcomes.into_iter().filter_map(|outcome| {
-                    // Executors are ours: what the server would not take is a mistake of theirs.
+                    // The executors run the real engine, so an outcome that the server would reject is a bug.
                     wire::outcome(outcome).map_err(|why| self.broke(format!("no outcome the server takes: {why}"))).ok()
                 });
                 Heard::Report(stream, outcomes.collect())
@@ -469,7 +470,7 @@ impl World {
         if leader.is_some() {
             return self.go_away(stream, leader);
         }
-        // While nobody leads there is nobody to send the executor to.
+        // There is no leader to redirect the executor to, so keep the hello until there is one.
         self.nodes[number].hellos.insert(stream, Hello(hello));
         let at = self.now() + 5_000 * MS;
         if let Some(waiting) = self.streams.get_mut(&stream) {
@@ -478,14 +479,14 @@ impl World {
         self.at_node(at, number, NodeEvent::HelloExpires(stream));
     }
 
-    /// A hello has waited long enough.
+    /// Sends `GoAway` to an executor whose hello has waited too long for a leader.
     pub fn hello_expires(&mut self, number: usize, stream: u64) {
         if self.nodes[number].hellos.remove(&stream).is_some() {
             self.go_away(stream, None);
         }
     }
 
-    /// Somebody leads: hellos that waited for that are sent there.
+    /// Redirects the waiting hellos, if the node now knows that another node is the leader.
     pub fn leader_known(&mut self, number: usize) {
         let node = &mut self.nodes[number];
         let leader = node.member.leader.filter(|&leader| leader != number);
@@ -502,7 +503,7 @@ impl World {
         self.send_down(stream, Message::GoAway(v1::GoAway { reason: String::new(), leader }));
     }
 
-    /// The node's end of a stream learns that it is over.
+    /// Handles the end of a stream on the node's side.
     pub fn stream_hung_up(&mut self, stream: u64) {
         let Some(open) = self.streams.get(&stream) else { return };
         let (number, boot) = (open.node, open.node_boot);

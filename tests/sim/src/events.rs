@@ -1,23 +1,21 @@
-//! Virtual time, and what is to happen when.
+//! Virtual time and the event queue.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Microseconds since the run began: the time of the world, which no node can read.
+/// Microseconds since the start of the run. This is the world's true time, which no node can read.
 pub type Micros = u64;
 
-/// A millisecond.
 pub const MS: Micros = 1_000;
-/// A second.
 pub const SECOND: Micros = 1_000_000;
 
-/// Events in order of time; those of one microsecond in the order in which they were put in.
+/// A queue of events in time order. Events with the same time keep their insertion order.
 #[derive(Debug)]
 pub struct Queue<E> {
     now: Micros,
     sequence: u64,
     order: BinaryHeap<Reverse<(Micros, u64, usize)>>,
-    /// The events themselves stay where they are while the heap is sorted.
+    /// The events are stored outside the heap, so that sorting does not move them.
     slots: Vec<Option<E>>,
     free: Vec<usize>,
 }
@@ -29,12 +27,12 @@ impl<E> Default for Queue<E> {
 }
 
 impl<E> Queue<E> {
-    /// The present.
+    /// Returns the current time.
     pub fn now(&self) -> Micros {
         self.now
     }
 
-    /// Lets `event` happen at `at`, or now if that has passed.
+    /// Schedules `event` for `at`, or for now if `at` has passed.
     pub fn at(&mut self, at: Micros, event: E) {
         let slot = match self.free.pop() {
             Some(slot) => {
@@ -50,7 +48,7 @@ impl<E> Queue<E> {
         self.order.push(Reverse((at.max(self.now), self.sequence, slot)));
     }
 
-    /// Moves to the next event that is to happen by `end` and takes it.
+    /// Removes the next event and advances the time to it. Returns `None` if no event is due by `end`.
     pub fn next(&mut self, end: Micros) -> Option<E> {
         let &Reverse((at, _, slot)) = self.order.peek()?;
         if at > end {
@@ -62,7 +60,7 @@ impl<E> Queue<E> {
         self.slots[slot].take()
     }
 
-    /// Moves to a moment at which nothing happens.
+    /// Advances the time without running an event.
     pub fn advance(&mut self, to: Micros) {
         self.now = self.now.max(to);
     }
@@ -72,7 +70,7 @@ impl<E> Queue<E> {
 mod tests {
     use super::*;
 
-    /// Red when the heap alone decides between events of one moment.
+    /// Fails if events with the same time come out in heap order instead of insertion order.
     #[test]
     fn events_of_one_moment_keep_their_order() {
         let mut queue = Queue::default();

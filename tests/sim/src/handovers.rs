@@ -54,7 +54,7 @@ impl Handovers {
         }
     }
 
-    /// Records that the dispatcher has got a hello. It may be a late one, from a stream that was already replaced.
+    /// Records that the dispatcher has received a hello. It may be a late one, from a stream that was already replaced.
     pub fn greeted(&mut self, worker: usize, stream: u64) {
         let later = self.by_token.values_mut().filter(|handover| handover.worker == worker && handover.stream > stream);
         later.for_each(|handover| handover.is_unlisted = true);

@@ -1,15 +1,35 @@
-//! A deterministic simulation of the core.
+//! A deterministic simulation of a three-node cluster with one partition, and of its callers and executors.
 //!
-//! What is real: the state machine, wheel and dispatcher of `scheduler`, the engine of `executor`, the rules of retry,
-//! leaders and routing of `client`, and all that `leader` decides: its queue, its wheel, its time and the driver of its dispatcher. What is
-//! simulated around it, on one thread from one seed: the agreed log with its elections ([`log`], or the library itself:
-//! [`openraft`](mod@openraft)), disks, clocks, links, processes that die, stop and start. [`proposer`] and [`dispatch`] stand for the server's
-//! tasks and threads. In every eighth seed there are [`gifts`] beside the triggers, with their domains and providers; in two others the
-//! settings of [`topics`] change at random.
+//! A run chooses its settings from a seed, generates load and faults, heals all faults, waits until the cluster has
+//! settled, and passes the recorded history to the `checkers` crate.
 //!
-//! One seed is one run, to the byte. It begins with a setting ([`swarm`]), goes through faults ([`nemesis`]) and load
-//! ([`caller`]), heals, comes to rest, and is judged by `checkers` ([`audit`]). A [`sweep`] runs many, says what it met
-//! ([`coverage`]), and fails when that is too little.
+//! The real code under test is the state machine, wheel and dispatcher of `scheduler`; the queue, time rules and
+//! dispatcher driver of `leader`; the business domains; the engine of `executor`; and the retry and routing rules of
+//! `client`. Consensus is either a simplified Raft or the real openraft. Disks, clocks, the network, processes and the
+//! server's threads are simulated.
+//!
+//! # Invariants
+//!
+//! - The same seed gives the same run, to the byte. A run uses one thread and must not depend on a real clock, a memory
+//!   address or the order of a hash map.
+//! - A sweep over many seeds fails if it has covered too few situations.
+//! - Every injected bug must be detected by one of the checkers that [`bugs`] lists for it.
+//!
+//! # Modules, in reading order
+//!
+//! | modules | purpose |
+//! |---|---|
+//! | [`run`], [`swarm`] | the phases of one run, and its random settings |
+//! | [`world`], [`events`], [`rng`] | all state and the event loop, virtual time, random numbers |
+//! | [`clock`], [`net`], [`streams`], [`disk`] | the simulated environment |
+//! | [`node`] | a replica: apply, checkpoints, crashes and restarts |
+//! | [`log`], [`openraft`](mod@openraft) | the two consensus implementations |
+//! | [`proposer`], [`dispatch`], [`wire`] | replacements for the server's tasks, threads and message conversions |
+//! | [`caller`], [`worker`] | the load: callers and executors |
+//! | [`nemesis`] | fault injection and healing |
+//! | [`gifts`], [`sales`], [`topics`], [`upgrade`] | additional workloads in some seeds |
+//! | [`audit`], [`handovers`], [`delivery_rate`], [`digest`] | the checks, and the records that they need |
+//! | [`sweep`], [`coverage`], [`bugs`] | runs over many seeds, their coverage, and injected bugs |
 
 pub mod audit;
 pub mod bugs;

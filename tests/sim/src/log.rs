@@ -1,10 +1,16 @@
-//! The agreed log, without the library that agrees: the rules of Raft with elections decided by an onlooker.
+//! A simplified Raft, used instead of openraft unless a run asks for the real library.
 //!
-//! Appends, acknowledgements, commits, truncations, leases and snapshots are messages and disks that fail like any other
-//! here. Only an election is one step: whoever stands asks everybody it can reach at that moment. What may happen is what
-//! may happen to the product: a proposal takes as long as it likes; its outcome is unknown to whoever led, and it is
-//! committed by the next leader or never; two nodes believe that they lead, and only one can commit; replicas lag, and
-//! are sent a snapshot. What may not happen is that committed entries are lost, reordered or committed twice.
+//! Appends, acknowledgements, commits, truncations, leases and snapshots use the faulty network and disks. Only an
+//! election is simplified: in one step, the candidate collects the votes of all nodes that it can reach.
+//!
+//! As in the product:
+//!
+//! - A proposal can take arbitrarily long.
+//! - A leader may never learn a proposal's outcome. The next leader then commits it, or it is lost.
+//! - Two nodes may both believe that they are the leader, but only one can commit.
+//! - A replica may lag, and may need a snapshot.
+//!
+//! Committed entries are never lost, reordered or committed twice.
 
 use std::rc::Rc;
 
@@ -15,98 +21,92 @@ use crate::events::{MS, Micros};
 use crate::swarm::NODES;
 use crate::world::{NodeEvent, Rows, World};
 
-/// Between two heartbeats.
+/// The interval between heartbeats.
 const HEARTBEAT: Micros = 100 * MS;
-/// How long a follower is loyal to a leader it has heard.
+/// The time for which a follower refuses to vote after a message from its leader.
 pub const LOYAL: Micros = 450 * MS;
-/// How long a leader trusts that nobody else leads.
+/// The length of the leader's lease, during which it assumes that no other node leads.
 const TRUST: Micros = 300 * MS;
-/// A follower that is not loyal any more stands for election within this.
+/// The maximum random delay between the end of [`LOYAL`] and the start of an election.
 pub const ELECTION_MAX: Micros = 900 * MS;
-/// Entries in one message.
+/// The maximum number of entries in one message.
 const ENTRIES_MAX: u64 = 64;
-/// A snapshot is not sent again before this.
+/// The minimum interval between two snapshots to the same follower.
 const SNAPSHOT_PAUSE: Micros = 400 * MS;
 
-/// What nodes tell each other.
+/// A message between nodes.
 #[derive(Clone, Debug)]
 pub enum Message {
-    /// From a leader: that it is there, and entries.
+    /// Entries or a heartbeat from a leader.
     Append {
-        /// Its term.
         term: u64,
-        /// Index and term of the entry before.
+        /// The index and term of the entry before `entries`.
         previous: (u64, u64),
-        /// In order.
         entries: Vec<Rc<Entry>>,
-        /// Committed up to here.
+        /// The leader's commit index.
         commit: u64,
-        /// The leader's own count of time when it was sent.
+        /// The time of sending, on the leader's monotonic clock.
         asked: Micros,
     },
-    /// The answer.
+    /// The response to `Append` or `Snapshot`.
     Appended {
-        /// Term of the answerer.
+        /// The follower's term.
         term: u64,
-        /// Safe here, and the same as at the leader, up to this index; `Err`: try again behind this one.
+        /// `Ok`: the log is durable and matches the leader's up to this index. `Err`: retry after this index.
         matched: Result<u64, u64>,
-        /// As it was asked.
+        /// The `asked` of the request.
         asked: Micros,
     },
-    /// From a leader: a checkpoint instead of entries it has no more.
+    /// A checkpoint from a leader that has purged the entries that the follower needs.
     Snapshot {
-        /// Its term.
         term: u64,
-        /// Index and term of the last entry in it.
+        /// The index and term of the last entry in the checkpoint.
         at: (u64, u64),
-        /// What it holds.
         rows: Rows,
-        /// As above.
+        /// The time of sending, on the leader's monotonic clock.
         asked: Micros,
     },
 }
 
-/// A node's part in the agreement. Term, log and votes survive a crash.
+/// The Raft state of a node. The term, the log and votes survive a crash.
 #[derive(Debug, Default)]
 pub struct Member {
-    /// The newest term it knows.
+    /// The newest known term.
     pub term: u64,
-    /// Who leads in that term.
+    /// The leader of that term.
     pub leader: Option<usize>,
-    /// What it needs while it leads, or believes so.
+    /// Set while the node believes that it is the leader.
     pub leads: Option<Leading>,
-    /// What it wrote.
     pub log: Log,
-    /// Committed, as far as it knows.
+    /// The highest index known to be committed.
     pub commit: u64,
-    /// Until then it neither stands nor votes.
+    /// Before this time, the node neither starts an election nor votes.
     loyal_until: Micros,
-    /// It stands then.
+    /// The time of its next election.
     election_at: Micros,
-    /// The same as at the leader up to here.
+    /// The log is known to match the leader's up to this index.
     verified: u64,
-    /// The newest question of the leader.
+    /// The newest `asked` received from the leader.
     asked: Micros,
 }
 
-/// What a leader knows of the others.
+/// A leader's replication state.
 #[derive(Debug)]
 pub struct Leading {
-    /// Its term.
     pub term: u64,
-    /// The entry it began with.
+    /// The index of the term's first entry.
     pub first_index: u64,
     next: [u64; NODES],
     matched: [u64; NODES],
-    /// What it said at its last heartbeat had been acknowledged.
+    /// The value of `matched` at the last heartbeat.
     seen: [u64; NODES],
-    /// By its own clock: when it asked what was answered last.
+    /// For each peer, the send time of the newest acknowledged message, on the leader's monotonic clock.
     acked: [Option<Micros>; NODES],
     snapshot_at: [Option<Micros>; NODES],
 }
 
 impl Leading {
-    /// Of a term that is agreed upon elsewhere; what it began with is not known yet.
+    /// Creates the state for a term that openraft manages. Its first index is not known yet.
     #[must_use]
     pub fn observed(term: u64) -> Self {
         Leading {
@@ -122,7 +122,8 @@ impl Leading {
 }
 
 impl Member {
-    /// Everything known of time and of others is gone; for so long it votes for nobody, as it may have promised.
+    /// Resets the volatile state after a restart. The node does not vote for `patience`, because it may have
+    /// acknowledged a leader's lease before the crash.
     pub fn restarted(&mut self, now: Micros, patience: Micros, commit: u64) {
         self.leader = None;
         self.leads = None;
@@ -134,14 +135,14 @@ impl Member {
 }
 
 impl World {
-    /// Sets the first alarm of a node's life.
+    /// Starts the election timer of a node that has just booted.
     pub fn begin_elections(&mut self, node: usize) {
         let at = self.nodes[node].member.election_at + self.rng.below(ELECTION_MAX);
         self.nodes[node].member.election_at = at;
         self.at_node(at, node, NodeEvent::Election);
     }
 
-    /// It may be time to stand for election.
+    /// Starts an election if one is due, and restarts the timer.
     pub fn election_due(&mut self, node: usize) {
         let now = self.now();
         let member = &self.nodes[node].member;
@@ -158,7 +159,7 @@ impl World {
         self.at_node(at, node, NodeEvent::Election);
     }
 
-    /// Everybody it can reach votes at once.
+    /// Holds an election in one step: every reachable node votes immediately.
     fn stand(&mut self, node: usize) {
         let now = self.now();
         let (index, term) = self.nodes[node].member.log.last();
@@ -184,7 +185,7 @@ impl World {
         self.begin_term(node, new);
     }
 
-    /// A node learns of a newer term: whatever it led is over.
+    /// Moves a node to a newer term, which ends its leadership.
     fn join_term(&mut self, node: usize, term: u64) {
         let member = &mut self.nodes[node].member;
         if term <= member.term {
@@ -233,14 +234,15 @@ impl World {
         self.elected(node);
     }
 
-    /// The leader says that it is there, and repeats what was not acknowledged.
+    /// Sends a heartbeat, and resends the entries that were not acknowledged.
     pub fn heartbeat(&mut self, node: usize, term: u64) {
         let Some(leading) = self.nodes[node].member.leads.as_mut().filter(|leading| leading.term == term) else {
             return;
         };
         for peer in 0..NODES {
             if leading.matched[peer] == leading.seen[peer] {
-                // Before the first acknowledgement of the term nobody knows where the peer is; it says so when asked.
+                // Before a peer's first acknowledgement in this term, its position is unknown. Its response will report
+                // it.
                 let known =
                     leading.matched[peer].max(if leading.seen[peer] == 0 { leading.first_index - 1 } else { 0 });
                 leading.next[peer] = leading.next[peer].min(known + 1);
@@ -252,7 +254,7 @@ impl World {
         self.at_node(at, node, NodeEvent::Heartbeat(term));
     }
 
-    /// Says to everybody what they do not know yet.
+    /// Sends every peer its next entries and the commit index.
     pub fn broadcast(&mut self, node: usize) {
         for peer in (0..NODES).filter(|&peer| peer != node) {
             self.append_to(node, peer);
@@ -283,7 +285,7 @@ impl World {
         self.send_peer(node, peer, message);
     }
 
-    /// The leader writes an entry; returns its index.
+    /// Appends an entry to the leader's log, and returns its index.
     pub fn append(&mut self, node: usize, payload: bytes::Bytes) -> u64 {
         let member = &mut self.nodes[node].member;
         let index = member.log.last().0 + 1;
@@ -293,7 +295,7 @@ impl World {
         index
     }
 
-    /// Sees to it that what was written is synced.
+    /// Starts a sync if the log has unsynced entries and none is in progress.
     fn write(&mut self, node: usize) {
         let log = &mut self.nodes[node].member.log;
         if !log.syncing && log.last().0 > log.synced() {
@@ -306,7 +308,7 @@ impl World {
         }
     }
 
-    /// A sync is through.
+    /// Handles the completion of a sync.
     pub fn synced(&mut self, node: usize, name: (u64, u64)) {
         self.nodes[node].member.log.sync_done(name);
         self.write(node);
@@ -314,7 +316,7 @@ impl World {
         self.commit_more(node);
     }
 
-    /// What counts as safe on a node.
+    /// Returns the last index that a node treats as durable.
     fn durable(&self, node: usize) -> u64 {
         let log = &self.nodes[node].member.log;
         if planted::is(Bug::AcknowledgesBeforeSync) { log.last().0 } else { log.synced() }
@@ -330,7 +332,7 @@ impl World {
         }
     }
 
-    /// A node hears another.
+    /// Handles a message from another node.
     pub fn heard(&mut self, node: usize, from: usize, message: Message) {
         match message {
             Message::Append { term, previous, entries, commit, asked } => {
@@ -347,7 +349,7 @@ impl World {
         }
     }
 
-    /// Whether a message is from the leader of the newest term; if not, the sender is told.
+    /// Returns whether a message is from the leader of the newest term. If not, sends the newer term to the sender.
     fn follows(&mut self, node: usize, from: usize, term: u64, asked: Micros) -> bool {
         let own = self.nodes[node].member.term;
         if term < own {
@@ -371,7 +373,7 @@ impl World {
         asked: Micros,
     ) {
         let member = &mut self.nodes[node].member;
-        // What the checkpoint holds was committed, and is the same everywhere.
+        // Entries in the checkpoint are committed, so they match on every node.
         let known = previous.0 < member.log.base().0 || member.log.term_at(previous.0) == Some(previous.1);
         if !known {
             let hint = member.log.last().0.min(previous.0.saturating_sub(1));
@@ -418,8 +420,8 @@ impl World {
                 leading.next[from] = leading.next[from].max(index + 1);
                 self.commit_more(node);
             }
-            // An answer of long ago, or a disk that lost what it had promised to keep: looked into at the next heartbeat,
-            // so that two who will never agree do not talk about nothing else.
+            // This is a stale response, or the peer's disk lost synced data. Wait for the next heartbeat, so that two
+            // nodes that can never agree do not loop forever.
             Err(hint) if hint < leading.matched[from] => leading.next[from] = hint + 1,
             Err(hint) => {
                 leading.next[from] = hint + 1;
@@ -429,7 +431,7 @@ impl World {
         self.confirmed(node);
     }
 
-    /// Commits what a majority has.
+    /// Commits the entries that are durable on a majority.
     fn commit_more(&mut self, node: usize) {
         let own = self.durable(node);
         let member = &mut self.nodes[node].member;
@@ -438,7 +440,7 @@ impl World {
         let mut matched = leading.matched;
         matched.sort_unstable();
         let majority = if planted::is(Bug::CommitsAlone) { own } else { matched[NODES - 1 - NODES / 2] };
-        // An entry of an earlier term is committed by one of this term behind it.
+        // An entry of an earlier term is committed only through a later entry of the current term.
         if majority > member.commit && member.log.term_at(majority) == Some(leading.term) {
             member.commit = majority;
             self.apply(node);
@@ -446,7 +448,8 @@ impl World {
         self.confirmed(node);
     }
 
-    /// When a majority last acknowledged this node as the leader, by its own clock; `None` if it does not lead.
+    /// Returns the time, on the node's own clock, at which a majority last acknowledged it as the leader. Returns
+    /// `None` if it is not the leader or has no acknowledgement yet.
     pub fn quorum_at(&self, node: usize) -> Option<Micros> {
         let leading = self.nodes[node].member.leads.as_ref()?;
         leading.acked.iter().flatten().max().copied()
@@ -457,7 +460,7 @@ impl World {
         self.quorum_at(node).is_some_and(|at| now < at + length)
     }
 
-    /// Whether the node leads and nobody else can.
+    /// Returns whether the node holds a valid leader lease, so that no other node can lead.
     pub fn is_trusted(&self, node: usize) -> bool {
         match &self.cluster {
             Some(cluster) => cluster.is_trusted(node),
@@ -465,7 +468,7 @@ impl World {
         }
     }
 
-    /// Whether the node leads and takes proposals.
+    /// Returns whether the node is the leader and accepts proposals.
     pub fn takes_proposals(&self, node: usize) -> bool {
         self.lease_valid(node, LOYAL)
     }

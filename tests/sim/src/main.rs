@@ -1,4 +1,5 @@
-//! `bosingak-sim`: seeds, one or many, and planted mistakes.
+//! `bosingak-sim`: runs one seed, a sweep over many seeds, or a search for injected bugs. The library's documentation
+//! describes the simulation and its modules.
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::Write;
@@ -9,34 +10,34 @@ use sim::coverage::Agreement;
 use sim::run::{self, Outcome};
 use sim::sweep::Sweep;
 
-/// Runs the core over a simulated network, disk and clock, and judges what it did.
+/// Runs the scheduler on a simulated network, disk and clock, and checks its guarantees.
 #[derive(Parser)]
 #[command(name = "bosingak-sim", version)]
 struct Arguments {
-    /// openraft agrees on the log, and not rules of its own with elections decided by an onlooker.
+    /// Use the real openraft library for consensus, instead of the simplified Raft.
     #[arg(long)]
     openraft: bool,
-    /// How many seeds: 3,000 unless said, and 300 with openraft.
+    /// Number of seeds to run (default: 3000, or 300 with --openraft).
     #[arg(long)]
     seeds: Option<u64>,
-    /// The first seed; alone, only this one is run, and told at length.
+    /// Run only this seed, and print its trace hash and coverage.
     #[arg(long)]
     seed: Option<u64>,
-    /// Seeds from here on, when --seed is not given: somewhere else each time unless said, and from 1 with --bugs.
+    /// First seed of the sweep (default: random, or 1 with --bugs or --bug). Ignored with --seed.
     #[arg(long)]
     from: Option<u64>,
-    /// Plants every known mistake in turn and says how many seeds it takes to find it. Needs a build with the feature
-    /// planted-bugs.
+    /// Inject each known bug in turn, and report how many seeds it takes to detect it. Needs a build with the
+    /// planted-bugs feature.
     #[arg(long)]
     bugs: bool,
-    /// Only this mistake; with --seed, in that seed.
+    /// Inject only this bug. With --seed, run only that seed.
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    // What panics inside a run is told as a finding.
+    // A panic inside a run is reported as a violation, so do not print it here.
     std::panic::set_hook(Box::new(|_| {}));
     if arguments.bugs || arguments.bug.is_some() {
         return bugs(&arguments);
@@ -58,9 +59,9 @@ impl Arguments {
     }
 }
 
-/// Where nobody has been yet, in all likelihood: a sweep that always begins at the same place finds what it found the last time.
+/// Returns a random first seed, so that each sweep is likely to try new seeds.
 fn anywhere() -> u64 {
-    // Its keys are drawn by the system for every process.
+    // `RandomState` gets random keys from the operating system in every process.
     RandomState::new().hash_one(()) % 1_000_000_000
 }
 
@@ -93,7 +94,7 @@ fn many(agreement: Agreement, first: u64, seeds: u64) -> ExitCode {
     if problems.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Tells what a run broke, and how to see it again.
+/// Prints the violations of a run, and the command that replays it.
 fn report(agreement: Agreement, outcome: &Outcome) -> ExitCode {
     if outcome.violations.is_empty() {
         return ExitCode::SUCCESS;
@@ -148,6 +149,6 @@ fn bugs(_arguments: &Arguments) -> ExitCode {
 }
 
 fn say(line: &str) {
-    // A reader that has gone away needs no answer.
+    // Ignore a closed pipe.
     let _ = writeln!(std::io::stdout(), "{line}");
 }

@@ -1,25 +1,25 @@
-//! What breaks, and when it is mended.
+//! Injects faults and heals them.
 
 use crate::events::{MS, Micros, SECOND};
 use crate::openraft::cluster::Happening;
 use crate::swarm::{FaultKind, NODES};
 use crate::world::{Event, NodeEvent, WorkerEvent, World};
 
-/// What is mended.
+/// A scheduled change to the environment: the end of a fault, an upgrade or a suspension.
 #[derive(Clone, Copy, Debug)]
 pub enum Relief {
-    /// The links from one address to another.
+    /// Restore the link from one address to another.
     Link(usize, usize),
-    /// A disk is as fast as before.
+    /// Restore a node's disk to its normal speed.
     Disk(usize),
-    /// A node is exchanged for one of a newer build.
+    /// Upgrade a node to the newer build.
     NewBuild(usize),
-    /// All machines sleep until this millisecond.
+    /// Suspend all machines until this time, in milliseconds.
     SleepUntil(u64),
 }
 
 impl World {
-    /// Sets the next fault.
+    /// Schedules the next fault.
     pub fn plan_fault(&mut self) {
         if let Some(every) = self.swarm.fault_every {
             let at = self.now() + self.fate.between(every / 4, every * 7 / 4);
@@ -29,7 +29,7 @@ impl World {
         }
     }
 
-    /// Something breaks.
+    /// Injects a random fault, and schedules the next one.
     pub fn fault(&mut self) {
         if self.quiet {
             return;
@@ -50,7 +50,7 @@ impl World {
     }
 
     fn any_node(&mut self) -> usize {
-        // Leaders are where it hurts.
+        // Prefer the leader, where faults have the most effect.
         let leader = (0..NODES).find(|&node| self.nodes[node].office.is_some());
         match leader {
             Some(leader) if self.fate.coin() => leader,
@@ -139,7 +139,7 @@ impl World {
         }
     }
 
-    /// A node dies and comes back after this.
+    /// Crashes a node, and restarts it after `length`.
     pub fn crash_for(&mut self, node: usize, length: Micros, power_lost: bool) {
         if self.nodes[node].up {
             self.crash(node, power_lost);
@@ -148,16 +148,17 @@ impl World {
         }
     }
 
-    /// Cuts a link for about this long.
+    /// Cuts a link in one direction, for between `length` and twice that.
     pub fn cut_for(&mut self, from: usize, to: usize, length: Micros) {
         self.net.set_cut(from, to, true);
-        // Not everything is mended at once, and not in the order in which it broke.
+        // Randomize the length, so that links recover at different times and in any order.
         let length = length + self.fate.below(length);
         let at = self.now() + length;
         self.queue.at(at, Event::Relief(Relief::Link(from, to)));
     }
 
-    /// One clock may say anything; the others stay within the bounds of the run.
+    /// Steps a node's wall clock. One node at a time may be off by up to an hour; the others stay within the run's
+    /// skew.
     fn step_clock(&mut self, node: usize) {
         let skew = self.swarm.skew as i64;
         let wrong = (0..NODES).find(|&other| self.nodes[other].clock.offset.abs() > skew);
@@ -171,12 +172,12 @@ impl World {
         self.nodes[node].clock.offset = offset;
     }
 
-    /// All machines slept: the time of day goes on, what they count themselves does not.
+    /// Suspends all machines: wall clocks jump ahead, but monotonic clocks do not.
     fn sleep(&mut self) {
         self.epoch += self.fate.between(10, 5_400) * SECOND;
     }
 
-    /// Something is mended.
+    /// Applies a scheduled change.
     pub fn relieve(&mut self, relief: Relief) {
         match relief {
             Relief::Link(from, to) => self.net.set_cut(from, to, false),
@@ -186,7 +187,7 @@ impl World {
         }
     }
 
-    /// Everything is mended, and nothing breaks any more.
+    /// Heals all faults, and stops injecting new ones.
     pub fn heal(&mut self) {
         self.quiet = true;
         self.net.mend();

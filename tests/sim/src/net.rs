@@ -1,25 +1,26 @@
-//! The network: every ordered pair of addresses is a link of its own that delays, loses, doubles or is cut.
+//! The simulated network. Each ordered pair of addresses is a separate link, which can delay, lose or duplicate
+//! messages, or be cut.
 
 use crate::events::{MS, Micros};
 use crate::rng::Rng;
 
-/// Who sends and receives: first the nodes, then the clients, then the executors.
+/// A network address. The nodes come first, then the callers, then the executors.
 pub type Address = usize;
 
-/// How links behave in a run.
+/// The network conditions of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Weather {
-    /// Every message takes at least this long,
+    /// The minimum delay of a message.
     pub delay: Micros,
-    /// and up to this much longer.
+    /// The maximum random delay that is added to every message.
     pub jitter: Micros,
-    /// So many in a million take much longer still,
+    /// Messages per million that get a long additional delay.
     pub tail_ppm: u32,
-    /// up to this.
+    /// The maximum of that additional delay.
     pub tail: Micros,
-    /// So many in a million are lost.
+    /// Messages per million that are lost.
     pub loss_ppm: u32,
-    /// So many in a million arrive twice.
+    /// Messages per million that arrive twice.
     pub double_ppm: u32,
 }
 
@@ -32,47 +33,46 @@ pub struct Net {
     rng: Rng,
 }
 
-/// When the copies of a message arrive.
+/// The arrival times of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrivals {
-    /// The first; `None` when it is lost.
+    /// `None` if the message is lost.
     pub first: Option<Micros>,
-    /// Another copy.
+    /// The arrival of a duplicate.
     pub second: Option<Micros>,
 }
 
 impl Net {
-    /// A whole network.
+    /// Creates a network in which no link is cut.
     pub fn new(weather: Weather, addresses: usize, rng: Rng) -> Self {
         Net { weather, addresses, cut: vec![false; addresses * addresses], rng }
     }
 
-    /// Other weather from now on.
     pub fn set_weather(&mut self, weather: Weather) {
         self.weather = weather;
     }
 
-    /// Cuts or mends the link from one to another, in that direction only.
+    /// Cuts or restores a link, in one direction only.
     pub fn set_cut(&mut self, from: Address, to: Address, cut: bool) {
         self.cut[from * self.addresses + to] = cut;
     }
 
-    /// Mends every link.
+    /// Restores every link.
     pub fn mend(&mut self) {
         self.cut.fill(false);
     }
 
-    /// Whether messages come through.
+    /// Returns whether the link is cut in this direction.
     pub fn is_cut(&self, from: Address, to: Address) -> bool {
         self.cut[from * self.addresses + to]
     }
 
-    /// Whether messages come through both ways.
+    /// Returns whether messages get through in both directions.
     pub fn is_joined(&self, one: Address, other: Address) -> bool {
         one == other || !self.is_cut(one, other) && !self.is_cut(other, one)
     }
 
-    /// When a datagram sent `now` arrives. Datagrams overtake each other.
+    /// Returns the arrival times of a datagram sent at `now`. Datagrams may be reordered.
     pub fn send(&mut self, now: Micros, from: Address, to: Address) -> Arrivals {
         if from == to {
             return Arrivals { first: Some(now), second: None };
@@ -85,8 +85,8 @@ impl Net {
         Arrivals { first: Some(first), second }
     }
 
-    /// When a segment of a stream sent `now` arrives, the one before having arrived at `last`; `None` when the stream is
-    /// broken. What is lost is sent again, so it is late and nothing overtakes it.
+    /// Returns the arrival time of a stream segment sent at `now`, or `None` if the link is cut. `last` is the arrival
+    /// time of the previous segment. A lost segment is retransmitted, so it arrives late but in order.
     pub fn stream(&mut self, now: Micros, last: Micros, from: Address, to: Address) -> Option<Micros> {
         if self.is_cut(from, to) {
             return None;

@@ -1,4 +1,4 @@
-//! A replica: rows, the state machine over them, checkpoints, crashes and starts.
+//! A simulated node: its rows, state machine, checkpoints, crashes and restarts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,67 +32,63 @@ use crate::upgrade::Changed;
 use crate::wire;
 use crate::world::{NodeEvent, Rows, World};
 
-/// Entries applied together at most.
+/// The maximum number of entries that are applied together.
 const BATCH_MAX: usize = 64;
-/// Other clocks are read this often.
+/// The interval at which a node samples the other nodes' clocks.
 const SAMPLE_EVERY: Micros = 500 * MS;
 
 /// The rows of a replica that survive a crash.
 #[derive(Clone, Debug)]
 pub struct Checkpoint {
-    /// They hold everything up to this entry: index and term.
+    /// The index and term of the last entry that the rows include.
     pub at: (u64, u64),
-    /// The rows.
     pub rows: Rows,
 }
 
 /// One node.
 #[derive(Debug)]
 pub struct Node {
-    /// Which.
+    /// The node's index.
     pub number: usize,
-    /// Counts its lives.
+    /// The boot number, which increases with each crash.
     pub boot: u32,
-    /// Its process runs.
+    /// Whether the process is running.
     pub up: bool,
-    /// Its process is stopped until then.
+    /// The process is paused until this time.
     pub paused_until: Micros,
-    /// What it can read of time.
     pub clock: Clock,
-    /// Its part in the agreement.
+    /// The Raft state.
     pub member: Member,
-    /// Rows as applied.
+    /// The rows after the last applied entry.
     pub store: MemoryStore,
-    /// The feature level its build knows.
+    /// The highest feature level that the node's build supports.
     pub build: u32,
-    /// What applies.
     pub machine: Machine<Composed>,
-    /// What the builds of the others know, as they said.
+    /// The feature levels that the other nodes have reported for their builds.
     pub levels: BTreeMap<usize, u32>,
     /// Index of the last entry applied.
     pub applied: u64,
-    /// What survives.
     pub checkpoint: Checkpoint,
-    /// Why it does not go on.
+    /// The reason why the replica halted, if it did.
     pub halted: Option<String>,
-    /// When is something due.
+    /// Tracks when triggers are due.
     pub dues: Dues,
     /// The newest reading of each other node's clock.
     pub samples: BTreeMap<u64, Sample>,
     /// Commands not proposed yet.
     pub queue: Queue<ReplyTo>,
-    /// Proposed and not decided, by index, or by number where a replica gives the index.
+    /// Proposed entries that are not decided yet, by index (with openraft, by proposal number).
     pub submitted: BTreeMap<u64, Submitted>,
     /// Reads that wait for a majority.
     pub reads: Vec<PendingRead>,
-    /// What it needs while it leads and is ready.
+    /// Set while the node is the leader and ready to serve.
     pub office: Option<Office>,
     /// Hellos that wait for a leader, by stream.
     pub hellos: BTreeMap<u64, Hello>,
 }
 
 impl Node {
-    /// A node that was never started, of a build that knows this feature level.
+    /// Creates a node whose build supports the feature level `build`. It has not booted yet.
     pub fn new(number: usize, build: u32, swarm: &Swarm, rng: &mut Rng) -> Self {
         let signed = |rng: &mut Rng, bound: u64| rng.below(2 * bound + 1) as i64 - bound as i64;
         let clock = Clock { offset: signed(rng, swarm.skew), drift_ppm: signed(rng, swarm.drift_ppm) };
@@ -123,17 +119,13 @@ impl Node {
 }
 
 impl Node {
-    /// Takes up the rows that it has now.
-    ///
-    /// # Errors
-    ///
-    /// They are of a feature level that its build does not know.
+    /// Rebuilds the in-memory state from the rows. Fails if their feature level is too high for the node's build.
     pub fn restore(&mut self) -> Result<(), scheduler::store::StoreError> {
         self.dues.restore(&self.store)?;
         self.machine.restored(&self.store)
     }
 
-    /// Entries of the present term that are on their way.
+    /// Returns the number of entries of the current term that are in flight.
     #[must_use]
     pub fn under_way(&self) -> usize {
         self.submitted.values().filter(|submitted| submitted.term == self.member.term).count()
@@ -147,20 +139,20 @@ fn is_snooze(payload: &Bytes, place: usize) -> bool {
     matches!(kind, Some(Kind::Retry(retry)) if retry.snooze)
 }
 
-/// The state machine of a build.
+/// Creates the state machine of a build.
 fn machine_of(build: u32) -> Machine<Composed> {
     Machine::of_build(Composed { changed: Changed { build } }, build)
 }
 
 impl World {
-    /// A node's process begins: with what survived, and nothing else.
+    /// Starts a node's process from its durable state.
     pub fn boot(&mut self, number: usize) {
         let now = self.now();
         let files = self.rows_in_files(number);
         let node = &mut self.nodes[number];
         node.up = true;
         node.paused_until = 0;
-        // A node that was never up has nothing to read again.
+        // On the first boot there is nothing to recover.
         if node.boot > 0 {
             (node.store, node.applied) = match &files {
                 Some((rows, index)) => ((**rows).clone(), *index),
@@ -184,13 +176,13 @@ impl World {
         self.at_node(now + 30 * MS, number, NodeEvent::Sample);
     }
 
-    /// It dies. What it knew and had not written is gone; whoever talked to it finds out.
+    /// Crashes a node. Its volatile state is lost, and its connections break.
     pub fn crash(&mut self, number: usize, power_lost: bool) {
         if !self.nodes[number].up {
             return;
         }
         self.coverage.crashes += 1;
-        // From here on it says nothing any more.
+        // Mark the node as down first, so that it sends no more responses.
         self.nodes[number].up = false;
         self.end_term(number);
         let node = &mut self.nodes[number];
@@ -210,21 +202,21 @@ impl World {
         self.cut_streams_of_node(number);
     }
 
-    /// It comes back.
+    /// Restarts a crashed node, unless its replica has halted.
     pub fn start(&mut self, number: usize) {
         if !self.nodes[number].up && self.nodes[number].halted.is_none() {
             self.boot(number);
         }
     }
 
-    /// Reads the other nodes' clocks, where it can.
+    /// Samples the clocks and feature levels of the other nodes that are reachable.
     pub fn sample_clocks(&mut self, number: usize) {
         let now = self.now();
         let mono = self.nodes[number].clock.mono_duration(now);
         for other in (0..self.nodes.len()).filter(|&other| other != number) {
             let there = &self.nodes[other];
             if there.up && there.paused_until <= now && self.net.is_joined(number, other) {
-                // Half of a round trip is only about the way back.
+                // Add an error, because half of a round trip only approximates the delay of the response.
                 let error = self.rng.below(4 * MS);
                 let wall = there.clock.wall(self.epoch, now.saturating_sub(error));
                 let level = there.build;
@@ -237,7 +229,7 @@ impl World {
         self.at_node(at, number, NodeEvent::Sample);
     }
 
-    /// Applies what is committed and written here.
+    /// Applies the entries that are committed and in this node's log.
     pub fn apply(&mut self, number: usize) {
         loop {
             let node = &self.nodes[number];
@@ -251,7 +243,7 @@ impl World {
                 batch.push((index, entry.term, entry.payload.clone()));
             }
             let Some(&(last, term, _)) = batch.last() else { return };
-            // Entries may share a write; what they come to may not depend on that.
+            // Randomly apply entries in one write or separately. The result must be the same.
             let together = batch.len() > 1 && self.rng.coin();
             let size = if together { batch.len() } else { 1 };
             for part in batch.chunks(size) {
@@ -266,11 +258,7 @@ impl World {
         }
     }
 
-    /// Applies entries in one write.
-    ///
-    /// # Errors
-    ///
-    /// Why the state machine does not go on.
+    /// Applies entries in one write. Returns the reason as an error if the state machine halts.
     pub fn apply_part(&mut self, number: usize, part: &[(u64, u64, Option<Bytes>)]) -> Result<(), String> {
         let now = self.now();
         let node = &mut self.nodes[number];
@@ -312,7 +300,7 @@ impl World {
         let watermark = applied.watermark;
         let fed = self.nodes[number].dues.take_in(applied, |_, _| ());
         match self.seat(number) {
-            // The replica takes them to whoever proposed the entry.
+            // With openraft, the replica passes the replies to the proposer.
             Some(seat) => drop(seat.replies.insert(index, (watermark, replies))),
             None => self.answer_submitted(number, index, watermark, replies),
         }
@@ -322,9 +310,9 @@ impl World {
     fn after_apply(&mut self, number: usize, at: (u64, u64)) {
         self.count_slots(number);
         let node = &mut self.nodes[number];
-        // A checkpoint may not be ahead of the log it goes on from.
+        // A checkpoint must not be ahead of the durable log.
         if at.0 - node.checkpoint.at.0 >= self.swarm.checkpoint_every && at.0 <= node.member.log.synced() {
-            // What a compaction drops is judged by the checkpoint before.
+            // Simulate a compaction. It decides what to drop by the marks of the previous checkpoint.
             if self.rng.coin()
                 && let Ok(marks) = retention::marks(&*node.checkpoint.rows)
             {
@@ -338,7 +326,7 @@ impl World {
         self.propose_soon(number);
     }
 
-    /// Begins to count the slots of the wheel that are about to be entered.
+    /// Starts counting the rows of the wheel slots that must be split next.
     pub fn count_slots(&mut self, number: usize) {
         for counting in self.nodes[number].dues.begin_splits() {
             match counting.count(&self.nodes[number].store) {
@@ -353,7 +341,7 @@ impl World {
         }
     }
 
-    /// A slot has been counted.
+    /// Finishes the split of a wheel slot, and checks that the wheel agrees with the rows.
     pub fn counted(&mut self, number: usize, counting: Counting, counts: Counts) {
         let Some(drift) = self.nodes[number].dues.finish_split(counting, counts) else {
             self.coverage.stale_counts += 1;
@@ -368,7 +356,7 @@ impl World {
         self.propose_soon(number);
     }
 
-    /// A snapshot takes the place of what a replica had.
+    /// Replaces a replica's state with a snapshot.
     pub fn install(&mut self, number: usize, at: (u64, u64), rows: Rows) {
         self.coverage.snapshots += 1;
         let mut store = (*rows).clone();
@@ -388,7 +376,7 @@ impl World {
         self.count_slots(number);
     }
 
-    /// Counts what an entry shows to have been met.
+    /// Records the attempts that an applied entry counted, and updates the coverage.
     fn met(&mut self, number: usize, index: u64, payload: &Bytes, applied: &Applied) {
         let coverage = &mut self.coverage;
         for (place, reply) in applied.replies.iter().enumerate() {

@@ -1,4 +1,5 @@
-//! A term of leadership: runs the queue of `leader`, stamps its entries, and serves reads. It stands for the server's partition and proposer tasks.
+//! Replaces the server's partition and proposer tasks. During a term of leadership, runs the queue of the `leader`
+//! crate, timestamps entries, and serves reads.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,78 +22,75 @@ use crate::swarm::NODES;
 use crate::wire;
 use crate::world::{Ask, Call, NodeEvent, Said, World};
 
-/// The server's defaults, but entries linger from two commands on: a run has few callers.
+/// The server's defaults, except that two commands are enough to make entries linger, because a run has few callers.
 pub const LIMITS: Limits =
     Limits { entry_bytes_max: 256 << 10, outstanding_max: 3, queue_bytes_max: 32 << 20, busy_commands: 2 };
-/// A term waits so long at its start for clocks that agree.
+/// The maximum time for which a new leader waits for a majority of clocks to agree.
 const AGREE_WITHIN: Micros = 1_000 * MS;
-/// The clock is looked at again after this, since clocks may be set and others may agree meanwhile.
+/// The maximum time until the proposer reads the clock again, because clocks may jump or come to agree.
 pub const LOOK_AGAIN: Micros = 1_000 * MS;
 
-/// Who is told what a command came to.
+/// The receiver of a command's reply.
 #[derive(Clone, Debug)]
 pub enum ReplyTo {
-    /// A try of a caller, which waits until then.
+    /// One attempt of a caller's call.
     Caller {
-        /// Which caller.
         caller: usize,
-        /// Its call.
+        /// The number of the call.
         number: u64,
-        /// Its try.
         attempt: u32,
-        /// Nobody waits after this.
+        /// The deadline of the attempt.
         until: Micros,
     },
     /// The dispatcher of the term.
     Dispatcher(Proposal),
 }
 
-/// An entry on its way.
+/// A proposed entry that is not decided yet.
 #[derive(Debug)]
 pub struct Submitted {
-    /// In which term.
     pub term: u64,
-    /// When it was made.
+    /// The time of the proposal.
     pub began: Duration,
-    /// Whose commands it holds, in order.
+    /// The receivers of its commands' replies, in order.
     pub to: Vec<ReplyTo>,
 }
 
-/// A read that waits for a majority to say that nobody else leads.
+/// A read that waits for a majority to confirm the node's leadership.
 #[derive(Debug)]
 pub struct PendingRead {
     call: Call,
-    /// By the node's own clock: a majority must have been asked after this.
+    /// A majority must acknowledge a message sent at or after this time, on the node's own clock.
     asked: Micros,
-    /// Everything up to here must have been applied.
+    /// The index that must be applied first.
     index: u64,
     expires: Micros,
 }
 
-/// What a node needs while it leads and is ready.
+/// The state of a leader that is ready to serve.
 #[derive(Debug)]
 pub struct Office {
-    /// Its term.
     pub term: u64,
     rules: TimeRules,
-    /// Why moments counted from now are refused, while they are.
+    /// Whether replicated time is held because the clocks disagree. Relative due times are then rejected.
     hold: bool,
-    /// Until then it waits for clocks that agree.
+    /// The deadline of the initial wait for the clocks to agree.
     agree_until: Option<Micros>,
-    /// The only alarm of the proposer that counts.
+    /// The number of the proposer's current timer. Timers with other numbers are stale.
     alarm: u64,
-    /// Where executors are served.
+    /// The dispatcher, once it has started.
     pub desk: Option<Desk>,
 }
 
 impl World {
-    /// The node was elected: commands are taken, and once it has applied what earlier terms left it begins.
+    /// Handles a won election. The node queues commands, and starts serving once it has applied the entries of earlier
+    /// terms.
     pub fn elected(&mut self, number: usize) {
         self.nodes[number].office = None;
         self.confirmed(number);
     }
 
-    /// A majority has answered, or something was applied: what waited for that goes on.
+    /// Continues the work that waited for a majority's acknowledgement or for an applied entry.
     pub fn confirmed(&mut self, number: usize) {
         self.open_office(number);
         self.serve_reads(number);
@@ -111,7 +109,7 @@ impl World {
         self.begin_office(number, term);
     }
 
-    /// The node has applied what earlier terms left, and begins.
+    /// Starts serving a term. The node must have applied the entries of earlier terms.
     pub fn begin_office(&mut self, number: usize, term: u64) {
         let now = self.now();
         let node = &mut self.nodes[number];
@@ -123,7 +121,7 @@ impl World {
         self.propose_soon(number);
     }
 
-    /// The newest readings of other clocks go to the rules.
+    /// Passes the newest samples of the other nodes' clocks to the time rules.
     pub fn sampled(&mut self, number: usize) {
         let node = &mut self.nodes[number];
         if let Some(office) = &mut node.office {
@@ -133,7 +131,7 @@ impl World {
         }
     }
 
-    /// The moment for an entry proposed now; the term must have begun.
+    /// Returns the timestamp for an entry that is proposed now. The node must be serving its term.
     pub fn stamp(&mut self, number: usize) -> Timestamp {
         let now = self.now();
         let node = &mut self.nodes[number];
@@ -145,13 +143,14 @@ impl World {
         if planted::is(Bug::TimeStepsBack) { reading.wall } else { stamp.time }
     }
 
-    /// How long until entries may be stamped with this moment; zero when they may.
+    /// Returns the time until entries can have the timestamp `at`, but at most [`LOOK_AGAIN`]. Returns zero if they can
+    /// now.
     pub fn until(&mut self, number: usize, at: Timestamp) -> Micros {
         let left = at.since(self.stamp(number)).as_millis() * MS;
         self.nodes[number].clock.lasts(left.min(LOOK_AGAIN))
     }
 
-    /// The proposer looks at once.
+    /// Wakes the proposer immediately.
     pub fn propose_soon(&mut self, number: usize) {
         self.propose_in(number, 0);
     }
@@ -165,7 +164,7 @@ impl World {
         }
     }
 
-    /// The proposer looks: at what waits, and at the time.
+    /// Runs the proposer: proposes the queued commands, or an empty entry if a trigger is due.
     pub fn propose_alarm(&mut self, number: usize, alarm: u64) {
         if self.nodes[number].office.as_ref().is_none_or(|office| office.alarm != alarm) {
             return;
@@ -180,7 +179,7 @@ impl World {
         }
         let now = self.elapsed();
         let node = &self.nodes[number];
-        // One is on its way, whose application wakes the proposer.
+        // An entry is in flight, and applying it wakes the proposer again.
         if node.under_way() > 0 {
             return;
         }
@@ -199,18 +198,18 @@ impl World {
                 self.propose_in(number, 5 * MS);
             }
         } else if let Some(wait) = bare.into_iter().chain(lingers).min() {
-            // A microsecond more, so that a clock that is read in milliseconds has come there.
+            // Add a microsecond, so that a clock with millisecond resolution has reached the time.
             self.propose_in(number, wait + 1);
         }
     }
 
-    /// The monotonic clock of queues and floors.
+    /// Returns the monotonic time for the proposal queue and for raising floors.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         Duration::from_micros(self.now())
     }
 
-    /// Whether the clocks agree, or have been waited for long enough; then the term has begun.
+    /// Returns whether the clocks agree or the wait for them has ended. The first time it does, starts the dispatcher.
     fn agreed(&mut self, number: usize) -> bool {
         let Some(until) = self.nodes[number].office.as_ref().and_then(|office| office.agree_until) else { return true };
         self.stamp(number);
@@ -224,18 +223,18 @@ impl World {
             return false;
         }
         if office.hold && fresh {
-            // Nothing is pending that a wrong clock could fire, and a time near 1970 is of no use to anybody.
+            // The partition is new, so a wrong clock cannot fire anything early, and a time near 1970 would be useless.
             office.rules.accept(Reading { wall, mono });
             office.hold = false;
         }
         office.agree_until = None;
-        // The dispatcher is a thread of its own, which takes its time to begin.
+        // In the server the dispatcher is a separate thread, so it starts after a delay.
         let at = now + self.rng.below(10 * MS);
         self.at_node(at, number, NodeEvent::Dispatch(term));
         true
     }
 
-    /// Takes what makes the next entry, if it is time for one.
+    /// Takes the commands of the next entry from the queue, if an entry is ready.
     fn take(&mut self, number: usize) -> Option<Vec<Waiting<ReplyTo>>> {
         let (now, elapsed) = (self.now(), self.elapsed());
         let node = &mut self.nodes[number];
@@ -244,7 +243,7 @@ impl World {
         node.queue.next(elapsed, under_way)
     }
 
-    /// Proposes an entry; false when the log does not take it, and its commands are refused.
+    /// Proposes an entry. If the log does not accept it, rejects its commands and returns false.
     fn submit(&mut self, number: usize, batch: Vec<Waiting<ReplyTo>>) -> bool {
         let time = self.stamp(number);
         let (mut commands, to): (Vec<Commands>, Vec<ReplyTo>) =
@@ -272,16 +271,16 @@ impl World {
         true
     }
 
-    /// An entry was applied: whoever waited for it is answered.
+    /// Sends the replies of an applied entry, if this node proposed it.
     pub fn answer_submitted(&mut self, number: usize, index: u64, time: Timestamp, replies: Vec<Reply>) {
-        // An entry made elsewhere may have the place of one made here: then that one is gone, and so is this term.
+        // If another leader's entry replaced this node's at that index, the term has ended and `submitted` was cleared.
         let Some(submitted) = self.nodes[number].submitted.remove(&index) else { return };
         let now = self.elapsed();
         self.nodes[number].queue.decided(now, submitted.began, submitted.to.len());
         self.answer_all(number, index, time, submitted.to, replies);
     }
 
-    /// Tells everybody what the commands of an entry came to.
+    /// Sends each reply of an entry to its receiver.
     pub fn answer_all(&mut self, number: usize, index: u64, time: Timestamp, to: Vec<ReplyTo>, replies: Vec<Reply>) {
         for (to, reply) in to.into_iter().zip(replies) {
             match to {
@@ -294,7 +293,7 @@ impl World {
         }
     }
 
-    /// Tells whoever waits that nothing came of it, as far as this node knows.
+    /// Reports a failed proposal to its caller or to the dispatcher.
     pub fn refuse(&mut self, number: usize, to: ReplyTo, error: client::Error) {
         match to {
             ReplyTo::Caller { caller, number: call, attempt, .. } => {
@@ -304,12 +303,12 @@ impl World {
         }
     }
 
-    /// The node leads no more: nothing waits any longer.
+    /// Ends a node's leadership, and fails its waiting proposals and reads.
     pub fn end_term(&mut self, number: usize) {
         let leader = self.nodes[number].member.leader.filter(|&leader| leader != number);
         let node = &mut self.nodes[number];
         let office = node.office.take();
-        // A replica tells what became of each proposal, sooner or later, unless its process is gone.
+        // An openraft replica eventually reports the outcome of each proposal, unless its process has crashed.
         let told = self.cluster.is_some() && node.up;
         let submitted = if told { BTreeMap::new() } else { std::mem::take(&mut node.submitted) };
         let queue = node.queue.clear();
@@ -339,15 +338,16 @@ impl World {
         }
     }
 
-    /// A command of the dispatcher.
+    /// Queues a command of the dispatcher.
     pub fn propose_internal(&mut self, number: usize, kind: Kind, proposal: Proposal) {
         self.nodes[number].queue.push(Commands::of(kind), ReplyTo::Dispatcher(proposal));
     }
 
-    /// A call reaches a node.
+    /// Handles a call that arrives at a node.
     pub fn called(&mut self, number: usize, call: Call) {
         if !self.nodes[number].up || self.nodes[number].halted.is_some() {
-            // A process that is gone refuses connections, where it can be reached.
+            // A node that is down refuses the connection. The caller sees that only if the network delivers the
+            // refusal.
             let error =
                 client::Error::Disconnected { endpoint: crate::world::endpoint(number), message: "refused".into() };
             return self.answer_caller(number, call.caller, call.number, call.attempt, Err(error));
@@ -412,7 +412,7 @@ impl World {
         let node = &mut self.nodes[number];
         let Some(leading) = &node.member.leads else { return };
         let asked = node.clock.mono(now);
-        // What earlier terms committed is known to be so once an entry of this one is.
+        // The commit index covers earlier terms only once an entry of this term is committed.
         let index = node.member.commit.max(leading.first_index);
         let expires = now + node.clock.lasts(2 * ELECTION_MAX);
         node.reads.push(PendingRead { call, asked, index, expires });
@@ -433,7 +433,7 @@ impl World {
         }
     }
 
-    /// What a call that reads finds.
+    /// Reads a trigger or a gift from the node's rows.
     pub fn look(&mut self, number: usize, ask: &Ask) -> Result<Said, client::Error> {
         if let Ask::Gift(id) = ask {
             return self.look_at_gift(number, id);
@@ -458,7 +458,7 @@ impl World {
         }
     }
 
-    /// Reads that have waited too long for a majority are refused.
+    /// Rejects the reads that have waited too long for a majority.
     pub fn expire_reads(&mut self, number: usize) {
         let now = self.now();
         let node = &mut self.nodes[number];

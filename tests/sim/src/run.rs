@@ -1,4 +1,4 @@
-//! One run: faults and load, then rest, then judgement.
+//! The phases of one run: load and faults, healing and settling, and the final checks.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -11,23 +11,21 @@ use crate::rng::Rng;
 use crate::swarm::Swarm;
 use crate::world::{About, World};
 
-/// Coming to rest may take this much longer than planned.
+/// The maximum additional time for the cluster to settle after the planned end.
 const REST_MAX: Micros = 60 * SECOND;
 
-/// What became of a run.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Its seed.
     pub seed: u64,
     /// Hash of everything that happened.
     pub trace: u64,
-    /// What it met.
     pub coverage: Coverage,
-    /// Promises that were broken: the checker, and what it saw.
+    /// The violations, as (promise, detail).
     pub violations: Vec<(String, String)>,
 }
 
-/// Runs a seed with this agreeing on the log.
+/// Runs a seed with the given consensus implementation.
 #[must_use]
 pub fn run_as(agreement: Agreement, seed: u64) -> Outcome {
     match agreement {
@@ -36,7 +34,7 @@ pub fn run_as(agreement: Agreement, seed: u64) -> Outcome {
     }
 }
 
-/// Runs a seed with the setting that belongs to it.
+/// Runs a seed with the simplified Raft, and with settings generated from the seed.
 #[must_use]
 pub fn run(seed: u64) -> Outcome {
     let mut rng = Rng::new(seed);
@@ -44,31 +42,31 @@ pub fn run(seed: u64) -> Outcome {
     run_with(seed, swarm, rng)
 }
 
-/// Runs a seed with openraft, with the settings that belong to it.
+/// Runs a seed with openraft, and with settings generated from the seed.
 #[must_use]
 pub fn run_openraft(seed: u64) -> Outcome {
-    // Other dice than those of the same seed without it: the two are different runs anyway.
+    // Invert the seed to get other random numbers than without openraft. The two runs would differ anyway.
     let mut rng = Rng::new(!seed);
     let swarm = Swarm::new(&mut rng.fork());
     let setting = Setting::new(&mut rng.fork());
     run_in(seed, swarm, Some(setting), rng)
 }
 
-/// Runs a seed with a setting of one's own.
+/// Runs a seed with the given settings.
 #[must_use]
 pub fn run_with(seed: u64, swarm: Swarm, rng: Rng) -> Outcome {
     run_in(seed, swarm, None, rng)
 }
 
 fn run_in(seed: u64, swarm: Swarm, setting: Option<Setting>, rng: Rng) -> Outcome {
-    // An assertion of the core that fails is a finding like any other.
+    // A failed assertion in the code under test is reported like any other violation.
     let ran = catch_unwind(AssertUnwindSafe(|| {
         let mut world = World::new(seed, swarm, setting, rng);
         live(&mut world);
         let violations = audit::judge(&mut world);
         Outcome { seed, trace: world.trace.value(), coverage: world.coverage, violations }
     }));
-    // What a run leaves, also one that panicked, must not meet the next.
+    // Clear the runtime, even after a panic, so that no task survives into the next run.
     runtime::clear();
     ran.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
@@ -81,7 +79,7 @@ fn live(world: &mut World) {
     let quiet_at = world.swarm.quiet_at;
     world.run_until(quiet_at);
     world.heal();
-    // Callers end what they have begun, and then somebody resumes what was paused.
+    // Let the callers finish their calls, and then resume the paused topic.
     world.run_until(quiet_at + 12 * SECOND);
     if !world.callers.is_empty() && world.topics.is_none() {
         let ask = world.callers[0].resume();

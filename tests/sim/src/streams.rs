@@ -1,11 +1,11 @@
-//! Streams between executors and nodes: in order, or broken.
+//! Streams between executors and nodes. A stream delivers its messages in order until it breaks.
 
 use proto::v1;
 
 use crate::events::{MS, Micros};
 use crate::world::{Event, Stream, World};
 
-/// Who sent into a link that is cut finds out within this.
+/// The maximum time until each end notices that a stream has broken.
 const NOTICED_WITHIN: Micros = 4_000 * MS;
 /// A segment that takes longer than this may let a lease expire although the executor acts in time.
 const PROMPT: Micros = 50 * MS;
@@ -19,7 +19,7 @@ impl Stream {
 }
 
 impl World {
-    /// An executor opens a stream; returns its number.
+    /// Opens a stream from an executor to a node, and returns its number.
     pub fn open_stream(&mut self, worker: usize, id: u64, node: usize) -> u64 {
         self.streams_made += 1;
         let stream = Stream {
@@ -37,7 +37,7 @@ impl World {
         self.streams_made
     }
 
-    /// Sends to the node.
+    /// Sends a message to the node.
     pub fn send_up(&mut self, number: u64, request: v1::WorkRequest) {
         let now = self.now();
         let Some(stream) = self.streams.get(&number) else { return };
@@ -55,7 +55,7 @@ impl World {
         }
     }
 
-    /// Sends to the executor.
+    /// Sends a message to the executor.
     pub fn send_down(&mut self, number: u64, message: v1::work_response::Message) {
         let now = self.now();
         let Some(stream) = self.streams.get(&number) else { return };
@@ -76,7 +76,7 @@ impl World {
         }
     }
 
-    /// Nothing sent from here on arrives; both ends find out, each in its own time.
+    /// Breaks a stream. Later messages are lost, and each end notices after its own random delay.
     pub fn break_stream(&mut self, number: u64) {
         let now = self.now();
         let Some(stream) = self.streams.get_mut(&number) else { return };
@@ -91,7 +91,7 @@ impl World {
         self.queue.at(at, Event::Broken(number));
     }
 
-    /// The executor hangs up.
+    /// Closes a stream from the executor's side.
     pub fn hang_up(&mut self, number: u64) {
         let now = self.now();
         let Some(stream) = self.streams.get_mut(&number) else { return };
@@ -103,7 +103,7 @@ impl World {
         self.queue.at(at, Event::HungUp(number));
     }
 
-    /// A node died: the other ends of its streams find out.
+    /// Breaks the streams of a crashed node.
     pub fn cut_streams_of_node(&mut self, node: usize) {
         let boot = self.nodes[node].boot;
         let of_node = self.streams.iter().filter(|(_, stream)| stream.node == node && stream.node_boot < boot);
@@ -112,7 +112,7 @@ impl World {
         }
     }
 
-    /// An executor died: the nodes it talked to find out.
+    /// Breaks the streams of an executor that has crashed or exited.
     pub fn cut_streams_of_worker(&mut self, worker: usize) {
         let of_worker = self.streams.iter().filter(|(_, stream)| stream.worker == worker);
         for number in of_worker.map(|(number, _)| *number).collect::<Vec<_>>() {

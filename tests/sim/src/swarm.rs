@@ -1,50 +1,51 @@
-//! What a seed is made of: which faults are on, how strong they are, how many executors and callers there are.
+//! The random settings of a run (swarm testing): which faults are enabled, how severe they are, and how many executors
+//! and callers there are.
 
 use crate::events::{MS, Micros, SECOND};
 use crate::net::Weather;
 use crate::rng::Rng;
 
-/// Replicas. The product's clusters are of three.
+/// The number of nodes, as in a normal production cluster.
 pub const NODES: usize = 3;
 
-/// The setting of one run. Faults that are always all on hide each other's effects, so each is on in some seeds only.
+/// The settings of one run. Each fault is enabled in only some seeds, because faults can mask each other's effects.
 #[derive(Clone, Debug)]
 pub struct Swarm {
-    /// Executors.
+    /// The number of executors.
     pub workers: usize,
-    /// Sequential callers.
+    /// The number of callers. Each makes one call at a time.
     pub callers: usize,
     /// Mean pause of a caller between two calls.
     pub pause: Micros,
-    /// Faults and load end here.
+    /// The time at which faults and load end.
     pub quiet_at: Micros,
-    /// The run ends here.
+    /// The planned end of the run.
     pub end: Micros,
-    /// Mean time between two faults; `None`: none happen.
+    /// The mean time between faults, or `None` for no faults.
     pub fault_every: Option<Micros>,
-    /// Faults that may happen, with their weights.
+    /// The enabled faults, with their weights.
     pub faults: Vec<(FaultKind, u32)>,
-    /// How links behave until it is quiet.
+    /// The network conditions until `quiet_at`.
     pub weather: Weather,
-    /// How long a sync of the log takes at least,
+    /// The minimum duration of a log sync.
     pub sync: Micros,
-    /// and how much longer at most.
+    /// The maximum random time that is added to a sync.
     pub sync_jitter: Micros,
-    /// Time of day may be wrong by this much on any node, in either direction, and on one node by any amount.
+    /// The maximum wall-clock error, in either direction. One node at a time may exceed it.
     pub skew: Micros,
-    /// Clocks may run this much faster or slower, in millionths.
+    /// The maximum drift of a monotonic clock, in parts per million.
     pub drift_ppm: u64,
-    /// A node takes a checkpoint after so many entries,
+    /// The number of entries between checkpoints.
     pub checkpoint_every: u64,
-    /// and keeps so many entries before it in its log.
+    /// The number of entries that the log keeps before a checkpoint.
     pub keep: u64,
-    /// A dispatcher hears of applied entries up to this late.
+    /// The maximum delay until the dispatcher is notified of an applied entry.
     pub feed_lag: Micros,
-    /// So many in a million handlers say "again",
+    /// Handlers per million that ask for a retry.
     pub retry_ppm: u32,
-    /// "never",
+    /// Handlers per million that fail permanently.
     pub fail_ppm: u32,
-    /// or nothing at all.
+    /// Handlers per million that hang.
     pub hang_ppm: u32,
     /// Handlers per million that snooze.
     pub snooze_ppm: u32,
@@ -52,54 +53,53 @@ pub struct Swarm {
     pub slow_ppm: u32,
     /// Calls per million that abort a trigger or retry it now.
     pub control_ppm: u32,
-    /// Handlers an executor runs at once, and deliveries it holds for each.
+    /// The number of handlers that an executor runs at once. It accepts twice as many deliveries.
     pub concurrency: usize,
-    /// A handler takes up to this long.
+    /// The maximum duration of an ordinary handler.
     pub work: Micros,
-    /// So many in a million triggers are due with a whole second, together with many others.
+    /// Triggers per million whose due time is rounded up to a whole second, so that many are due together.
     pub herd_ppm: u32,
-    /// Nodes pass calls on rather than say who leads.
+    /// Whether a follower forwards calls to the leader, instead of redirecting the caller.
     pub forwarding: bool,
-    /// Topics are paused, resumed and limited on the way.
+    /// Whether the first caller pauses, resumes and limits topics during the run.
     pub topics_change: bool,
-    /// How wrong replicated time may be, in microseconds. 0: by not one millisecond.
+    /// The allowed error of replicated time, in microseconds. With 0, it must be exact to the millisecond.
     pub clock_error: Micros,
 }
 
-/// What the nemesis may do.
+/// A kind of fault that the nemesis can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
-    /// A node's process dies and comes back.
+    /// A node's process crashes and restarts.
     Kill,
-    /// A node loses its power: what was not synced is gone.
+    /// A node loses power, and may lose unsynced data.
     PowerCut,
-    /// All nodes lose their power at once.
+    /// All nodes lose power at once.
     Blackout,
-    /// A node stops for a while, and goes on not knowing.
+    /// A node's process is paused for a while, and resumes without noticing.
     Pause,
     /// A node is cut off from the other nodes.
     Isolate,
-    /// A node is cut off from everybody.
+    /// A node is cut off from all nodes, callers and executors.
     Unplug,
     /// A link works in one direction only.
     OneWay,
     /// The leader is cut off from the other nodes, but not from clients and executors.
     LeaderAlone,
-    /// A clock is set.
+    /// A node's wall clock jumps.
     ClockStep,
-    /// All machines slept: every clock jumps ahead by minutes to hours.
+    /// All machines are suspended: every wall clock jumps ahead by 10 seconds to 90 minutes.
     Sleep,
-    /// An executor dies and comes back.
+    /// An executor crashes and restarts.
     WorkerKill,
     /// A stream between an executor and a node breaks.
     Reset,
     /// A disk gets slow for a while.
     SlowDisk,
-    /// An executor is asked to stop, finishes its running work, exits and comes back.
+    /// An executor is asked to stop, finishes its running work, exits and restarts.
     WorkerStop,
 }
 
-/// Every fault there is.
 pub const FAULTS: [FaultKind; 14] = [
     FaultKind::Kill,
     FaultKind::PowerCut,
@@ -118,7 +118,7 @@ pub const FAULTS: [FaultKind; 14] = [
 ];
 
 impl Swarm {
-    /// The setting of a seed.
+    /// Generates random settings.
     pub fn new(rng: &mut Rng) -> Self {
         let clocks = rng.chance(400_000);
         let mut faults = Vec::new();
@@ -165,13 +165,13 @@ impl Swarm {
             herd_ppm: if rng.coin() { 500_000 } else { 0 },
             forwarding: rng.coin(),
             topics_change: rng.coin(),
-            // A majority is never wrong by more than `skew`; the one that may be agrees with them within 500 ms, and
-            // without anybody to agree with time goes on at the pace of a clock that drifts.
+            // A majority of clocks is never off by more than `skew`. The remaining clock is used only if it agrees with
+            // them within 500 ms. Without such agreement, time advances at the rate of a drifting monotonic clock.
             clock_error: if clocks { 3 * SECOND } else { 0 },
         }
     }
 
-    /// Nobody calls and nothing fails: what a run must not be mistaken for.
+    /// Returns settings without callers and faults, for testing that such a run counts as vacuous.
     #[must_use]
     pub fn idle() -> Self {
         let mut idle = Swarm::new(&mut Rng::new(1));

@@ -1,11 +1,11 @@
-//! Many seeds, and what they came to together.
+//! Runs many seeds and combines their results.
 
 use std::time::{Duration, Instant};
 
 use crate::coverage::{Agreement, Coverage};
 use crate::run::{self, Outcome};
 
-/// One seed in so many is run twice, to see that it is the same run.
+/// Returns the interval at which seeds are run twice, to check determinism.
 fn again_every(agreement: Agreement) -> u64 {
     match agreement {
         Agreement::Ideal => 100,
@@ -13,27 +13,26 @@ fn again_every(agreement: Agreement) -> u64 {
     }
 }
 
-/// What many runs came to.
+/// The combined result of many runs.
 #[derive(Clone, Debug, Default)]
 pub struct Sweep {
-    /// What agreed on the log.
+    /// The consensus implementation.
     pub agreement: Agreement,
     /// Seeds run.
     pub seeds: u64,
     /// Seeds run twice.
     pub again: u64,
-    /// What they met together.
+    /// The sum of the runs' coverage.
     pub coverage: Coverage,
-    /// Those that failed.
+    /// The runs with violations.
     pub failed: Vec<Outcome>,
-    /// Seeds that were not the same the second time.
+    /// Seeds whose second run differed from the first.
     pub unequal: Vec<u64>,
-    /// How long it took.
     pub took: Duration,
 }
 
 impl Sweep {
-    /// Runs seeds from `first` on.
+    /// Runs `seeds` seeds from `first` on, and passes each outcome to `told`.
     #[must_use]
     pub fn run(agreement: Agreement, first: u64, seeds: u64, mut told: impl FnMut(&Outcome)) -> Self {
         let began = Instant::now();
@@ -57,7 +56,7 @@ impl Sweep {
         sweep
     }
 
-    /// Why the sweep is not to be believed or not to be accepted; empty when all is well.
+    /// Returns the reasons why the sweep fails: violations, nondeterminism or too little coverage.
     #[must_use]
     pub fn problems(&self) -> Vec<String> {
         let mut problems: Vec<String> = self

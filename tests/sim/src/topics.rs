@@ -1,6 +1,8 @@
-//! Topics whose every setting changes at random while work is under way, in two of eight seeds, and the pace they keep.
+//! Changes all topic settings at random while work is in flight, in two of every eight seeds, and checks the topics'
+//! rates.
 //!
-//! That none of them stands still is judged at the end: by then each may go on at some pace, and what is due has to be done.
+//! At the end of the run, every topic is resumed and its rate is raised if it is too low. All due triggers must then
+//! fire.
 
 use std::collections::BTreeMap;
 
@@ -17,59 +19,59 @@ use crate::swarm::Swarm;
 use crate::worker::TOPICS;
 use crate::world::{About, Ask, CallerEvent, Event, World};
 
-/// The promise that [`World::watch_pace`] watches over.
+/// The promise that [`World::watch_pace`] checks.
 pub const PACE: &str = "a topic keeps to its rate";
-/// The promise that [`World::held_back`] is asked about at the end.
+/// The promise that [`World::held_back`] checks at the end of a run.
 pub const STANDING: &str = "no topic stands still";
-/// Versions of settings begin here: after those of the callers.
+/// The base of this workload's settings versions. It is higher than the versions that other callers use.
 const FIRST_VERSION: u64 = 1_000;
 /// Rates, in thousandths of a trigger per second.
 const RATES: [u64; 6] = [0, 0, 500, 3_000, 10_000, 30_000];
-/// The least rate at the end, so that a backlog goes down in time.
+/// The minimum rate at the end of a run, so that a backlog drains in time.
 const RATE_AT_LAST: u64 = 10_000;
-/// A day: what is judged at the end has to be there to be read.
+/// The unit of the retentions. They are long, so that triggers are still readable for the final checks.
 const DAY_MS: u64 = 86_400_000;
 
-/// Who changes settings, and what was seen of how fast topics go.
+/// The state of the caller that changes settings, and the observed rates of the topics.
 #[derive(Debug)]
 pub struct Topics {
-    /// Place among the callers.
+    /// The index of that caller.
     operator: usize,
     dice: Rng,
     version: u64,
-    /// The last entry looked at.
+    /// The index of the last entry that was checked.
     seen: u64,
     paces: BTreeMap<TopicId, Pace>,
-    /// Topics that went too fast.
+    /// The violations of rate limits.
     pub broken: Vec<String>,
 }
 
-/// A topic since it got its settings.
+/// The progress of a topic since its settings last changed.
 #[derive(Debug)]
 struct Pace {
-    /// Of its settings.
+    /// The version of the settings.
     version: u64,
     since: Micros,
-    /// The newest term of then.
+    /// The newest term at the time of the change.
     term: u64,
-    /// How far each lane was let go, by class.
+    /// The released mark of each lane, by class.
     released: [Option<Position>; 5],
-    /// Rows that the rate has let fire.
+    /// The number of triggers that the rate limit has released.
     fired: u64,
 }
 
-/// Whether settings change at random in this seed.
+/// Returns whether settings change at random in this seed.
 #[must_use]
 pub fn change(seed: u64) -> bool {
     seed % 8 >= 6
 }
 
 impl Topics {
-    /// What there is of them in a run with this many other callers.
+    /// Returns this workload for a seed, or `None` if the seed does not have it.
     #[must_use]
     pub fn of(seed: u64, swarm: &Swarm) -> Option<Box<Topics>> {
         (change(seed) && swarm.callers > 0).then(|| {
-            // Dice of its own, so that the other seeds are what they were, those with a name among them.
+            // Use a separate generator, so that this workload does not change the runs of other seeds.
             let dice = Rng::new(seed ^ 0x0074_6f70_6963_7321);
             let (operator, version) = (swarm.callers, FIRST_VERSION);
             Box::new(Topics { operator, dice, version, seen: 0, paces: BTreeMap::new(), broken: Vec::new() })
@@ -102,8 +104,8 @@ impl Topics {
         self.set(topic, settings)
     }
 
-    /// Lets the next topic go on at last that may not, or hardly. Nothing else changes: what stands still for another
-    /// reason is not woken by this.
+    /// Returns a request that resumes the namespace, or the next topic that is paused or too slow. It changes no other
+    /// setting, so that it does not wake a topic that is stuck for another reason.
     fn let_go(&mut self, machine: &Machine<Composed>) -> Option<Ask> {
         if machine.topics().iter().any(|topic| topic.namespace_paused) {
             return Some(self.set_namespace(false));
@@ -141,7 +143,7 @@ impl Topics {
 }
 
 impl World {
-    /// Whoever changes settings begins.
+    /// Schedules the first change of settings.
     pub fn plan_settings(&mut self) {
         if let Some(topics) = &mut self.topics {
             let (at, operator) = (topics.dice.below(5_000 * MS), topics.operator);
@@ -149,7 +151,7 @@ impl World {
         }
     }
 
-    /// The next call of whoever changes settings; false when that is not this caller.
+    /// Makes the next call of the caller that changes settings. Returns false for any other caller.
     pub fn change_setting(&mut self, caller: usize) -> bool {
         let (now, quiet) = (self.now(), self.quiet);
         let Some(topics) = self.topics.as_mut().filter(|topics| topics.operator == caller) else { return false };
@@ -173,13 +175,13 @@ impl World {
         true
     }
 
-    /// What became of a command of the dispatcher is known this much later than what its entry changed.
+    /// Returns the delay between applying one of the dispatcher's commands and notifying it of the decision.
     pub fn decision_lag(&mut self) -> Micros {
         let Some(topics) = &mut self.topics else { return 0 };
         if topics.dice.coin() { topics.dice.below(5 * MS) } else { 0 }
     }
 
-    /// A node has applied entries up to this one: whoever sees them first looks how fast topics go.
+    /// Checks the topics' rates after a node has applied entries up to `index`, unless another node did so first.
     pub fn watch_pace(&mut self, number: usize, index: u64) {
         let (now, term) = (self.now(), self.nodes.iter().map(|node| node.member.term).max().unwrap_or(0));
         let Some(topics) = self.topics.as_mut().filter(|topics| topics.seen < index) else { return };
@@ -206,8 +208,8 @@ impl World {
                 }
             }
             pace.released = released;
-            // Clocks count up to a twentieth more. Each term begins with a bucket of its own, and what was taken from one
-            // may have been on its way for each lane.
+            // Allow 5 % for clock drift. Each term starts with a new token bucket, and each of the five lanes may have
+            // had one bucket's worth of releases in flight.
             let bucket = (rate / 10_000).max(1);
             let may = rate * (now - pace.since) / MS / 1_000_000 * 21 / 20 + (1 + term - pace.term) * 5 * bucket + 1;
             if pace.fired > may && topics.broken.len() < 20 {
@@ -217,7 +219,7 @@ impl World {
         }
     }
 
-    /// A topic in which something is due and held back, and how it is set.
+    /// Describes a topic that has due triggers that have not fired, if there is one.
     #[must_use]
     pub fn held_back(&self, leader: usize) -> Option<String> {
         self.topics.as_ref()?;

@@ -1,5 +1,7 @@
-//! Nodes of two builds in one cluster: in every eighth seed they are exchanged one by one, at any moment, and in some of these one
-//! never is. Apply does different things at the two levels, in the way business domains are to do it.
+//! Rolling upgrades. In every eighth seed, nodes are upgraded one by one at random times. In some of these seeds, one
+//! node is never upgraded.
+//!
+//! A test domain behaves differently at the old and the new feature level, in the way that business domains must.
 
 use bytes::Bytes;
 use leader::entry::Commands;
@@ -18,15 +20,15 @@ use crate::world::{Event, NodeEvent, World};
 
 /// The feature level of the builds that nodes are upgraded to, and of all nodes of the other seeds.
 pub const NEW: u32 = FEATURE_LEVEL;
-/// Namespace of the commands that show which level is in force.
+/// The namespace of the test domain's commands.
 pub const NAMESPACE: &str = "upgrade";
-/// How long an exchange takes.
+/// The downtime of a node during its upgrade.
 const AWAY: Micros = 300 * MS;
 
-/// What changed between the two: which row is written.
+/// The test domain. The row that it writes depends on the feature level in force.
 #[derive(Clone, Copy, Debug)]
 pub struct Changed {
-    /// The level the build knows, which apply must not look at.
+    /// The feature level of the node's build. Apply must not depend on it; only an injected bug does.
     pub build: u32,
 }
 
@@ -45,10 +47,10 @@ pub fn old(seed: u64) -> u32 {
     if seed % 16 == 1 { LEVEL_CORRECTED } else { LEVEL_FIRST }
 }
 
-/// When each node is exchanged; `None`: never.
+/// Returns the time of each node's upgrade (`None` for never), or `None` if the seed has no upgrade.
 #[must_use]
 pub fn plan(seed: u64) -> Option<[Option<Micros>; NODES]> {
-    // Dice of its own, so that the other seeds are what they were, those with a name among them.
+    // Use a separate generator, so that this workload does not change the runs of other seeds.
     (seed % 8 == 1).then(|| {
         let mut dice = Rng::new(seed ^ 0x0075_7067_7261_6465);
         let mut at = [(); NODES].map(|()| Some(dice.between(2, 26) * SECOND));
@@ -60,7 +62,7 @@ pub fn plan(seed: u64) -> Option<[Option<Micros>; NODES]> {
 }
 
 impl World {
-    /// Plans the exchanges of a seed.
+    /// Schedules the upgrades of a seed.
     pub fn plan_upgrade(&mut self, seed: u64) {
         let Some(plan) = plan(seed) else { return };
         for (node, at) in plan.into_iter().enumerate() {
@@ -70,7 +72,7 @@ impl World {
         }
     }
 
-    /// A node is stopped and started with the new build; one that is down comes back with it.
+    /// Restarts a node with the new build. A node that is already down gets the new build when it restarts.
     pub fn exchange(&mut self, node: usize) {
         self.coverage.builds_exchanged += 1;
         self.nodes[node].build = NEW;
@@ -81,7 +83,8 @@ impl World {
         }
     }
 
-    /// The level at which a leader writes, and what it adds to its entry so that levels matter.
+    /// Returns the feature level of a leader's next entry and, in runs with upgrades, a command of the test domain to
+    /// add.
     pub fn write_at_level(&mut self, number: usize) -> (u32, Option<Commands>) {
         if !self.upgrades {
             return (NEW, None);

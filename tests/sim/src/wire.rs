@@ -1,4 +1,5 @@
-//! Between the core and the public protocol: what the server's `convert` and `status` do for the calls made here.
+//! Converts between the scheduler's types and the public protocol, as the server does, for the calls that the
+//! simulation makes.
 
 use std::time::Duration;
 
@@ -19,14 +20,14 @@ use tonic::Code;
 
 use crate::world::{Said, endpoint};
 
-/// A moment as the protocol writes it.
+/// Converts a timestamp to its message.
 #[must_use]
 pub fn moment(at: Timestamp) -> prost_types::Timestamp {
     let ms = at.as_millis();
     prost_types::Timestamp { seconds: (ms / 1_000) as i64, nanos: (ms % 1_000) as i32 * 1_000_000 }
 }
 
-/// Checksum of a payload and labels as commands and rows hold them.
+/// Returns the checksum of the payload and labels of a command or row.
 #[must_use]
 pub fn content(payload: &[u8], labels: &[Label]) -> u32 {
     checksum(payload, labels.iter().map(|label| (label.key.as_str(), label.value.as_str())))
@@ -47,7 +48,7 @@ fn token_of(token: Option<v1::FencingToken>) -> Token {
     token.map_or_else(Token::default, |token| Token { epoch: token.epoch, term: token.term, counter: token.counter })
 }
 
-/// Work, as an executor gets it.
+/// Converts a delivery to its message.
 #[must_use]
 pub fn delivery(delivery: Delivery) -> v1::Delivery {
     let Delivery { topic, row, token: fencing, lease, first, .. } = delivery;
@@ -80,7 +81,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
     }
 }
 
-/// What the node itself makes of a trigger whose payload is the command that completes it.
+/// Returns the outcome of an internal trigger, whose payload is the command that completes it.
 #[must_use]
 pub fn run_internal(delivery: Delivery) -> Outcome {
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
@@ -97,7 +98,7 @@ pub fn run_internal(delivery: Delivery) -> Outcome {
     }
 }
 
-/// A hello, as the dispatcher takes it.
+/// Converts an executor's hello for the dispatcher.
 #[must_use]
 pub fn hello(hello: v1::Hello) -> Hello {
     Hello {
@@ -113,7 +114,7 @@ pub fn hello(hello: v1::Hello) -> Hello {
     }
 }
 
-/// A lease an executor names.
+/// Converts a lease from its message.
 #[must_use]
 pub fn held(lease: v1::HeldLease) -> HeldLease {
     HeldLease {
@@ -125,7 +126,7 @@ pub fn held(lease: v1::HeldLease) -> HeldLease {
     }
 }
 
-/// A lease, as an executor names it.
+/// Converts a lease to its message.
 #[must_use]
 pub fn lease(lease: HeldLease) -> v1::HeldLease {
     v1::HeldLease {
@@ -137,7 +138,7 @@ pub fn lease(lease: HeldLease) -> v1::HeldLease {
     }
 }
 
-/// The answer to an extension.
+/// Converts the result of a lease extension to its message.
 #[must_use]
 pub fn extended(extended: Extended) -> v1::ExtendResults {
     v1::ExtendResults {
@@ -146,11 +147,8 @@ pub fn extended(extended: Extended) -> v1::ExtendResults {
     }
 }
 
-/// What became of a delivery, as an executor reports it.
-///
-/// # Errors
-///
-/// What the server expects of it.
+/// Converts an executor's report for the dispatcher. Fails, with a description of what is expected, if the server would
+/// reject the report.
 pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
     use v1::delivery_outcome::Outcome as Given;
     let result = match outcome.outcome {
@@ -184,7 +182,7 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
     })
 }
 
-/// What came of a trigger: here a result is the command itself.
+/// Converts the result of a successful handler. In the simulation, the result is the encoded domain command itself.
 fn done(trigger: &str, result: Option<prost_types::Any>) -> Result<Done, String> {
     let Some(result) = result else {
         return match results::is_needed(trigger) {
@@ -197,7 +195,7 @@ fn done(trigger: &str, result: Option<prost_types::Any>) -> Result<Done, String>
     results::done(trigger, kind).map_err(|expected| format!("{trigger}: {expected}"))
 }
 
-/// What an outcome came to, as an executor gets it.
+/// Converts the verdict on a report to its message.
 #[must_use]
 pub fn result(result: OutcomeResult) -> v1::OutcomeResult {
     let (verdict, error) = match result.verdict {
@@ -218,7 +216,7 @@ pub fn result(result: OutcomeResult) -> v1::OutcomeResult {
     }
 }
 
-/// A receipt.
+/// Converts a receipt to its message.
 #[must_use]
 pub fn receipt(receipt: &Receipt) -> v1::Receipt {
     v1::Receipt {
@@ -249,25 +247,17 @@ pub fn receipt(receipt: &Receipt) -> v1::Receipt {
     }
 }
 
-/// The reply to a command, as its caller sees it.
-///
-/// # Errors
-///
-/// The refusal.
+/// Converts the reply to a command into the response or error that its caller sees.
 pub fn said(reply: Reply) -> Result<Said, Error> {
     match reply {
-        // A rule of a domain, which its callers read in the domain's own words.
+        // A business rejection is passed on as a reply, which the caller decodes with the domain's types.
         Reply::Refused(Refusal::Business(_)) => Ok(Said::Decided(reply)),
         Reply::Refused(refusal) => Err(refused(&refusal)),
         reply => Ok(Said::Decided(reply)),
     }
 }
 
-/// The result of an abort, as its caller sees it.
-///
-/// # Errors
-///
-/// The refusal.
+/// Converts the result of an abort into the response or error that its caller sees.
 pub fn aborted(result: OutcomeResult) -> Result<Said, Error> {
     match (result.verdict, result.receipt) {
         (Verdict::NotFound, _) => Err(refused(&Refusal::NotFound)),
@@ -303,25 +293,25 @@ fn error(code: Code, reason: Reason, message: String, leader: Option<usize>, ret
     Error::Refused(Box::new(Refused { code, reason, message, metadata, fields: vec![], retry_after, receipt: None }))
 }
 
-/// Another node leads.
+/// Returns the error for a node that is not the leader.
 #[must_use]
 pub fn not_leader(leader: Option<usize>) -> Error {
     error(Code::Unavailable, Reason::NotLeader, "another node leads".into(), leader, Some(50))
 }
 
-/// No majority answers.
+/// Returns the error for a leader that cannot reach a majority.
 #[must_use]
 pub fn no_quorum() -> Error {
     error(Code::Unavailable, Reason::NoQuorum, "no majority of replicas can be reached".into(), None, Some(200))
 }
 
-/// Leadership was lost on the way.
+/// Returns the error for a proposal whose leader lost its leadership before the decision.
 #[must_use]
 pub fn outcome_unknown() -> Error {
     error(Code::Unavailable, Reason::OutcomeUnknown, "leadership was lost".into(), None, Some(50))
 }
 
-/// Time is held.
+/// Returns the error for a relative due time while replicated time is held.
 #[must_use]
 pub fn clock_held() -> Error {
     error(Code::Unavailable, Reason::ClockHeld, "no majority of clocks agrees".into(), None, Some(1_000))

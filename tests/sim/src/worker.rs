@@ -1,5 +1,5 @@
-//! An executor: the runtime's own engine, handlers that work, fail, hang or die with the process, and what they did to
-//! the outside world.
+//! Simulated executors. Each runs the real engine, with handlers that succeed, fail, snooze, hang or crash with the
+//! process. The handlers' side effects are recorded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,50 +20,50 @@ use crate::rng::Rng;
 use crate::swarm::{NODES, Swarm};
 use crate::world::{Event as Happens, NodeEvent, WorkerEvent, World, duration, endpoint, micros, node_at};
 
-/// Topics that executors ask for.
+/// The topics that executors subscribe to.
 pub const TOPICS: [&str; 5] = ["mail", "push", "bulk", "limited", "brief"];
-/// An executor that asks who leads waits so long for one node.
+/// The timeout for asking one node for the leader.
 const ASK: Micros = 700 * MS;
 /// An executor that was asked to stop is killed after this time.
 const STOP_MAX: Micros = 5_000 * MS;
 
-/// A handler at work.
+/// A running handler.
 #[derive(Debug)]
 struct Working {
     key: Key,
     generation: u64,
     outcome: Outcome,
-    /// It snoozes for this time instead of reporting `outcome`.
+    /// If set, the handler snoozes for this time instead of reporting `outcome`.
     snooze: Option<Duration>,
-    /// It reported before it did anything.
+    /// Whether the handler reported success before its side effect (an injected bug).
     reported: bool,
 }
 
 /// One executor.
 #[derive(Debug)]
 pub struct Worker {
-    /// Counts its lives.
+    /// The boot number, which increases with each crash or exit.
     pub boot: u32,
-    /// Its process runs.
+    /// Whether the process is running.
     pub up: bool,
     number: usize,
     seed: u64,
     gifts: bool,
     began: Micros,
-    /// Set while it stops gracefully: the time for which it stays away.
+    /// Set during a graceful stop: the downtime after the exit.
     stopping: Option<Micros>,
     engine: Engine,
-    /// Streams by the engine's names.
+    /// The world's stream numbers, by the engine's stream ids.
     streams: BTreeMap<u64, u64>,
     works: BTreeMap<u64, Working>,
-    /// Those of the gift business.
+    /// The running jobs of gifts and sales.
     pub jobs: BTreeMap<u64, Job>,
-    /// The only alarm that counts, and when it rings.
+    /// The number and time of the current timer. Timers with other numbers are stale.
     alarm: (u64, Micros),
 }
 
 impl Worker {
-    /// An executor that has just begun; with `gifts` it does the work of the gift business too.
+    /// Creates a running executor. With `gifts`, it also serves the topics of gifts and sales.
     pub fn new(number: usize, swarm: &Swarm, gifts: bool, rng: &mut Rng) -> Self {
         let (seed, concurrency) = (rng.draw(), swarm.concurrency);
         Worker {
@@ -82,7 +82,6 @@ impl Worker {
         }
     }
 
-    /// Name it goes by.
     #[must_use]
     pub fn name(&self) -> String {
         format!("e{}", self.number)
@@ -90,7 +89,7 @@ impl Worker {
 }
 
 fn engine(number: usize, concurrency: usize, gifts: bool, seed: u64) -> Engine {
-    // The last one does not ask for everything, so that shards have different owners by topic.
+    // The fourth executor omits one topic, so that the shards of different topics have different owners.
     let topics = TOPICS.iter().filter(|topic| number != 3 || **topic != "bulk");
     let topics = topics.chain(gifts::TOPICS.iter().filter(|_| gifts));
     Engine::new(Settings {
@@ -106,12 +105,12 @@ fn engine(number: usize, concurrency: usize, gifts: bool, seed: u64) -> Engine {
 }
 
 impl World {
-    /// Calls the engine, now.
+    /// Runs the engine without an event.
     pub fn wake_worker(&mut self, number: usize) {
         self.tell_worker(number, None);
     }
 
-    /// Tells the engine something, and does what it says.
+    /// Passes an event to the engine, and carries out the actions that it returns.
     pub fn tell_worker(&mut self, number: usize, event: Option<Event>) {
         let now = self.now();
         let worker = &mut self.workers[number];
@@ -137,7 +136,6 @@ impl World {
         }
     }
 
-    /// Something happens to an executor.
     pub fn worker_event(&mut self, number: usize, event: WorkerEvent) {
         match event {
             WorkerEvent::Wake(alarm) => {
@@ -161,7 +159,7 @@ impl World {
             WorkerEvent::Start => {
                 let now = self.now();
                 let worker = &mut self.workers[number];
-                // Whoever mends everything starts it too.
+                // Healing may already have restarted it.
                 if worker.up {
                     return;
                 }
@@ -174,7 +172,7 @@ impl World {
         }
     }
 
-    /// Its process dies. What it did is done; what it knew of that is gone.
+    /// Crashes an executor. Its side effects remain, but its memory of them is lost.
     pub fn crash_worker(&mut self, number: usize) {
         if self.workers[number].up {
             self.coverage.workers_killed += 1;
@@ -182,7 +180,7 @@ impl World {
         }
     }
 
-    /// Asks an executor to stop, as SIGTERM does. It comes back `away` after its exit.
+    /// Asks an executor to stop, as SIGTERM does. It restarts `away` after its exit.
     pub fn stop_worker(&mut self, number: usize, away: Micros) {
         let deadline = self.now() + STOP_MAX;
         let worker = &mut self.workers[number];
@@ -248,7 +246,7 @@ impl World {
         }
     }
 
-    /// Any node is asked, and another if that one does not say.
+    /// Asks the nodes for the leader, starting with a random one, until one responds.
     fn ask_leaders(&mut self, number: usize) {
         let now = self.now();
         let address = self.worker_address(number);
@@ -280,7 +278,7 @@ impl World {
         let quiet = self.quiet;
         let (retry, fail, hang) =
             if quiet { (0, 0, 0) } else { (self.swarm.retry_ppm, self.swarm.fail_ppm, self.swarm.hang_ppm) };
-        // What kills every handler ends as a dead letter.
+        // A poison trigger fails on every attempt, and ends as a dead letter.
         let poison = delivery.id.ends_with("-poison");
         let outcome = match () {
             () if poison || self.rng.chance(retry) => {
@@ -363,7 +361,7 @@ impl World {
         self.record(Recorded::Completion(completion));
     }
 
-    /// A segment of a stream reaches its executor.
+    /// Handles a stream message that arrives at an executor.
     pub fn stream_down(&mut self, number: u64, message: v1::WorkResponse) {
         let Some(stream) = self.streams.get(&number) else { return };
         let (worker, boot, id) = (stream.worker, stream.worker_boot, stream.id);
@@ -377,7 +375,7 @@ impl World {
         }
     }
 
-    /// The executor's end of a stream learns that it is over.
+    /// Handles the end of a stream on the executor's side.
     pub fn stream_broken(&mut self, number: u64) {
         let Some(stream) = self.streams.get(&number) else { return };
         let (worker, boot, id) = (stream.worker, stream.worker_boot, stream.id);
@@ -386,7 +384,7 @@ impl World {
         }
     }
 
-    /// A node is told that it may begin to live again.
+    /// Schedules the restart of a node.
     pub fn restart_node(&mut self, number: usize, at: Micros) {
         self.at_node(at, number, NodeEvent::Start);
     }

@@ -1,4 +1,4 @@
-//! The world of a run: everything there is, and everything that can happen.
+//! The complete state of a run, the types of its events, and the event loop.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,157 +37,155 @@ use crate::topics::Topics;
 use crate::upgrade;
 use crate::worker::Worker;
 
-/// A run of more events than this goes round in circles: most have some tens of thousands.
+/// A run with this many events is considered stuck in a loop. Most runs have a few tens of thousands.
 const EVENTS_MAX: u64 = 3_000_000;
 
-/// What happens.
+/// An event of the simulation. Nodes, callers and executors are identified by index, and streams by number.
 #[derive(Debug)]
 pub enum Event {
-    /// To a node, in the life it had when this was set off.
+    /// A local event of a node: (node, boot number, event). It is dropped if the node has crashed since.
     Node(usize, u32, NodeEvent),
-    /// A datagram from another node reaches a node, whichever life it lives.
+    /// A message of the simplified Raft arrives: (from, to, message). It also reaches a node that has restarted since.
     Peer(usize, usize, Message),
-    /// What a replica sends reaches its node, over the connection with this number.
+    /// An openraft frame arrives over the connection with this number.
     Frame(Lane, u64, Box<Frame>),
-    /// What a connection holds up is sent again: forth, or back.
+    /// A connection retransmits its blocked frames: (connection, is the return direction, connection number).
     Stuck(lines::Name, bool, u64),
     /// A call reaches a node.
     Call(usize, Box<Call>),
-    /// A segment of a stream reaches its node.
+    /// A stream message reaches its node.
     Up(u64, v1::WorkRequest),
-    /// A segment of a stream reaches its executor.
+    /// A stream message reaches its executor.
     Down(u64, v1::WorkResponse),
-    /// The node's end of a stream learns that it is over.
+    /// The node notices that a stream has ended.
     HungUp(u64),
-    /// The executor's end of a stream learns that it is over.
+    /// The executor notices that a stream has ended.
     Broken(u64),
-    /// To a caller.
+    /// An event of a caller.
     Caller(usize, CallerEvent),
-    /// To an executor, in the life it had.
+    /// An event of an executor: (executor, boot number, event). It is dropped if the executor has exited since.
     Worker(usize, u32, WorkerEvent),
-    /// A request reaches a provider outside.
+    /// A request reaches an external provider.
     Provider(u64),
-    /// Something breaks.
+    /// The nemesis injects a fault.
     Fault,
-    /// Something breaks for replicas.
+    /// A fault that targets openraft is injected.
     Trouble(Trouble),
-    /// Something is mended.
+    /// A fault ends, a node is upgraded, or all machines are suspended.
     Relief(Relief),
 }
 
-/// What happens to a node by itself.
+/// A local event of a node.
 #[derive(Debug)]
 pub enum NodeEvent {
-    /// It may be time to stand for election.
+    /// The election timer expires.
     Election,
-    /// The leader of this term says that it is there.
+    /// The leader of this term sends a heartbeat.
     Heartbeat(u64),
-    /// A sync is through.
+    /// A log sync completes.
     Synced((u64, u64)),
-    /// Other clocks are read.
+    /// The node samples the other nodes' clocks.
     Sample,
-    /// The proposer looks again; the number says which of its alarms this is.
+    /// The proposer's timer with this number expires.
     Propose(u64),
-    /// The dispatcher works; as above.
+    /// The dispatcher's timer with this number expires.
     Turn(u64),
-    /// Its dispatcher begins to listen.
+    /// The dispatcher of this term starts.
     Dispatch(u64),
-    /// A slot of the wheel with this number has been counted.
+    /// The count of a wheel slot's rows completes.
     Counted(Counting, Counts),
-    /// Reads that wait too long are refused.
+    /// Reads that have waited too long are rejected.
     ReadsExpire,
-    /// A hello has waited long enough for somebody to lead.
+    /// The hello on this stream has waited too long for a leader.
     HelloExpires(u64),
-    /// It comes back after a crash.
+    /// The node restarts after a crash.
     Start,
-    /// To its replica.
+    /// An event of the node's openraft replica.
     Raft(Happening),
 }
 
-/// What happens to a caller.
+/// An event of a caller.
 #[derive(Debug)]
 pub enum CallerEvent {
-    /// It makes its next call.
+    /// The caller makes its next call.
     Next,
-    /// A try is answered.
+    /// A response arrives: (call, attempt, response).
     Answer(u64, u32, Result<Said, client::Error>),
-    /// A try takes too long.
+    /// An attempt times out: (call, attempt).
     TimeOut(u64, u32),
-    /// The next try.
+    /// The call with this number is retried.
     Again(u64),
-    /// A node told who leads: endpoint, or empty, and term.
+    /// A node reports the leader: (endpoint, term). The endpoint is empty if it knows no leader.
     Leaders(String, u64),
 }
 
-/// What happens to an executor.
+/// An event of an executor.
 #[derive(Debug)]
 pub enum WorkerEvent {
-    /// The engine is to be called.
+    /// The engine's timer with this number expires.
     Wake(u64),
-    /// A handler is through.
+    /// A handler finishes.
     Done(u64),
-    /// Who leads, as a node knows it; `None` when no node told in time.
+    /// A node reports the leader's endpoint and term. `None` if no node responded in time.
     Leaders(Option<(String, u64)>),
-    /// A provider answered a step of a piece of work, or did not.
+    /// A provider call of a job ends: (job, step, response).
     Provider(u64, u64, Provided),
-    /// A pause in a piece of work is over.
+    /// A pause of a job ends: (job, step).
     Rested(u64, u64),
-    /// Its process exits after a request to stop, and comes back after this time.
+    /// The process exits after a request to stop, and restarts after this time.
     Exit(Micros),
-    /// It comes back after a crash.
+    /// The process restarts.
     Start,
 }
 
-/// What a call is about.
+/// The subject of a call, which determines how its outcome is recorded.
 #[derive(Clone, Debug)]
 pub enum About {
-    /// Nothing that is recorded.
+    /// The call is not recorded.
     Nothing,
-    /// A trigger, and what the history calls it.
+    /// A trigger, and the request as the history records it.
     Trigger(Key, Request),
-    /// A gift, and what its record calls it.
+    /// A gift, and the request as the gift history records it.
     Gift(Key, checkers::gifts::history::Request),
     /// A sale.
     Sale(sales::Asked),
-    /// A step of an executor's work.
+    /// A step of an executor's job.
     Work(Asker),
 }
 
-/// A unary call on its way.
+/// A unary call in flight.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// Who called, its call and its try.
+    /// The index of the caller.
     pub caller: usize,
-    /// Which of its calls.
+    /// The number of the call among the caller's calls.
     pub number: u64,
-    /// Which try of it.
     pub attempt: u32,
-    /// What is asked.
     pub ask: Ask,
-    /// Nobody waits any more after this.
+    /// The deadline of the attempt.
     pub until: Micros,
-    /// It was passed on by another node already.
+    /// Whether another node has already forwarded the call.
     pub passed_on: bool,
 }
 
-/// What can be asked.
+/// The request of a call.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "most are the large one")]
 pub enum Ask {
-    /// That the log decides something.
+    /// Propose a command.
     Decide(Kind),
-    /// What a trigger is like: namespace and id.
+    /// Read a trigger: (namespace, id).
     Get(String, String),
-    /// What a gift is like.
+    /// Read a gift.
     Gift(String),
-    /// Who leads.
+    /// Ask for the leader.
     Leaders,
 }
 
-/// What is answered.
+/// The response to a call.
 #[derive(Clone, Debug)]
 pub enum Said {
-    /// By the log.
+    /// The state machine's reply to a command.
     Decided(Reply),
     /// A trigger, if there is one.
     View(Option<Box<TriggerView>>),
@@ -195,110 +193,103 @@ pub enum Said {
     Gift(Option<Box<domain::gift::Gift>>),
 }
 
-/// A stream between an executor and a node: what is sent arrives in order, or it and all after it do not.
+/// A stream between an executor and a node. Messages arrive in order. If one is lost, all later ones are lost too.
 #[derive(Debug)]
 pub struct Stream {
-    /// Whose.
     pub worker: usize,
-    /// In which of its lives.
+    /// The executor's boot number when the stream was opened.
     pub worker_boot: u32,
-    /// As its engine calls it.
+    /// The stream's id in the executor's engine.
     pub id: u64,
-    /// With whom.
     pub node: usize,
-    /// In which of its lives.
+    /// The node's boot number when the stream was opened.
     pub node_boot: u32,
-    /// When the last segment to the node arrives,
+    /// The arrival time of the last message to the node.
     pub up_at: Micros,
-    /// and the last to the executor.
+    /// The arrival time of the last message to the executor.
     pub down_at: Micros,
     /// The time at which the last segment that was held up gets through.
     pub slow_until: Micros,
-    /// Nothing arrives any more.
+    /// Whether the stream has broken.
     pub broken: bool,
 }
 
-/// Everything.
+/// The complete state of a run.
 #[derive(Debug)]
 pub struct World {
-    /// Where its dice came from.
     pub seed: u64,
-    /// What it is made of.
+    /// The run's settings.
     pub swarm: Swarm,
-    /// What is to happen.
+    /// The future events.
     pub queue: Queue<Event>,
-    /// Dice of the parts; the load and the nemesis have their own.
+    /// The general random number generator. Callers, the network and the nemesis have their own.
     pub rng: Rng,
-    /// Dice of the nemesis.
+    /// The random number generator of the nemesis.
     pub fate: Rng,
-    /// Links.
     pub net: Net,
-    /// True time of day at the beginning, in microseconds, and what was slept since.
+    /// The true wall-clock time at the start of the run plus all suspensions since, in microseconds.
     pub epoch: Micros,
-    /// Replicas.
     pub nodes: Vec<Node>,
-    /// What agrees, when it is openraft; `None`: the log of [`crate::log`] does.
+    /// The openraft replicas, or `None` if the run uses [`crate::log`].
     pub cluster: Option<Box<Cluster>>,
-    /// Nodes are exchanged on the way.
+    /// Whether nodes are upgraded during the run.
     pub upgrades: bool,
-    /// What there is of gifts, in a run that has them.
+    /// The gift workload, if the run has it. Runs with sales also use its providers.
     pub gifts: Option<Box<Gifts>>,
-    /// What there is of a sale, in a run that has one.
+    /// The sales workload, if the run has it.
     pub sales: Option<Box<Sales>>,
-    /// Who changes the settings of topics, in a run that has somebody for it.
+    /// The workload that changes topic settings, if the run has it.
     pub topics: Option<Box<Topics>>,
     /// Executors.
     pub workers: Vec<Worker>,
-    /// Callers.
     pub callers: Vec<Caller>,
     /// Streams by number.
     pub streams: BTreeMap<u64, Stream>,
     /// Number of the newest stream.
     pub streams_made: u64,
-    /// Disks are this much slower.
+    /// The additional sync latency of each node's disk.
     pub slow: [Micros; NODES],
-    /// Faults and load are over.
+    /// Whether faults and load have ended.
     pub quiet: bool,
-    /// Events so far.
+    /// The number of events so far.
     pub happened: u64,
-    /// What clients and executors saw.
+    /// The observations of callers and executors.
     pub history: History,
-    /// What replicas wrote.
+    /// The digests of the replicas' writes.
     pub applied: Vec<replicas::Applied>,
-    /// Failed attempts that entries counted, as each replica tells it.
+    /// The failed attempts and snoozes that entries decided, as reported by each replica.
     pub counted: Vec<attempts::Counted>,
     /// Terms of committed entries by index.
     pub committed: BTreeMap<u64, u64>,
-    /// What handlers did.
+    /// The handlers' side effects.
     pub ledger: Vec<effects::Effect>,
-    /// The way of each delivery to its handler.
+    /// The progress of each delivery to its handler.
     pub handovers: Handovers,
     /// The first delivery that exceeded the rate of its topic.
     pub rate_exceeded: Option<String>,
-    /// What was broken that no history shows.
+    /// Violations that the history cannot show.
     pub broken: Vec<String>,
-    /// What was met.
     pub coverage: Coverage,
     /// Hash of everything that happened.
     pub trace: Trace,
 }
 
 impl World {
-    /// The world of a seed with a setting, at its beginning.
+    /// Creates the world of a seed, boots its nodes, and schedules the first events.
     #[must_use]
     pub fn new(seed: u64, swarm: Swarm, setting: Option<Setting>, mut rng: Rng) -> Self {
         let mut swarm = swarm;
         gifts::adapt(seed, &mut swarm);
         sales::adapt(seed, &mut swarm);
         let weather = swarm.weather;
-        // Executors that work for gifts call the cluster too: theirs are the callers after the others.
+        // Executors call the cluster for gift jobs. They use additional callers, which follow the ordinary ones.
         let clerks = if gifts::has_gifts(seed) { swarm.workers * swarm.concurrency } else { 0 };
         let topics = Topics::of(seed, &swarm);
-        // And somebody who changes the settings of topics, in some seeds instead of the first caller.
+        // In some seeds, one more caller changes topic settings, and the first caller then does not.
         swarm.topics_change &= topics.is_none();
         let callers = swarm.callers + clerks + usize::from(topics.is_some());
         let net = Net::new(weather, NODES + callers + swarm.workers, rng.fork());
-        // A while before an hour ends, so that slots of every size are entered.
+        // Start shortly before the end of an hour, so that the wheel enters slots of every size.
         let hour = 3_600_000_000;
         let epoch = 500_000 * hour - rng.below(90_000_000);
         let mut fate = rng.fork();
@@ -362,18 +353,18 @@ impl World {
         world
     }
 
-    /// The present.
+    /// Returns the current virtual time.
     pub fn now(&self) -> Micros {
         self.queue.now()
     }
 
-    /// The present as the recorder's clock shows it, in microseconds. It is ahead of true time by the error that is
-    /// granted, so that what is early by more than that is early here.
+    /// Returns the time on the recorder's clock, in microseconds. That clock is ahead of true time by the allowed clock
+    /// error, so the checkers report only events that are early by more than that.
     pub fn recorded_us(&self) -> i64 {
         (self.epoch + self.now() + self.swarm.clock_error) as i64
     }
 
-    /// True time of day in milliseconds.
+    /// Returns the true wall-clock time, in milliseconds.
     pub fn true_ms(&self) -> u64 {
         (self.epoch + self.now()) / 1_000
     }
@@ -383,7 +374,7 @@ impl World {
         self.history.push(event);
     }
 
-    /// Lets everything happen that is to happen by `end`.
+    /// Runs all events that are due by `end`.
     pub fn run_until(&mut self, end: Micros) {
         while let Some(event) = self.queue.next(end) {
             self.happened += 1;
@@ -482,7 +473,7 @@ impl World {
         }
     }
 
-    /// When a node that is stopped goes on.
+    /// Returns the time at which a paused node resumes, or `None` if it is not paused.
     fn asleep(&self, node: usize) -> Option<Micros> {
         let until = self.nodes[node].paused_until;
         (until > self.now()).then_some(until)
@@ -506,13 +497,13 @@ impl World {
         }
     }
 
-    /// Lets something happen to a node in the life it has.
+    /// Schedules an event for a node's current boot.
     pub fn at_node(&mut self, at: Micros, node: usize, event: NodeEvent) {
         let boot = self.nodes[node].boot;
         self.queue.at(at, Event::Node(node, boot, event));
     }
 
-    /// Sends a datagram, or two.
+    /// Sends a datagram, which may be lost or duplicated.
     pub fn send(&mut self, from: Address, to: Address, event: impl Fn() -> Event) {
         let arrivals = self.net.send(self.now(), from, to);
         for at in [arrivals.first, arrivals.second].into_iter().flatten() {
@@ -531,17 +522,15 @@ impl World {
         }
     }
 
-    /// Address of a caller.
     pub fn caller_address(&self, caller: usize) -> Address {
         NODES + caller
     }
 
-    /// Address of an executor.
     pub fn worker_address(&self, worker: usize) -> Address {
         NODES + self.callers.len() + worker
     }
 
-    /// Something is wrong that no history shows.
+    /// Records a violation that the history cannot show. Only the first 20 are kept.
     pub fn broke(&mut self, what: String) {
         if self.broken.len() < 20 {
             self.broken.push(what);
@@ -549,29 +538,29 @@ impl World {
     }
 }
 
-/// Name under which a node is reached.
+/// Returns the endpoint of a node.
 #[must_use]
 pub fn endpoint(node: usize) -> String {
     format!("http://n{node}")
 }
 
-/// The node that is reached under a name.
+/// Returns the node that has this endpoint.
 #[must_use]
 pub fn node_at(endpoint: &str) -> Option<usize> {
     endpoint.strip_prefix("http://n")?.parse().ok().filter(|node| *node < NODES)
 }
 
-/// A length of time as the pure parts of client and executor take it.
+/// Converts virtual time to a `Duration`, which the client's and the executor's code takes.
 #[must_use]
 pub fn duration(micros: Micros) -> Duration {
     Duration::from_micros(micros)
 }
 
-/// The other way round.
+/// Converts a `Duration` to virtual time.
 #[must_use]
 pub fn micros(duration: Duration) -> Micros {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Rows of a replica at a moment.
+/// An immutable copy of a replica's rows.
 pub type Rows = Arc<scheduler::memory::MemoryStore>;

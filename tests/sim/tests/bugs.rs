@@ -1,11 +1,11 @@
-//! Every planted mistake is found by a checker that is there to find it, within a bounded number of seeds.
+//! Tests that each injected bug is detected by its intended checker within a bounded number of seeds.
 #![cfg(feature = "planted-bugs")]
 
 use scheduler::planted::Bug;
 use sim::bugs::{PLANTED, hunt};
 use sim::coverage::Agreement;
 
-/// What ten seconds of one core are good for.
+/// About as many seeds as one core runs in ten seconds.
 const SEEDS_MAX: u64 = 500;
 
 fn is_found(agreement: Agreement, bug: Bug) {
@@ -24,7 +24,7 @@ macro_rules! found {
             }
         )+
 
-        /// Red when a mistake is added and has no test.
+        /// Fails if a new bug has no test.
         #[test]
         fn every_mistake_has_a_test() {
             let tested = [$((Agreement::$agreement, Bug::$bug)),+];

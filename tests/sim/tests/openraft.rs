@@ -1,10 +1,10 @@
-//! A short sweep with openraft, and its determinism.
+//! Runs a short sweep with openraft, and tests that runs are deterministic.
 
 use sim::coverage::Agreement;
 use sim::run;
 use sim::sweep::Sweep;
 
-/// Every promise and every rule of Raft is kept, and enough is met to believe it.
+/// Fails if a promise or a safety property of Raft is broken, or if the sweep covers too little.
 #[test]
 fn a_sweep_breaks_nothing_and_is_not_vacuous() {
     let sweep = Sweep::run(Agreement::Openraft, 1, 300, |_| ());
@@ -12,7 +12,7 @@ fn a_sweep_breaks_nothing_and_is_not_vacuous() {
     assert_eq!((sweep.seeds, sweep.again), (300, 15));
 }
 
-/// Red when anything looks at a clock, an address or the order of a hash map, openraft included.
+/// Fails if any code, including openraft, depends on a real clock, a memory address or the order of a hash map.
 #[test]
 fn the_same_seed_gives_the_same_run_to_the_byte() {
     let mut traces = std::collections::BTreeSet::new();

@@ -1,4 +1,4 @@
-//! Short sweeps and their determinism.
+//! Runs short sweeps, and tests that runs are deterministic.
 
 use sim::coverage::Agreement;
 use sim::rng::Rng;
@@ -6,7 +6,7 @@ use sim::run;
 use sim::swarm::Swarm;
 use sim::sweep::Sweep;
 
-/// Every promise is kept, and enough is met to believe it.
+/// Fails if a promise is broken, or if the sweep covers too little.
 #[test]
 fn a_sweep_breaks_nothing_and_is_not_vacuous() {
     let sweep = Sweep::run(Agreement::Ideal, 1, 300, |_| ());
@@ -16,7 +16,7 @@ fn a_sweep_breaks_nothing_and_is_not_vacuous() {
     assert!(operations >= 200 && faults >= 1, "{operations} operations and {faults} faults a seed");
 }
 
-/// Red when anything looks at a clock, an address or the order of a hash map.
+/// Fails if any code depends on a real clock, a memory address or the order of a hash map.
 #[test]
 fn the_same_seed_gives_the_same_run_to_the_byte() {
     let mut traces = std::collections::BTreeSet::new();
@@ -28,7 +28,6 @@ fn the_same_seed_gives_the_same_run_to_the_byte() {
     assert_eq!(traces.len(), 20, "other seeds give other runs");
 }
 
-/// Red when a sweep that met nothing passes.
 #[test]
 fn an_idle_sweep_is_vacuous() {
     let outcome = run::run_with(7, Swarm::idle(), Rng::new(7));
@@ -40,7 +39,6 @@ fn an_idle_sweep_is_vacuous() {
     }
 }
 
-/// Red when most calls may fail.
 #[test]
 fn a_sweep_in_which_most_calls_fail_is_vacuous() {
     let mut coverage = Sweep::run(Agreement::Ideal, 1, 1, |_| ()).coverage;

@@ -1,4 +1,4 @@
-//! What a caller is answered, in the words of the history.
+//! Converts responses to the outcomes of a history.
 
 use checkers::convert;
 use checkers::history::{Answer, Decided, Outcome, Refusal, State};
@@ -8,11 +8,11 @@ use scheduler::reply::{Outcome as Standing, Receipt, Reply};
 use crate::wire;
 use crate::world::Said;
 
-/// What the caller concludes: from the answer, or from what the client's error says of the effect.
+/// Returns the outcome of a call. For an error, it depends on whether the client reports that the call may have run.
 pub(super) fn outcome(answer: &Result<Said, Error>) -> Outcome {
     let error = match answer {
         Ok(Said::Decided(reply)) => return Outcome::Ok(answer_of(reply)),
-        // No part of the history of triggers.
+        // Gift reads are not part of the trigger history, so this value is a placeholder.
         Ok(Said::Gift(_)) => return Outcome::Ok(Answer::Refused(Refusal::NotFound)),
         Ok(Said::View(view)) => {
             return Outcome::Ok(match view {
@@ -63,12 +63,12 @@ fn answer_of(reply: &Reply) -> Answer {
         Reply::Ended(receipt) | Reply::Decided(receipt) => {
             Answer::Cancelled { generation: receipt.generation.number(), decided: decided(receipt) }
         }
-        // To settings of topics, which are no part of the history.
+        // Replies to topic settings are not part of the history, so this value is a placeholder.
         _ => Answer::Refused(Refusal::NotFound),
     }
 }
 
-/// A state of the core as the history has it.
+/// Converts the scheduler's trigger state to the history's.
 #[must_use]
 pub fn state(state: Standing) -> State {
     match state {

@@ -1,4 +1,4 @@
-//! What callers ask for: triggers, changes of them, and settings of topics.
+//! Generates the callers' requests: new triggers, changes to triggers, and topic settings.
 
 use bytes::Bytes;
 use checkers::history::{Key, Request};
@@ -12,13 +12,13 @@ use crate::rng::Rng;
 use crate::wire;
 use crate::world::{Ask, World};
 
-/// Topic whose triggers are forgotten soon, and so not part of the history.
+/// A topic with a short retention. Its triggers are left out of the history.
 const FORGOTTEN: &str = "brief";
-/// Settings made before anything else is.
+/// The number of topics that the first caller configures before its other calls.
 const SETTINGS: u64 = 5;
 
 impl World {
-    /// What a caller does next, and what the history calls it.
+    /// Returns a caller's next request, and its form in the history if it is recorded.
     pub(super) fn invent(&mut self, number: usize) -> (Ask, Option<(Key, Request)>) {
         let true_ms = self.true_ms();
         let changes = self.swarm.topics_change;
@@ -36,7 +36,7 @@ impl World {
             let callers = self.swarm.callers as u64;
             let whose = self.callers[number].rng.below(callers) as usize;
             let ids = &self.callers[whose].ids;
-            // Those of late are more likely to be still there.
+            // Recent triggers are more likely to be still pending.
             let recent = ids.len().saturating_sub(5);
             let ids = ids[recent..].to_vec();
             self.callers[number].rng.pick(&ids).cloned()
@@ -87,7 +87,7 @@ impl World {
         let caller = &mut self.callers[number];
         let again = caller.rng.below(100);
         let command = match caller.last.clone() {
-            // The same request again, or another about the same id.
+            // Repeat the last request, or send different content with the same id.
             Some(last) if again < 5 => last,
             Some(last) if again < 7 => Schedule { payload: Bytes::from_static(b"other"), ..last },
             _ => caller.trigger(true_ms, self.swarm.herd_ppm),
@@ -106,7 +106,7 @@ impl World {
 }
 
 impl Caller {
-    /// A trigger nobody has asked for before.
+    /// Generates a trigger with a new id.
     fn trigger(&mut self, true_ms: u64, herd_ppm: u32) -> Schedule {
         let poison = if self.rng.chance(12_000) { "-poison" } else { "" };
         let id = format!("c{}-{}{poison}", self.number, self.calls);
@@ -135,7 +135,7 @@ impl Caller {
             topic: topic.into(),
             when: Some(when),
             shard_key: if self.rng.coin() { format!("k{}", self.rng.below(6)) } else { String::new() },
-            // Its own, so that somebody else's is noticed.
+            // Derive the payload from the id, so that swapped payloads are detected.
             payload: id.bytes().cycle().take(self.rng.below(60) as usize).collect(),
             labels: vec![label("a", &mut self.rng), label("b", &mut self.rng), label("c", &mut self.rng)],
             priority: self.rng.below(3) as u32,
@@ -145,7 +145,7 @@ impl Caller {
         }
     }
 
-    /// The next change of a topic: first all are set up, then some are paused, resumed and limited.
+    /// Returns the next topic change. The first ones configure every topic; later ones pause, resume or limit a topic.
     fn settings(&mut self) -> Kind {
         let (place, version) = (self.topics_set, self.topics_set + 1);
         self.topics_set += 1;
@@ -178,7 +178,7 @@ impl Caller {
         Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) })
     }
 
-    /// Whatever is held back goes on.
+    /// Returns a request that resumes the topic that this caller may have paused.
     pub fn resume(&mut self) -> Ask {
         self.topics_set += 1;
         loop {

@@ -1,5 +1,4 @@
-//! What callers do with gifts: senders reserve, change and take back, recipients accept and pass on what they were sent, shops take
-//! codes.
+//! Generates the calls about gifts. Senders reserve, change and cancel; recipients accept and transfer; shops redeem.
 
 use bytes::Bytes;
 use checkers::gifts::history::{self, Outcome, Request, State};
@@ -15,13 +14,13 @@ use scheduler::reply::{Refusal as Refused, Reply as Answer};
 use super::{Gifts, MIDNIGHT_MS};
 use crate::world::{About, Ask, Said, World};
 
-/// Price of everything.
+/// The price of every gift.
 const WON: u64 = 4_500;
-/// How far before and after a midnight callers mostly take back what they have reserved.
+/// Within this time before and after a midnight, most calls are cancellations.
 const AROUND_MS: u64 = 1_500;
 
 impl World {
-    /// What a caller does about gifts next, and what the record calls it; `None` when it does something else.
+    /// Returns a caller's next gift call and its form in the history, or `None` if the caller does something else.
     pub fn invent_gift(&mut self, number: usize) -> Option<(Ask, About)> {
         let now_ms = self.true_ms();
         let request = {
@@ -52,7 +51,7 @@ impl World {
         Some((ask, About::Gift(super::key(&id), asked)))
     }
 
-    /// A call about a gift has ended.
+    /// Records a finished gift call.
     pub fn gift_answered(&mut self, call: history::Call, shown: Option<Bytes>) {
         let coverage = &mut self.coverage;
         match (&call.request, &call.outcome) {
@@ -75,7 +74,7 @@ impl World {
 type Chosen = Option<(String, Request, Kind)>;
 
 impl Gifts {
-    /// One of the newest.
+    /// Picks one of the newest gifts.
     fn any(&mut self) -> Option<String> {
         let recent = self.known.len().saturating_sub(12);
         self.rng.pick(&self.known[recent..]).cloned()
@@ -112,7 +111,7 @@ impl Gifts {
         (id, Request::Reserve { won: WON, send_at_ms: send_at as i64 }, Kind::Reserve(command))
     }
 
-    /// Somebody who is reached by everything, by e-mail only, or not at all.
+    /// Returns a person with phone and e-mail (`place` below 7), with e-mail only (below 9), or with neither.
     fn person(&mut self, place: u64) -> Party {
         let phone = if place < 7 { "+821012345678" } else { "" };
         let email = if place < 9 { "minji@example.com" } else { "" };
@@ -133,7 +132,7 @@ impl Gifts {
         Some((gift, Request::Edit { send_at_ms: Some(send_at as i64) }, Kind::Edit(command)))
     }
 
-    /// A link that somebody was sent.
+    /// Picks a recently sent link, and returns it with its gift's id.
     fn link(&mut self) -> Option<(String, Bytes)> {
         let sent: Vec<(String, Bytes)> = self
             .provider
@@ -185,7 +184,7 @@ fn product() -> Product {
     }
 }
 
-/// What came of a call, and the code it showed.
+/// Returns the outcome of a call, and the code in its response if there is one.
 #[must_use]
 pub fn outcome(request: &Request, answer: &Result<Said, Error>, otherwise: Outcome) -> (Outcome, Option<Bytes>) {
     match answer {
@@ -212,7 +211,7 @@ fn done(request: &Request, reply: Reply) -> (Outcome, Option<Bytes>) {
     (Outcome::Done(history::Answer { state, log_index, replayed, code }), shown)
 }
 
-/// As the protocol writes reasons.
+/// Returns the protocol's name of a rejection reason.
 fn name(reason: domain::Reason) -> String {
     match reason {
         domain::Reason::TooLate => "TOO_LATE",

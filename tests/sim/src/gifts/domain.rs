@@ -1,4 +1,5 @@
-//! What applies in a replica: the business domains, as the server composes them, beside the test of upgrades.
+//! The domain of a simulated replica: the real business domains, composed as in the server, plus the test domain of
+//! [`crate::upgrade`].
 
 use bytes::Bytes;
 use domain::Domains;
@@ -9,7 +10,7 @@ use crate::upgrade::{self, Changed};
 /// The domains of a build.
 #[derive(Clone, Copy, Debug)]
 pub struct Composed {
-    /// What changes between builds.
+    /// The test domain, whose behaviour depends on the feature level.
     pub changed: Changed,
 }
 

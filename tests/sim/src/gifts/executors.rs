@@ -1,5 +1,5 @@
-//! Executors at the work of the gift business: one piece of work is a few steps, each a call to the cluster, a call to a provider
-//! or a pause.
+//! Runs the executors' jobs for gifts and sales. A job is a series of steps, each of which is a call to the cluster, a
+//! call to a provider, or a pause.
 
 use std::time::Duration;
 
@@ -25,78 +25,77 @@ use super::sending::{Finding, Sending};
 use crate::events::{MS, Micros};
 use crate::world::{About, Ask, Event, Said, WorkerEvent, World};
 
-/// A piece of work of the gift business in hand.
+/// A job in progress.
 #[derive(Debug)]
 pub struct Job {
     key: Key,
     generation: u64,
-    /// Which delivery of it, from 1.
+    /// The attempt number, counted from 1.
     pub attempt: u32,
-    /// Nobody was handed it before.
+    /// Whether the delivery is marked as the first.
     is_first: bool,
-    /// Counts its steps: what was asked in an earlier one is of no interest any more.
+    /// The number of the current step. Responses to earlier steps are ignored.
     step: u64,
-    /// What it is about.
     pub task: Task,
 }
 
-/// What is to be done.
+/// The kind of a job, with its state.
 #[derive(Debug)]
 pub enum Task {
-    /// Take money, ask after it, give it back.
+    /// Capture, query or refund a payment.
     Pay(Paying),
     /// Send a gift.
     Send(Sending),
-    /// Find out whether one was sent.
+    /// Find out whether a gift was sent.
     Find(Finding),
-    /// Tell news: what, and the name of the work.
+    /// Send a notification. The string names the job, and is part of the idempotency key.
     News(Box<Notice>, String),
     /// Approve or reject the order with this id, which was placed at this millisecond.
     Approve(String, u64),
 }
 
-/// What came of a step.
+/// The result of a step.
 #[derive(Debug)]
 pub enum Happened {
-    /// The work begins.
+    /// The job has just started.
     Begun,
-    /// The cluster answered a command.
+    /// The cluster responded to a command.
     Decided(Result<Box<domain::Reply>, Refused>),
-    /// The cluster answered a read.
+    /// The cluster responded to a read.
     Read(Result<Option<Box<Gift>>, Refused>),
-    /// A provider answered, or did not.
+    /// A provider responded, or the request failed.
     Provided(Provided),
     /// The pause is over.
     Rested,
 }
 
-/// The cluster did not do what was asked.
+/// The error of a failed call to the cluster.
 #[derive(Clone, Debug)]
 pub struct Refused(pub String);
 
-/// What follows.
+/// The next step of a job.
 #[derive(Debug)]
 pub enum Next {
-    /// Ask the cluster for a command.
+    /// Send a command to the cluster.
     Command(Box<domain::Kind>),
-    /// Ask the cluster for a gift.
+    /// Read a gift from the cluster.
     Gift(String),
-    /// Ask a provider.
+    /// Send a request to a provider.
     Provider(Request),
     /// Wait.
     Rest(Micros),
-    /// It is over, with this.
+    /// End the job with this outcome.
     End(Outcome),
 }
 
 impl Next {
-    /// Done, and a command says what came of it.
+    /// Ends the job successfully, with a command as its result.
     pub fn report(kind: domain::Kind) -> Next {
         let value = super::encoded(kind).to_vec();
         Next::End(Outcome::Result(Any { type_url: "command".to_owned(), value }))
     }
 
-    /// Again, at the trigger's own pace or after this.
+    /// Ends the attempt with a retry, after `after` or else after the trigger's own backoff.
     pub fn again(error: &str, after: Option<Micros>) -> Next {
         Next::End(Outcome::Retry { error: error.to_owned(), after: after.map(Duration::from_micros) })
     }
@@ -125,7 +124,7 @@ fn task(delivery: &v1::Delivery) -> Option<Task> {
 }
 
 impl World {
-    /// An executor begins with a delivery; false when it is not of the gift business.
+    /// Starts a job for a delivery. Returns false if the delivery is not for gifts or sales.
     pub fn begin_job(&mut self, worker: usize, work: u64, delivery: &v1::Delivery) -> bool {
         if self.gifts.is_none() || !super::TOPICS.contains(&delivery.topic.as_str()) {
             return false;
@@ -151,7 +150,7 @@ impl World {
         true
     }
 
-    /// A step of a piece of work is over.
+    /// Continues a job with the result of a step, unless that step is stale.
     pub fn stepped(&mut self, worker: usize, work: u64, step: u64, what: Happened) {
         if self.workers[worker].jobs.get(&work).is_some_and(|job| job.step == step) {
             self.go_on(worker, work, what);
@@ -212,7 +211,7 @@ impl World {
         }
     }
 
-    /// An executor has a client of its own: a caller nobody sees, of which there are as many as are needed.
+    /// Calls the cluster for a job. Each executor has one extra caller per handler for this purpose.
     fn ask_cluster(&mut self, about: About, ask: Ask) {
         let About::Work(asker) = about else { return };
         let first = self.swarm.callers + asker.worker * self.swarm.concurrency;
@@ -220,7 +219,7 @@ impl World {
         let free = own.into_iter().find(|&clerk| !self.callers[clerk].is_calling());
         match free {
             Some(clerk) => self.begin_call(clerk, ask, about),
-            // Those of an earlier life of the process have not been given up yet.
+            // All callers are still busy, for example with calls from before the executor restarted.
             None => {
                 let refused = Refused("no connection".to_owned());
                 let answer = if matches!(ask, Ask::Gift(_)) {
@@ -233,7 +232,7 @@ impl World {
         }
     }
 
-    /// The cluster answered an executor.
+    /// Passes the cluster's response to the job that made the call.
     pub fn cluster_answered(&mut self, asker: Asker, answer: Result<Said, Error>) {
         if self.workers[asker.worker].boot != asker.boot {
             return;
@@ -250,7 +249,8 @@ impl World {
     }
 }
 
-/// News: to the first channel that takes it. A provider that gave no answer may have it; then it counts as told, unless it replaces itself.
+/// Returns the next step of a notification, which goes to its first channel. If the provider does not respond, it may
+/// have accepted the message, so the notification counts as sent.
 fn news(notice: &Notice, name: &str, what: Happened) -> Next {
     let channel = notice.channels().next().unwrap_or(Channel::Operator);
     let has_link = matches!(notice.news(), News::Arrived | News::ExpiresSoon | News::PassOn);
@@ -263,7 +263,7 @@ fn news(notice: &Notice, name: &str, what: Happened) -> Next {
         Happened::Begun => send(None),
         Happened::Read(Ok(gift)) => {
             let link = gift.filter(|gift| gift.state().is_held()).and_then(|gift| gift.draw?.link);
-            // The gift is over: there is nothing left to tell.
+            // If the gift has ended, there is nothing to notify about.
             link.map_or(Next::End(Outcome::Success), |link| send(Some(link.hash)))
         }
         Happened::Read(Err(Refused(why))) | Happened::Decided(Err(Refused(why))) => Next::again(&why, None),

@@ -1,4 +1,4 @@
-//! Gifts at the end of a run, and what their checkers say.
+//! Reads the gifts at the end of a run, and runs their checkers.
 
 use std::ops::ControlFlow;
 
@@ -12,7 +12,7 @@ use scheduler::time::Timestamp;
 
 use crate::world::World;
 
-/// Reads all gifts and asks their checkers; what is broken.
+/// Returns the violations that the gift checkers find, as (promise, detail).
 pub fn judge(world: &mut World, leader: usize) -> Vec<(String, String)> {
     let Some(of) = &world.gifts else { return Vec::new() };
     let now = world.nodes[leader].machine.watermark();
@@ -28,7 +28,7 @@ pub fn judge(world: &mut World, leader: usize) -> Vec<(String, String)> {
         at_end,
         books,
     };
-    // What was asked for and is not there was withdrawn, or lost.
+    // A gift that was requested but does not exist was either withdrawn or lost.
     for id in &of.known {
         if !record.at_end.iter().any(|end| end.gift.id == *id) {
             record.at_end.push(absent(id));

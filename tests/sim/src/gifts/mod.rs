@@ -1,12 +1,14 @@
-//! Gifts beside the triggers: in every eighth seed callers reserve, change, take back, accept, pass on and use gifts, executors
-//! do the work of the gift business, and providers outside take money and messages.
+//! The gift workload, which runs beside the triggers in every eighth seed. [`callers`] reserve, change, cancel, accept,
+//! transfer and redeem gifts, executors run the gift jobs, and [`judge`] checks the result.
 //!
-//! What is real: the domains (`domain`), composed with the machine as the server does. Written again, small: what the server
-//! draws before it proposes, the executors' rules of `executor/src/business` ([`executors`], [`sending`], [`paying`]), the node's own
-//! session for internal triggers. Simulated: providers of the three classes there are ([`provider`]), whose requests are lost before or after
-//! they took effect, or arrive when nobody waits any more.
+//! - Real: the business domains, composed with the state machine as in the server.
+//! - Reimplemented in a smaller form: the server's generation of links and codes, the node's session for internal
+//!   triggers, and the rules of `executor/src/business` ([`executors`], [`sending`], [`paying`]).
+//! - Simulated: the payment provider and three classes of message provider ([`provider`]). A request may be lost before
+//!   or after it takes effect, or may arrive after the executor has timed out.
 //!
-//! Everything is due at a midnight: all machines sleep until a moment before it, twice in a run, and at the end until whatever is next.
+//! Most gifts are due at a simulated midnight. Twice in a run, all machines are suspended until just before one. At the
+//! end, they are suspended repeatedly until the next gift trigger is due.
 
 pub mod callers;
 pub mod domain;
@@ -32,9 +34,9 @@ use crate::swarm::{FaultKind, NODES, Swarm};
 use crate::world::{Event, World};
 use provider::Provider;
 
-/// Tenant of everything.
+/// The namespace of all gifts and sales.
 pub const NAMESPACE: &str = "default";
-/// Topics of the gift business that executors serve.
+/// The topics of gifts and sales that executors serve.
 pub const TOPICS: [&str; 13] = [
     "payment.confirm",
     "payment.query",
@@ -48,36 +50,36 @@ pub const TOPICS: [&str; 13] = [
     "notify.operator",
     "payment.refund-part",
     crate::sales::APPROVAL_TOPIC,
-    // The real node does these itself. Here an executor does, over the same faulty network.
+    // A real node runs these steps itself. Here an executor runs them, over the faulty network.
     "bosingak.remote",
 ];
-/// Millisecond of the first midnight, from the beginning; the second is as long after it.
+/// The time from the start of a run to the first midnight, and from the first to the second, in milliseconds.
 pub const MIDNIGHT_MS: u64 = 2 * 3_600_000;
-/// Steps in which a world with gifts may come to rest, each of a second and whatever was slept.
+/// The maximum number of steps for gifts to settle. Each step is an optional suspension plus one second.
 const STEPS_MAX: usize = 400;
 
-/// What there is of gifts in a run.
+/// The state of the gift workload.
 #[derive(Debug)]
 pub struct Gifts {
-    /// Dice of its own.
+    /// A separate random number generator.
     pub rng: Rng,
-    /// True time at the beginning, in milliseconds.
+    /// The true time at the start of the run, in milliseconds.
     pub began_ms: u64,
-    /// Ids that were asked for, in order.
+    /// The ids that callers tried to reserve, in order.
     pub known: Vec<String>,
-    /// Codes that holders were shown, with their gifts.
+    /// The codes that holders were shown, as (gift id, code).
     pub codes: Vec<(String, Bytes)>,
-    /// Who takes money and messages.
+    /// The payment and message providers.
     pub provider: Provider,
-    /// What callers asked and were answered.
+    /// The recorded calls.
     pub calls: Vec<history::Call>,
 }
 
 impl Gifts {
-    /// Of a seed; `None` in most.
+    /// Returns the gift workload of a seed, or `None` if it has none.
     #[must_use]
     pub fn of(seed: u64, began_ms: u64) -> Option<Box<Gifts>> {
-        // Dice of its own, so that the other seeds are what they were, those with a name among them.
+        // Use a separate generator, so that this workload does not change the runs of other seeds.
         has_gifts(seed).then(|| {
             let mut rng = Rng::new(seed ^ 0x0067_6966_7473);
             let provider = Provider::new(&mut rng);
@@ -85,7 +87,7 @@ impl Gifts {
         })
     }
 
-    /// A link and a code nobody has.
+    /// Generates a new link and a new code.
     pub fn draw(&mut self) -> Draw {
         let mut secret = || Secret {
             hash: Bytes::copy_from_slice(&self.rng.draw().to_be_bytes()),
@@ -95,13 +97,13 @@ impl Gifts {
     }
 }
 
-/// Whether a seed is one with providers and their executors: for gifts, or for a sale in their place.
+/// Returns whether a seed has providers and their executors, either for gifts or for sales.
 #[must_use]
 pub fn has_gifts(seed: u64) -> bool {
     seed.is_multiple_of(8) || crate::sales::has_sale(seed)
 }
 
-/// What a run with gifts changes of its setting: the midnights are when machines sleep.
+/// Disables the `Sleep` fault in a run with gifts, where machines are suspended only until the midnights.
 pub fn adapt(seed: u64, swarm: &mut Swarm) {
     if has_gifts(seed) && swarm.callers > 0 {
         swarm.faults.retain(|(kind, _)| *kind != FaultKind::Sleep);
@@ -111,26 +113,26 @@ pub fn adapt(seed: u64, swarm: &mut Swarm) {
     }
 }
 
-/// Short name of a secret for the record.
+/// Returns the digest by which the history identifies a link or a code.
 #[must_use]
 pub fn digest(hash: &[u8]) -> u64 {
     hash.first_chunk::<8>().map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
-/// The name of a gift in records.
+/// Returns the key of a gift in the history.
 #[must_use]
 pub fn key(id: &str) -> Key {
     Key::new(NAMESPACE, id)
 }
 
-/// The bytes of a command.
+/// Encodes a domain command.
 #[must_use]
 pub fn encoded(kind: ::domain::Kind) -> Bytes {
     Command { kind: Some(kind) }.encode_to_vec().into()
 }
 
 impl World {
-    /// Plans what is special about a run with gifts.
+    /// Schedules the two midnights and, in half of the runs, a provider outage.
     pub fn plan_gifts(&mut self) {
         let Some(gifts) = &mut self.gifts else { return };
         let (first, second) = (gifts.rng.between(10, 14) * SECOND, gifts.rng.between(19, 23) * SECOND);
@@ -144,7 +146,7 @@ impl World {
         }
     }
 
-    /// All machines sleep until a moment; requests that are on their way to a provider arrive meanwhile.
+    /// Suspends all machines until `moment_ms`. Provider requests that are in flight arrive first.
     pub fn sleep_until(&mut self, moment_ms: u64) {
         let now = self.true_ms();
         if moment_ms <= now {
@@ -155,7 +157,7 @@ impl World {
         self.coverage.midnights += 1;
     }
 
-    /// Lets gifts come to their ends: again and again everybody sleeps until something of a gift is due.
+    /// Lets all gifts finish, by repeatedly suspending all machines until the next gift trigger is due.
     pub fn rest_gifts(&mut self, unrest: impl Fn(&World) -> bool) {
         if self.gifts.is_none() {
             return;
@@ -173,7 +175,8 @@ impl World {
         }
     }
 
-    /// When the next trigger of a gift is due, as the leader's rows say, in milliseconds; `None` when none is left. One that is fired is due now.
+    /// Returns the due time of the next gift trigger in the leader's rows, in milliseconds, or `None` if there is none.
+    /// A trigger that has already fired counts as 0.
     fn next_of_gifts(&self) -> Option<u64> {
         let Some(leader) = (0..NODES).find(|&node| self.nodes[node].office.is_some()) else {
             return Some(0);
@@ -192,7 +195,7 @@ impl World {
         let (mut next, mut after) = (None::<u64>, None);
         loop {
             let Ok(page) = read::list(&self.nodes[leader].store, &query, after) else { return Some(0) };
-            // A sale is looked after for ever.
+            // Ignore the housekeeping trigger of a sale, which never ends.
             let ends = |id: &str| triggers::parse(id).is_some_and(|named| named.purpose != triggers::Purpose::Tend);
             for view in page.items.iter().filter(|view| ends(&view.id)) {
                 let due = match view.state {
@@ -208,7 +211,7 @@ impl World {
         }
     }
 
-    /// How long a request or a pause takes that may take up to this.
+    /// Returns a random duration from 1 to `most`.
     pub fn within(&mut self, most: Micros) -> Micros {
         1 + self.gifts.as_mut().map_or(0, |gifts| gifts.rng.below(most))
     }
@@ -221,9 +224,8 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        /// Whoever can be named as a recipient is somebody the channels take: `executor` and `domain` do not know each other.
-        ///
-        /// Red when an address is accepted that no message can be sent to.
+        /// Fails if `domain` accepts a recipient's address that the executor's channels reject. Neither crate depends
+        /// on the other, so the test is here.
         #[test]
         fn whom_a_gift_can_be_for_the_channels_reach(
             email in "[a-z.:(@_]{1,6}@[a-z-]{1,4}[a-z._:@-]{0,4}\\.[a-z_]{1,3}",

@@ -1,4 +1,5 @@
-//! Money: taken, asked after, given back, by the rules of `executor/src/business/{confirm,query,refund,refund_part}.rs`.
+//! Captures, queries and refunds payments, by the rules of
+//! `executor/src/business/{confirm,query,refund,refund_part}.rs`.
 
 use domain::Kind;
 use domain::payment::{Outcome as Paid, PayWork, RefundOutcome, RefundWork, Settle, SettleRefund};
@@ -9,30 +10,30 @@ use super::executors::{Happened, Next};
 use super::provider::{Request, Said};
 use crate::events::SECOND;
 
-/// Attempts in which a provider has to say that it knows no such payment before it is believed.
+/// The attempt from which a provider's "not found" is treated as final.
 const NOT_FOUND_ATTEMPTS: u32 = 4;
 
-/// What is done about a payment.
+/// A payment job.
 #[derive(Debug)]
 pub enum Paying {
-    /// It is taken.
+    /// Capture the payment.
     Confirm(PayWork),
-    /// Somebody asks what became of it.
+    /// Query the payment's state.
     Query(PayWork),
-    /// It is given back: how much, and whether the provider was asked to.
+    /// Refund the payment. The flag is set once the refund has been requested from the provider.
     Refund(RefundWork, bool),
-    /// It is taken from a wallet, or given back to one.
+    /// Pay from a wallet, or refund to one.
     Wallet(Step),
 }
 
 impl Paying {
-    /// Gives a payment back.
+    /// Creates a refund job.
     #[must_use]
     pub fn refund(work: RefundWork) -> Paying {
         Paying::Refund(work, false)
     }
 
-    /// What follows from what happened.
+    /// Returns the next step, given the result of the last one.
     pub fn next(&mut self, attempt: u32, is_first: bool, what: Happened) -> Next {
         match self {
             Paying::Confirm(work) => confirm(work, is_first, what),
@@ -68,7 +69,8 @@ fn confirm(work: &PayWork, is_first: bool, what: Happened) -> Next {
         Said::Declined => settle(work, Paid::Declined, 0),
         Said::NotReached if is_first => settle(work, Paid::NotReached, 0),
         Said::Nothing if planted::is(Bug::TakesSilenceForAbsence) => settle(work, Paid::NotReached, 0),
-        // An executor that had it before may have found somebody.
+        // The payment may have been captured. Even after `NotReached`, an earlier delivery may have reached the
+        // provider.
         _ => settle(work, Paid::Unknown, 0),
     }
 }
@@ -108,7 +110,7 @@ fn refund(work: &RefundWork, asked: &mut bool, attempt: u32, what: Happened) -> 
         };
     }
     match what {
-        // Every attempt but the first begins with a look at the balance.
+        // Every attempt after the first starts by querying the balance.
         Happened::Begun if attempt > 1 => look(),
         Happened::Begun => {
             *asked = true;
@@ -120,7 +122,7 @@ fn refund(work: &RefundWork, asked: &mut bool, attempt: u32, what: Happened) -> 
             *asked = true;
             give()
         }
-        // It may be there already: looked at once more, then again later.
+        // The refund may have succeeded without a response. Query the balance before retrying.
         Happened::Provided(Said::Nothing) if *asked => look(),
         _ => Next::again("not now", Some(2 * SECOND)),
     }

@@ -1,4 +1,4 @@
-//! The providers outside: one that takes money, three that take messages, of the three classes there are.
+//! The simulated external providers: one for payments, and three for messages (one of each [`Class`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,82 +9,80 @@ use crate::events::{MS, Micros};
 use crate::rng::Rng;
 use crate::world::{Event, WorkerEvent, World};
 
-/// How long an executor waits for an answer.
+/// The time for which an executor waits for a response.
 pub const TIMEOUT: Micros = 800 * MS;
-/// A request arrives within this, or never.
+/// A request arrives within this time, or never.
 pub const LATE_MAX: Micros = 1_500 * MS;
 
-/// What a provider of messages does about repeats.
+/// A message provider's support for detecting duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// Takes a message once per key.
+    /// Accepts one message per idempotency key.
     Keyed,
-    /// Can be asked whether it has one.
+    /// Accepts duplicates, but can be asked whether it has a message.
     Listed,
-    /// Neither.
+    /// Accepts duplicates, and cannot be asked.
     Blind,
 }
 
-/// What executors ask of a provider.
+/// An executor's request to a provider.
 #[derive(Clone, Debug)]
 pub enum Request {
-    /// Capture a payment: its key, the order, won.
+    /// Capture a payment: (payment key, order id, won).
     Confirm(String, String, u64),
-    /// What became of the payment with this key?
+    /// Query the payment with this key.
     Query(String),
-    /// Give so much back, which is all there is.
+    /// Refund the whole balance: (payment key, expected balance).
     Cancel(String, u64),
-    /// Give so much back, if the balance is this.
+    /// Refund a part: (payment key, won, expected balance).
     CancelPart(String, u64, u64),
-    /// Take a message.
+    /// Send a message.
     Send(Sent),
-    /// Is there a message with this key, on this channel?
+    /// Look up a message by its key and channel.
     Find(String, Channel),
 }
 
-/// A message, as it is handed over.
+/// A message, as submitted to a provider.
 #[derive(Clone, Debug)]
 pub struct Sent {
-    /// About which gift.
+    /// The id of the gift.
     pub gift: String,
-    /// What it is.
     pub kind: Kind,
-    /// By which channel.
     pub channel: Channel,
-    /// Digest of the link in it, and the link's hash.
+    /// The hash of the link in the message.
     pub link: Option<bytes::Bytes>,
-    /// Its key.
+    /// The idempotency key.
     pub key: String,
 }
 
-/// What a provider says, or what an executor makes of silence.
+/// A provider's response, or the executor's conclusion if none came.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Said {
-    /// Captured: so much.
+    /// The payment is captured, and has this balance.
     Captured(u64),
-    /// It never will be.
+    /// The payment is permanently declined.
     Declined,
-    /// All of it is back.
+    /// The payment is fully refunded.
     Back,
-    /// Not known there.
+    /// The provider has no such payment or message.
     NotFound,
-    /// Nothing can be done with that balance.
+    /// The refund is rejected, because the balance is not the expected one.
     Refused,
-    /// The message is taken, or was.
+    /// The message is accepted, now or earlier.
     Accepted,
-    /// Not for this recipient.
+    /// This channel cannot reach the recipient.
     Rejected,
-    /// Not now.
+    /// A temporary failure.
     Later,
-    /// It cannot be asked.
+    /// The provider does not support lookups.
     CannotTell,
-    /// Nobody is there.
+    /// The connection failed, so the request had no effect.
     NotReached,
-    /// No answer.
+    /// The request timed out.
     Nothing,
 }
 
-/// A payment the provider knows.
+/// A captured payment.
 #[derive(Clone, Debug)]
 struct Paid {
     gift: String,
@@ -92,54 +90,52 @@ struct Paid {
     left: u64,
 }
 
-/// All providers.
+/// The state of all providers.
 #[derive(Debug)]
 pub struct Provider {
     payments: BTreeMap<String, Paid>,
-    /// What was captured.
     pub captures: Vec<Capture>,
-    /// What was given back.
     pub refunds: Vec<Refund>,
-    /// What was taken, and the hash of the link in it.
+    /// The accepted messages, each with the hash of its link.
     pub messages: Vec<(Message, Option<bytes::Bytes>)>,
     keys: BTreeSet<String>,
     classes: [Class; 3],
-    /// Nobody is there from and until.
+    /// The start and end of an outage.
     pub down: Option<(Micros, Micros)>,
-    /// So many in a million requests are lost before they take effect,
+    /// Requests per million that are lost before they take effect.
     pub lost_ppm: u32,
-    /// or their answers are,
+    /// Requests per million whose response is lost.
     pub unanswered_ppm: u32,
-    /// or nobody is there.
+    /// Requests per million whose connection is refused.
     pub refused_ppm: u32,
-    /// On their way: who asked and what.
+    /// The requests in flight, by number.
     under_way: BTreeMap<u64, Asked>,
     asked: u64,
 }
 
-/// A request on its way.
+/// A request in flight.
 #[derive(Clone, Debug)]
 struct Asked {
     request: Request,
-    /// Whom to answer, and when at the latest; `None`: the answer is lost.
+    /// The job step that waits for the response, and its deadline. `None` if the response is lost.
     to: Option<(Asker, Micros)>,
 }
 
-/// A step of a piece of work of an executor.
+/// Identifies one step of an executor's job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Asker {
-    /// Which executor,
+    /// The index of the executor.
     pub worker: usize,
-    /// in which of its lives,
+    /// The executor's boot number.
     pub boot: u32,
-    /// which piece of work,
+    /// The job's number.
     pub work: u64,
-    /// and which of its steps.
+    /// The step's number.
     pub step: u64,
 }
 
 impl Provider {
-    /// Of a run.
+    /// Creates the providers, with random classes and failure rates.
     pub fn new(rng: &mut Rng) -> Provider {
         let mut classes = [Class::Keyed, Class::Listed, Class::Blind];
         classes.rotate_left(rng.below(3) as usize);
@@ -160,7 +156,7 @@ impl Provider {
         }
     }
 
-    /// What the provider of a channel does about repeats. Push and the operators' room replace what they have.
+    /// Returns the class of a channel's provider. Push and operator messages replace earlier ones with the same key.
     #[must_use]
     pub fn class(&self, channel: Channel) -> Class {
         match channel {
@@ -171,7 +167,7 @@ impl Provider {
         }
     }
 
-    /// A request takes effect.
+    /// Applies a request, and returns the response.
     fn take(&mut self, request: Request, at_us: i64) -> Said {
         match request {
             Request::Confirm(key, order, won) => {
@@ -220,7 +216,7 @@ impl Provider {
     }
 
     fn send(&mut self, sent: Sent, at_us: i64) -> Said {
-        // KakaoTalk does not reach everybody.
+        // KakaoTalk cannot reach every recipient.
         if sent.channel == Channel::Kakao && sent.gift.ends_with("-nokakao") {
             return Said::Rejected;
         }
@@ -243,7 +239,7 @@ impl Provider {
 }
 
 impl World {
-    /// An executor asks a provider; it is answered, or left without an answer, within [`TIMEOUT`].
+    /// Sends an executor's request. The job gets a response or a timeout within [`TIMEOUT`].
     pub fn ask_provider(&mut self, asker: Asker, request: Request) {
         let (now, quiet) = (self.now(), self.quiet);
         let Some(gifts) = &mut self.gifts else { return };
@@ -278,7 +274,7 @@ impl World {
         self.queue.at(now + takes, Event::Provider(number));
     }
 
-    /// A request reaches its provider.
+    /// Handles a request that arrives at its provider.
     pub fn reach_provider(&mut self, number: u64) {
         let (now, at_us) = (self.now(), self.recorded_us());
         let Some(gifts) = &mut self.gifts else { return };
@@ -293,7 +289,7 @@ impl World {
         }
     }
 
-    /// Everything that is on its way to a provider is there.
+    /// Makes all requests in flight arrive now.
     pub fn arrive_all(&mut self) {
         let numbers: Vec<u64> =
             self.gifts.as_ref().map(|gifts| gifts.provider.under_way.keys().copied().collect()).unwrap_or_default();

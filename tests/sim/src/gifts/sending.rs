@@ -1,4 +1,6 @@
-//! Gifts on their way: sent, and looked for, by the rules of `executor/src/business/{send,find}.rs`.
+//! Sends gifts and looks up sends with an unknown outcome, by the rules of `executor/src/business/{send,find}.rs`.
+//!
+//! A *turn* is the cluster's permission for one send attempt.
 
 use bytes::Bytes;
 use checkers::gifts::history::Kind as Sort;
@@ -14,16 +16,16 @@ use super::provider::{Class, LATE_MAX, Request, Said, Sent as Handed};
 use crate::coverage::Coverage;
 use crate::events::{MS, Micros, SECOND};
 
-/// How long after the request for a turn its provider call may still start.
+/// The time after requesting a turn within which its provider call must start.
 const VALIDITY: Micros = SECOND;
-/// How long after the grant of a turn the provider lists its message at the latest.
+/// The maximum time from the grant of a turn until the provider lists its message.
 const SETTLE: Micros = VALIDITY + LATE_MAX;
-/// Expired turns that one attempt renews.
+/// The maximum number of expired turns that one attempt renews.
 const EXPIRIES_MAX: u32 = 3;
-/// Attempts in which a provider may fail to answer before a human is asked.
+/// The number of lookup attempts without a response after which the gift needs manual review.
 const FIND_ATTEMPTS_MAX: u32 = 19;
 
-/// A gift that is being sent.
+/// The state of a job that sends a gift.
 #[derive(Debug)]
 pub struct Sending {
     work: SendWork,
@@ -35,7 +37,7 @@ pub struct Sending {
     expiries: u32,
 }
 
-/// What the cluster told about the turn.
+/// A turn that the cluster has granted.
 #[derive(Clone, Debug)]
 struct Turn {
     number: u32,
@@ -45,33 +47,32 @@ struct Turn {
     link: Option<Bytes>,
 }
 
-/// Where sending is.
+/// The current step of a send job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
-    /// A turn is asked for.
+    /// Requesting a turn.
     Asks,
-    /// A turn is requested in place of one that was not used.
+    /// Requesting a turn to replace an unused one.
     Renews,
-    /// The provider is asked for the first time whether it has the message.
+    /// Asking the provider whether it has the message of a resumed turn.
     LooksFirst,
-    /// A pause, in which its list catches up.
+    /// Waiting for the provider's list to catch up.
     Rests,
-    /// It is asked again.
+    /// Asking the provider again.
     LooksAgain,
-    /// The message is handed over.
+    /// Submitting the message.
     Hands,
-    /// No answer came: it is asked whether it has the message.
+    /// Asking the provider whether it has the message, because the submission got no response.
     LooksAfter,
 }
 
 impl Sending {
-    /// The work of a trigger.
     #[must_use]
     pub fn new(work: SendWork) -> Sending {
         Sending { work, rejected: Vec::new(), turn: None, at: Place::Asks, requested_ms: 0, expiries: 0 }
     }
 
-    /// What follows from what happened.
+    /// Returns the next step, given the result of the last one.
     pub fn next(&mut self, gifts: &mut Gifts, coverage: &mut Coverage, what: Happened, true_ms: u64) -> Next {
         match what {
             Happened::Begun => self.ask(gifts, Place::Asks, true_ms),
@@ -146,7 +147,7 @@ impl Sending {
     fn heard(&mut self, gifts: &mut Gifts, said: Said, true_ms: u64) -> Next {
         let Some(turn) = self.turn.clone() else { return Next::again("no turn", None) };
         let class = gifts.provider.class(turn.channel);
-        // Only where the same key is the same message may it be on its way from before.
+        // Only with a keyed provider can an earlier submission of this message still be in flight.
         let repeated = turn.resumed && class == Class::Keyed;
         match (self.at, said) {
             (_, Said::Accepted) => self.sent(turn.channel),
@@ -156,26 +157,27 @@ impl Sending {
             }
             (Place::LooksAgain, Said::NotFound) if turn.number == 0 => self.hand(),
             (Place::LooksAgain, Said::NotFound) => self.ask(gifts, Place::Renews, true_ms),
-            // Not listed, or not yet: the next attempt is told that one was begun, and makes sure.
+            // The message may not be listed yet. The next attempt gets a resumed turn, and checks again.
             (Place::LooksAfter, Said::NotFound) => Next::again("no answer", Some(SETTLE)),
             (Place::Hands, Said::Rejected) => {
                 self.rejected.push(Attempt { channel: turn.channel.into(), ..Attempt::default() });
                 self.ask(gifts, Place::Asks, true_ms)
             }
-            // A new round has another key; the one that may have been taken stays.
+            // Stay in this round. A new round would have another key, and the message may have been accepted under this
+            // one.
             (Place::Hands, Said::NotReached | Said::Later) if repeated => Next::again("later", None),
             (Place::Hands, Said::NotReached) => self.later(true),
             (Place::Hands, Said::Later) => self.later(false),
             (Place::Hands, _) if class == Class::Keyed => Next::again("no answer", Some(SECOND)),
             (Place::Hands, _) => self.look(Place::LooksAfter),
             (_, Said::CannotTell) => self.unknown(),
-            // It gives no answer: the gift waits for it, and for a human when the attempts are used up.
+            // The lookup failed. The job retries it if the provider supports lookups; otherwise the outcome is unknown.
             (_, _) if class == Class::Blind => self.unknown(),
             (_, _) => Next::again("it cannot be asked", None),
         }
     }
 
-    /// Of the newest turn; 0 before the first.
+    /// Returns the number of the newest turn, or 0 before the first.
     fn number(&self) -> u32 {
         self.turn.as_ref().map_or(0, |turn| turn.number)
     }
@@ -196,23 +198,22 @@ impl Sending {
     }
 }
 
-/// A gift of which nobody knows whether it was sent.
+/// The state of a job that finds out whether a gift was sent.
 #[derive(Debug)]
 pub struct Finding {
     work: SendWork,
-    /// A pause was made since the provider was first asked.
+    /// Whether the job has waited for the provider's list to catch up.
     rested: bool,
     asked: Option<(String, Channel)>,
 }
 
 impl Finding {
-    /// The work of a trigger.
     #[must_use]
     pub fn new(work: SendWork) -> Finding {
         Finding { work, rested: false, asked: None }
     }
 
-    /// What follows from what happened.
+    /// Returns the next step, given the result of the last one.
     pub fn next(&mut self, gifts: &Gifts, attempt: u32, what: Happened) -> Next {
         let said = match what {
             Happened::Begun => return Next::Gift(self.work.gift.clone()),
@@ -261,7 +262,7 @@ impl Finding {
     }
 }
 
-/// The same for every attempt of a gift on a channel in a round.
+/// Returns the idempotency key, which is the same for all attempts of one gift, channel and round.
 fn key_of(gift: &Gift, channel: Channel) -> String {
     let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
     format!("{}/{}/{}/send/{}/{round}", super::NAMESPACE, gift.id, gift.made, channel.name())

@@ -1,4 +1,4 @@
-//! The replicas of a run, and what the world does for them.
+//! The openraft replicas of a run, and the world's handling of their requests.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -28,81 +28,79 @@ use crate::swarm::NODES;
 use crate::world::{Call, NodeEvent, World};
 use openraft_rt::AsyncRuntime;
 
-/// What happens to a replica by itself.
+/// A local event of a replica.
 #[derive(Clone, Copy, Debug)]
 pub enum Happening {
-    /// A wait of one of its tasks is over.
+    /// The timer with this number expires.
     Timer(u64),
-    /// A sync is through.
+    /// A sync completes.
     Synced,
-    /// The oldest entries that wait are applied.
+    /// The oldest waiting batch of entries is applied.
     Apply,
     /// A checkpoint is complete.
     Checkpointed,
-    /// A snapshot is taken over.
+    /// A snapshot is installed.
     Install,
-    /// Checkpoints and the log are looked after.
+    /// The periodic check for checkpoints and log purges runs.
     LookAfterLog,
-    /// A leader tries again to have applied what earlier terms left.
+    /// The new leader of this term retries the read barrier that it needs before it can serve.
     WaitToLead(u64),
-    /// A process that was stopped goes on.
+    /// A paused process resumes.
     GoOn,
 }
 
-/// The replica of one node, and what of it survives.
+/// The replica of one node, with its durable state.
 pub struct Seat {
-    /// Its id.
+    /// The replica's id.
     pub id: u64,
-    /// Survives.
+    /// The log, which survives a crash.
     pub disk: Shared,
-    /// Rows in files, and how far they are. They survive.
+    /// The rows that were flushed to files, and their applied position. They survive a crash.
     pub flushed: (Rows, Mark),
-    /// Of the present process.
+    /// The port of the current process.
     pub port: Port,
-    /// Where the core comes from,
+    /// Receives the core once it has started.
     starting: Option<oneshot::Receiver<(Core, Instant)>>,
-    /// once it runs.
+    /// The core, once it has started.
     pub raft: Option<Core>,
-    /// It grants no vote before this.
+    /// The replica grants no vote before this time.
     pub votes_from: Option<Instant>,
-    /// What is proposed.
+    /// Sends proposals to the replica's task.
     pub proposals: mpsc::UnboundedSender<Proposal>,
     /// Number of the newest proposal.
     pub proposals_made: u64,
-    /// Contents of proposals under way.
+    /// The content hashes of the proposals in flight, by proposal number.
     pub contents: BTreeMap<u64, u64>,
-    /// Sessions of appends: the sender and its number for it.
+    /// Incoming append sessions, by (sender, session number).
     pub sessions: BTreeMap<(u64, u64), mpsc::UnboundedSender<Frame>>,
-    /// Reads, and the confirmation each waits for.
+    /// Waiting reads, each with the number of the read barrier that it needs.
     pub reads: Vec<(u64, Call)>,
-    /// The confirmation a new leader waits for, and its term.
+    /// The number of the read barrier that a new leader waits for, and its term.
     pub entering: Option<(u64, u64)>,
-    /// A confirmation is under way,
+    /// Whether a read barrier is in flight.
     pub confirming: bool,
-    /// and this is its number.
+    /// The number of the newest read barrier.
     pub barriers: u64,
-    /// Since when it leads in a term.
+    /// The term in which the replica leads, and the time since which it does.
     pub led: Option<(u64, Micros)>,
-    /// Former checkpoints: index and when.
+    /// The index and time of earlier checkpoints.
     pub checkpoints: VecDeque<(u64, Micros)>,
     jobs: VecDeque<ApplyJob>,
     checkpointing: VecDeque<(oneshot::Sender<Mark>, Rows, Mark)>,
     installs: VecDeque<InstallJob>,
-    /// What entries came to that are being applied.
+    /// The time and replies of the entries that are being applied, by index.
     pub replies: BTreeMap<u64, (Timestamp, Vec<Reply>)>,
 }
 
-/// See the module.
+/// The openraft replicas of a run and their connections.
 pub struct Cluster {
-    /// Of the run.
     pub setting: Setting,
-    /// Of every node.
+    /// One replica per node.
     pub seats: Vec<Seat>,
-    /// Connections.
     pub lines: Lines,
-    /// What was seen of Raft's rules.
+    /// The checker of Raft's safety properties.
     pub laws: Laws,
-    /// Contents of proposals whose leader never learned what became of them.
+    /// The content hashes of proposals whose leader never learned their outcome.
     pub unknown: Vec<u64>,
 }
 
@@ -112,7 +110,7 @@ impl fmt::Debug for Cluster {
     }
 }
 
-/// Whether these are the figures of a leader that a majority elected.
+/// Returns whether these metrics belong to a leader that a majority has elected.
 #[must_use]
 pub fn leads(figures: &RaftMetrics<TypeConfig>) -> bool {
     figures.state.is_leader() && figures.current_leader == Some(figures.id) && figures.vote.committed
@@ -148,7 +146,7 @@ impl Seat {
 }
 
 impl Cluster {
-    /// Replicas that were never started.
+    /// Creates replicas that have not started yet.
     #[must_use]
     pub fn new(setting: Setting) -> Self {
         let seats = (0..NODES).map(Seat::new).collect();
@@ -157,12 +155,12 @@ impl Cluster {
 }
 
 impl World {
-    /// The replica of a node; `None` in a world without any.
+    /// Returns the replica of a node, or `None` in a run without openraft.
     pub fn seat(&mut self, number: usize) -> Option<&mut Seat> {
         self.cluster.as_mut().map(|cluster| &mut cluster.seats[number])
     }
 
-    /// The processes begin to count time. To be called before any of them is started.
+    /// Initializes the runtime with the nodes' clocks. Call it before any node boots.
     pub fn begin_processes(&mut self, rng: &mut Rng) {
         let Some(cluster) = &self.cluster else { return };
         let timing = cluster.setting.timing.clone();
@@ -172,12 +170,12 @@ impl World {
         }
     }
 
-    /// The rows that a node finds in its files when it starts.
+    /// Returns the flushed rows from which a node starts, and their applied index.
     pub fn rows_in_files(&mut self, number: usize) -> Option<(Rows, u64)> {
         self.seat(number).map(|seat| (seat.flushed.0.clone(), seat.flushed.1.index()))
     }
 
-    /// Starts the replica of a node whose process has begun.
+    /// Starts the replica of a node that has just booted.
     pub fn start_replica(&mut self, number: usize) {
         let life = self.nodes[number].boot;
         let now = self.now();
@@ -212,7 +210,7 @@ impl World {
         self.at_node(now + keep_every, number, NodeEvent::Raft(Happening::LookAfterLog));
     }
 
-    /// The process of a node is gone, and its replica with it.
+    /// Drops the tasks and the volatile state of a crashed node's replica.
     pub fn kill_replica(&mut self, number: usize, power_lost: bool) {
         self.forget_proposals(number);
         runtime::kill(number);
@@ -233,7 +231,7 @@ impl World {
         self.break_lines_of(number);
     }
 
-    /// Lets the tasks of all nodes do what they can do now.
+    /// Polls the tasks of all nodes, and serves their requests, until none can make progress.
     pub fn settle(&mut self) {
         if self.cluster.is_none() {
             return;
@@ -268,7 +266,6 @@ impl World {
         }
     }
 
-    /// Something happens to a replica.
     pub fn happens(&mut self, number: usize, what: Happening) {
         match what {
             Happening::Timer(timer) => runtime::ring(number, timer),
@@ -306,7 +303,7 @@ impl World {
             Ask::Travel(done) => {
                 let rows: Rows = Arc::new(self.nodes[number].store.clone());
                 if let Some(seat) = self.seat(number) {
-                    // Whoever asked may have been told to stop.
+                    // The requesting task may have been cancelled.
                     let _ = done.send((rows, seat.port.mark()));
                 }
             }
@@ -386,14 +383,14 @@ impl World {
         for waiting in told {
             match waiting {
                 Waiting::Entries(done) => done.io_completed(Ok(())),
-                // A core that is gone does not wait.
+                // The core may have stopped.
                 Waiting::Vote(done) => drop(done.send(())),
             }
         }
         self.write_disk(number);
     }
 
-    /// A frame for a replica whose process runs.
+    /// Passes a frame to the replica of a running node.
     pub fn deliver(&mut self, number: usize, lane: Lane, frame: Frame) {
         let Some(seat) = self.seat(number) else { return };
         if frame.body.is_answer() {
@@ -450,7 +447,7 @@ impl World {
                 }
             }
         }
-        // Entries may share a write; what they come to may not depend on that.
+        // Randomly apply entries in one write or separately. The result must be the same.
         let size = if self.rng.coin() { batch.len().max(1) } else { 1 };
         for part in batch.chunks(size) {
             if let Err(reason) = self.apply_part(number, part) {
@@ -461,7 +458,8 @@ impl World {
         }
         self.nodes[number].applied = mark.index();
         let flush = self.cluster.as_ref().map_or(0, |cluster| cluster.setting.flush_ppm);
-        // A follower may apply what its own disk does not have yet; rows that are further than the log are the rarer state.
+        // A follower may apply entries before they are durable in its own log. That state is rare, so flush more often
+        // in it.
         let ahead = self.seat(number).is_some_and(|seat| mark.applied > lock(&seat.disk).durable().last());
         let flush = self.rng.chance(if ahead { flush.saturating_mul(20) } else { flush });
         let rows: Option<Rows> = flush.then(|| Arc::new(self.nodes[number].store.clone()));
@@ -476,14 +474,14 @@ impl World {
                 responder.send(Answers(replies.remove(&index)));
             }
         }
-        // A core that is gone does not wait.
+        // The core may have stopped.
         let _ = done.send(());
         self.count_slots(number);
         self.propose_soon(number);
     }
 
-    /// Looks whether a replica may apply an entry: nobody has applied another one there, and a majority of those whose log
-    /// it is has it on disk.
+    /// Checks that a replica may apply an entry: no replica has applied a different one at that index, and a majority
+    /// of the voters has it on disk.
     fn judge_entry(&mut self, number: usize, entry: &super::types::Entry, mark: &Mark) {
         let id = replica_id(number, 1);
         let Some(cluster) = &mut self.cluster else { return };
@@ -517,7 +515,7 @@ impl World {
         }
         seat.port.set_durable(mark.clone());
         seat.checkpoints.push_back((mark.index(), now));
-        // A core that is gone does not wait.
+        // The core may have stopped.
         let _ = done.send(mark);
         self.coverage.checkpoints += 1;
     }
@@ -536,7 +534,7 @@ impl World {
         seat.port.set_mark(mark.clone());
         seat.port.set_durable(mark.clone());
         seat.checkpoints.push_back((mark.index(), now));
-        // A core that is gone does not wait.
+        // The core may have stopped.
         let _ = done.send(());
     }
 }

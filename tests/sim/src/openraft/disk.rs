@@ -1,9 +1,12 @@
-//! The disk under a replica's log: frames that were queued, written, synced, and what a crash leaves of them.
+//! The simulated disk of a replica's log: tracks which frames are queued, written and synced, and which survive a
+//! crash.
 //!
-//! As the product's log does it: changes are readable at once; a writer takes everything that is queued, writes it, and
-//! syncs if an entry or a vote is among it; while that lasts the next batch gathers. Truncations, purges and commit marks
-//! become durable with whatever is synced after them. A process that dies loses what it had queued; a power cut also what
-//! was written and not synced, from some byte on: the last frame may be torn, and is cut off.
+//! It behaves like the product's log. Changes are readable immediately. A writer takes all queued frames, writes them,
+//! and syncs if they include an entry or a vote. The next batch accumulates during the sync. Truncations, purges and
+//! commit marks become durable with the next sync.
+//!
+//! A process crash loses the queued frames. A power cut also loses the unsynced data after a random byte. The last
+//! frame may then be torn, and is truncated.
 
 use std::collections::VecDeque;
 
@@ -14,96 +17,95 @@ use tokio::sync::oneshot;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::rng::Rng;
 
-/// Bytes of a frame around its payload.
+/// The size of a frame without its payload.
 const FRAME_BYTES: u64 = 40;
 
-/// What a log says.
+/// The contents of a log.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
-    /// The newest promise.
+    /// The newest vote.
     pub vote: Option<Vote>,
-    /// The last entry that is gone because the rows hold it.
+    /// The last entry that was purged because the rows include it.
     pub purged: Option<LogId>,
-    /// The mark of what is known to be committed.
+    /// The last entry known to be committed.
     pub committed: Option<LogId>,
     entries: VecDeque<Entry>,
 }
 
-/// One change.
+/// One change to a log.
 #[derive(Clone, Debug)]
 pub enum Frame {
-    /// Another entry at the end.
+    /// Appends an entry.
     Entry(Entry),
-    /// A promise.
+    /// Saves a vote.
     Vote(Vote),
-    /// Everything behind this entry is gone.
+    /// Removes all entries after this one.
     Truncate(Option<LogId>),
-    /// Everything up to this entry is gone.
+    /// Removes all entries up to and including this one.
     Purge(LogId),
-    /// So much is committed.
+    /// Saves the commit mark.
     Committed(Option<LogId>),
 }
 
-/// Whoever waits for a sync.
+/// An operation that waits for a sync.
 pub enum Waiting {
-    /// Entries of openraft's.
+    /// An append, with openraft's callback.
     Entries(IOFlushed<TypeConfig>),
-    /// A promise.
+    /// The saving of a vote.
     Vote(oneshot::Sender<()>),
 }
 
-/// See the module.
+/// The log of one replica.
 #[derive(Default)]
 pub struct Disk {
-    /// As the process sees it.
+    /// The log as the process sees it.
     live: Image,
-    /// As it was synced.
+    /// The log as of the last sync.
     durable: Image,
-    /// Everything since then.
+    /// The changes since the last sync.
     frames: VecDeque<Frame>,
-    /// How many of them are in the file.
+    /// The number of `frames` that are written to the file.
     written: usize,
-    /// The batch that is being written ends here.
+    /// The end, within `frames`, of the batch that is being synced.
     batch: Option<usize>,
     waiting: VecDeque<(usize, Waiting)>,
 }
 
-/// What a crash left.
+/// The damage that a crash did to a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Crashed {
-    /// Entries that are gone.
+    /// The number of entries lost.
     pub lost: u64,
     /// The file ended in the middle of a frame.
     pub torn: bool,
 }
 
 impl Image {
-    /// The last entry, or the one before the first when there is none.
+    /// Returns the id of the last entry, or of the last purged entry if the log is empty.
     #[must_use]
     pub fn last(&self) -> Option<LogId> {
         self.entries.back().map(|entry| entry.log_id).or(self.purged)
     }
 
-    /// Index of the first entry there is room for.
+    /// Returns the index of the first entry, or of the next entry if the log is empty.
     #[must_use]
     pub fn first_index(&self) -> u64 {
         self.entries.front().map_or_else(|| self.purged.map_or(0, |id| id.index + 1), |entry| entry.log_id.index)
     }
 
-    /// The entry at an index.
     #[must_use]
     pub fn get(&self, index: u64) -> Option<&Entry> {
         let first = self.entries.front()?.log_id.index;
         self.entries.get(usize::try_from(index.checked_sub(first)?).ok()?)
     }
 
-    /// Entries from `start` to before `end`, as far as there are any.
+    /// Returns the existing entries in `start..end`.
     #[must_use]
     pub fn range(&self, start: u64, end: u64) -> Vec<Entry> {
         (start.max(self.first_index())..end).map_while(|index| self.get(index).cloned()).collect()
     }
 
-    /// Whether a crash of everything else would leave this entry here, in the log or in rows that hold it.
+    /// Returns whether this entry is in the log, or was purged because the rows include it.
     #[must_use]
     pub fn holds(&self, id: LogId) -> bool {
         self.purged.is_some_and(|purged| purged.index >= id.index)
@@ -153,31 +155,31 @@ impl Frame {
 }
 
 impl Disk {
-    /// The log as the process sees it.
+    /// Returns the log as the process sees it.
     #[must_use]
     pub fn live(&self) -> &Image {
         &self.live
     }
 
-    /// The log as a power cut would leave it at least.
+    /// Returns the part of the log that is certain to survive a power cut.
     #[must_use]
     pub fn durable(&self) -> &Image {
         &self.durable
     }
 
-    /// Queues a change, which is readable at once.
+    /// Queues a change, which is readable immediately.
     pub fn push(&mut self, frame: Frame) {
         self.live.change(frame.clone());
         self.frames.push_back(frame);
     }
 
-    /// Whoever waits until everything queued so far is synced.
+    /// Registers an operation that waits until everything queued so far is synced.
     pub fn wait(&mut self, waiting: Waiting) {
         self.waiting.push_back((self.frames.len(), waiting));
     }
 
-    /// The writer takes what is queued; whether it has to sync, which is over with [`Self::synced`]. Does nothing while it
-    /// is at work.
+    /// Writes the queued frames. Returns whether a sync has started, which [`Self::synced`] completes. Does nothing
+    /// while a sync is in progress.
     pub fn write(&mut self) -> bool {
         if self.batch.is_some() || self.written == self.frames.len() {
             return false;
@@ -190,8 +192,8 @@ impl Disk {
         true
     }
 
-    /// A sync is through: returns whoever waited for it, in order. Of those who wait for entries only the last: it speaks
-    /// for those before it.
+    /// Completes a sync, and returns the operations that waited for it. Of the appends it returns only the last, whose
+    /// callback covers the earlier ones.
     pub fn synced(&mut self) -> Vec<Waiting> {
         let Some(end) = self.batch.take() else { return Vec::new() };
         for frame in self.frames.drain(..end) {
@@ -212,8 +214,8 @@ impl Disk {
         told
     }
 
-    /// The process dies, and with it what it had queued. With the power gone, what was not synced is kept up to a random
-    /// byte; without, all that was written is, and of the batch that was being written a part.
+    /// Simulates a crash, which loses the queued frames. With power loss, unsynced data survives up to a random byte.
+    /// Otherwise all written frames survive, and a part of the batch that was being written.
     pub fn crash(&mut self, rng: &mut Rng, power_lost: bool) -> Crashed {
         self.waiting.clear();
         let certain = if power_lost { 0 } else { self.written };
@@ -264,7 +266,7 @@ mod tests {
         disk
     }
 
-    /// Red when a crash may take what was synced, or always keeps everything, or never tears.
+    /// Fails if a crash can lose synced entries, never loses anything, or never tears a frame.
     #[test]
     fn a_power_cut_keeps_what_was_synced_and_some_of_the_rest() {
         let (mut seen, mut torn) = (std::collections::BTreeSet::new(), 0);
@@ -280,7 +282,7 @@ mod tests {
         assert!(seen.contains(&2) && seen.contains(&7) && torn > 100, "{seen:?} {torn}");
     }
 
-    /// Red when a process takes with it what it had written, or leaves behind what it had only queued.
+    /// Fails if a process crash loses written frames, or keeps frames that were only queued.
     #[test]
     fn a_process_that_dies_loses_what_it_had_queued() {
         let mut disk = written(3, 3);
@@ -303,7 +305,7 @@ mod tests {
         assert!(kept < 20, "a power cut may take it");
     }
 
-    /// Red when a sync speaks for what was queued after it began.
+    /// Fails if a sync covers frames that were queued after it began.
     #[test]
     fn a_sync_says_nothing_about_what_came_after_it() {
         let mut disk = written(1, 1);

@@ -1,4 +1,4 @@
-//! What replicas say to each other.
+//! The messages between replicas.
 
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
@@ -8,66 +8,65 @@ use openraft::raft::{
 use super::port::Rows;
 use super::types::{Mark, TypeConfig, Vote};
 
-/// A way between two nodes.
+/// A channel between two nodes. It is unrelated to the lanes of triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
-    /// Appends in bulk: a connection that keeps their order, or breaks.
+    /// A connection for appends. It keeps their order, or breaks.
     Log,
-    /// Heartbeats, votes, and whatever else is small and urgent: every message for itself. They overtake each other, are
-    /// lost, and come twice, which is more than the product's connections do.
+    /// Datagrams for heartbeats, votes and other small, urgent messages. They may be reordered, lost or duplicated,
+    /// which is harsher than the product's connections.
     Control,
-    /// Snapshots: a connection.
+    /// A connection for snapshots.
     Bulk,
 }
 
-/// A message.
+/// A message with its addressing.
 #[derive(Clone, Debug)]
 pub struct Frame {
-    /// The replica that sends it,
+    /// The id of the sending replica.
     pub from: u64,
-    /// and the one it is for.
+    /// The id of the receiving replica.
     pub to: u64,
-    /// Appends of one session are taken in their order.
+    /// The append session. The appends of one session are processed in order.
     pub session: u64,
-    /// Of the request, for the answer.
+    /// The request's number, which the response repeats.
     pub number: u64,
-    /// What it says.
     pub body: Body,
 }
 
-/// What a message says.
+/// The content of a message.
 #[derive(Clone, Debug)]
 pub enum Body {
-    /// Entries, or none.
+    /// Entries, or a heartbeat.
     Append(AppendEntriesRequest<TypeConfig>),
-    /// What became of them.
+    /// The response to `Append`.
     Appended(AppendEntriesResponse<TypeConfig>),
-    /// A session is over.
+    /// The end of an append session.
     End,
     /// A candidate asks for a vote.
     Vote(VoteRequest<TypeConfig>),
-    /// Somebody asks whether it would get one.
+    /// A replica asks whether it would get a vote.
     PreVote(VoteRequest<TypeConfig>),
-    /// The answer to either.
+    /// The response to `Vote` or `PreVote`.
     Ballot(VoteResponse<TypeConfig>),
-    /// A snapshot is announced: under this vote, this far.
+    /// Announces a snapshot, with the leader's vote and the snapshot's position.
     Begin(Vote, Mark),
-    /// Go on.
+    /// The response to `Begin` if the receiver needs the snapshot.
     Have,
     /// The snapshot.
     Rows(Vote, Mark, Rows),
-    /// The vote of the receiver once it has the snapshot, or does not need it.
+    /// The receiver's vote, sent once it has installed the snapshot or if it does not need it.
     Installed(Vote),
-    /// Leadership is handed over.
+    /// A request to transfer leadership.
     Transfer(TransferLeaderRequest<TypeConfig>),
-    /// What the receiver makes of it.
+    /// The response to `Transfer`.
     Transferred(TransferLeaderResponse<TypeConfig>),
-    /// Nothing was done.
+    /// The request was rejected without any effect.
     Refusal(String),
 }
 
 impl Frame {
-    /// The answer to this.
+    /// Builds the response to this frame.
     #[must_use]
     pub fn answer(&self, body: Body) -> Frame {
         Frame { from: self.to, to: self.from, session: self.session, number: self.number, body }
@@ -75,7 +74,7 @@ impl Frame {
 }
 
 impl Body {
-    /// Whether it answers something.
+    /// Returns whether this is a response.
     #[must_use]
     pub fn is_answer(&self) -> bool {
         matches!(

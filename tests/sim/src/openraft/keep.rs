@@ -1,4 +1,4 @@
-//! Checkpoints, and what may leave a log, after the product's rules.
+//! Triggers checkpoints and log purges, by the product's rules.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::types::TypeConfig;
 use crate::world::{NodeEvent, World};
 
 impl World {
-    /// Looks whether a checkpoint is due and whether the log may be cut.
+    /// Starts a checkpoint if one is due, purges the log if possible, and schedules the next check.
     pub fn look_after_log(&mut self, number: usize) {
         let now = self.now();
         let every = self.swarm.checkpoint_every;
@@ -41,7 +41,7 @@ impl World {
             self.coverage.purges += u64::from(purge);
             runtime::within(number, || {
                 <Runtime as openraft_rt::AsyncRuntime>::spawn(async move {
-                    // Both fail when the core is gone, which its follower tells.
+                    // Both calls fail only if the core has stopped, which `replica::live` reports.
                     if due && raft.trigger().snapshot().await.is_err() {
                         return;
                     }
@@ -55,7 +55,7 @@ impl World {
     }
 }
 
-/// The last entry that may go: in a checkpoint, and not needed by any follower worth waiting for.
+/// Returns the last index that may be purged: a checkpoint covers it, and no recently active follower needs it.
 fn floor(
     node: usize,
     figures: &RaftMetrics<TypeConfig>,
@@ -66,7 +66,7 @@ fn floor(
 ) -> u64 {
     let mut upto = durable;
     let Some(led_for) = led_for else {
-        // A follower does not know who else needs what; it may be the next leader.
+        // A follower does not know the other replicas' positions, and it may become the next leader.
         return upto.min(checkpoint_before());
     };
     for (id, _) in figures.membership_config.membership().nodes() {
@@ -75,7 +75,7 @@ fn floor(
         }
         let matched = figures.replication.as_ref().and_then(|all| *all.get(id)?);
         let heard = figures.heartbeat.as_ref().and_then(|all| all.get(id)?.as_ref());
-        // One that never answered this leader may have been heard until just before its term.
+        // A follower that never responded to this leader may have been active until just before the term began.
         let silent = heard.map_or(led_for, |at| runtime::since(node, at.into_inner()));
         if silent < patience {
             upto = upto.min(matched.map_or(0, |id| id.index));

@@ -1,4 +1,4 @@
-//! The rules of Raft, looked at from outside while a run goes on.
+//! Checks Raft's safety properties from outside, during a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,33 +7,25 @@ use openraft::EntryPayload;
 use super::types::Entry;
 use crate::digest::Trace;
 
-/// What was seen so far, by which later things are judged.
+/// The observations so far, against which later ones are checked.
 #[derive(Debug, Default)]
 pub struct Laws {
-    /// Who led in a term.
+    /// The leader of each term.
     leaders: BTreeMap<u64, u64>,
-    /// For whom a replica voted in a term.
+    /// The chosen candidate, by (replica, term).
     votes: BTreeMap<(u64, u64), u64>,
-    /// What was applied: term and contents by index.
+    /// The term and content hash of each applied entry, by index.
     applied: BTreeMap<u64, (u64, u64)>,
 }
 
 impl Laws {
-    /// A replica leads in a term.
-    ///
-    /// # Errors
-    ///
-    /// Another one did.
+    /// Records the leader of a term. Fails if the term had another leader.
     pub fn leads(&mut self, term: u64, replica: u64) -> Result<(), String> {
         let leader = *self.leaders.entry(term).or_insert(replica);
         if leader == replica { Ok(()) } else { Err(format!("{leader:#x} and {replica:#x} both led in term {term}")) }
     }
 
-    /// A replica told another, or acted upon it, that it votes for a candidate.
-    ///
-    /// # Errors
-    ///
-    /// It had voted for another one in that term.
+    /// Records a vote that a replica has sent or acted on. Fails if it voted for another candidate in that term.
     pub fn votes(&mut self, replica: u64, term: u64, candidate: u64) -> Result<(), String> {
         let voted = *self.votes.entry((replica, term)).or_insert(candidate);
         if voted == candidate {
@@ -42,11 +34,8 @@ impl Laws {
         Err(format!("{replica:#x} voted for {voted:#x} and for {candidate:#x} in term {term}"))
     }
 
-    /// A replica applies an entry; whether it is the first to do so.
-    ///
-    /// # Errors
-    ///
-    /// Another entry was applied at that index.
+    /// Records that a replica applies an entry, and returns whether it is the first to do so. Fails if a different
+    /// entry was applied at that index.
     pub fn applies(&mut self, replica: u64, entry: &Entry) -> Result<bool, String> {
         let seen = (entry.log_id.leader_id.term, contents(entry));
         let index = entry.log_id.index;
@@ -60,7 +49,7 @@ impl Laws {
         }
     }
 
-    /// Hashes of the contents of everything that was applied.
+    /// Returns the content hashes of all applied entries.
     #[must_use]
     pub fn contents(&self) -> BTreeSet<u64> {
         self.applied.values().map(|(_, contents)| *contents).collect()
@@ -87,7 +76,7 @@ mod tests {
         Entry { log_id, payload: EntryPayload::Normal(Payload(text.as_bytes().into())) }
     }
 
-    /// Red when any of the rules is not looked at.
+    /// Fails if any of the properties is not checked.
     #[test]
     fn what_breaks_a_rule_is_told() {
         let mut laws = Laws::default();

@@ -1,4 +1,4 @@
-//! What a node makes of its replica's leadership: terms, proposals and reads, after the product's group and partition.
+//! Connects a node's terms, proposals and reads to its replica, modelled on the product's group and partition.
 
 use bytes::Bytes;
 use openraft_rt::AsyncRuntime;
@@ -17,7 +17,7 @@ use crate::wire;
 use crate::world::{Call, NodeEvent, World};
 
 impl Cluster {
-    /// Whether a node leads and nobody else can, as its replica knows.
+    /// Returns whether a node holds a valid leader lease, so that no other node can lead.
     #[must_use]
     pub fn is_trusted(&self, node: usize) -> bool {
         self.lease(node).is_some_and(|lease| runtime::within(node, || lease.is_valid()))
@@ -30,7 +30,7 @@ impl Cluster {
 }
 
 impl World {
-    /// The replica of a node knows somebody else to lead.
+    /// Handles a change of term or leader that a node's replica reports.
     pub fn led_by(&mut self, number: usize, now: Leadership) {
         let member = &mut self.nodes[number].member;
         member.term = now.term;
@@ -51,7 +51,7 @@ impl World {
         self.leader_known(number);
     }
 
-    /// What earlier terms left must be applied first.
+    /// Starts the read barrier with which a new leader waits until the entries of earlier terms are applied.
     pub fn wait_to_lead(&mut self, number: usize, term: u64) {
         if self.nodes[number].member.leads.as_ref().is_none_or(|leading| leading.term != term) {
             return;
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// The number of the confirmation that serves whoever asks now: one that begins after this.
+    /// Returns the number of a read barrier that starts no earlier than now. Starts it unless another one is in flight.
     fn ask_majority(&mut self, number: usize) -> u64 {
         let Some(cluster) = &mut self.cluster else { return 0 };
         let deadline = cluster.setting.timing.election_max * 2;
@@ -82,7 +82,8 @@ impl World {
         barrier
     }
 
-    /// A confirmation is over: whoever waited for it goes on, and whoever came too late for it gets the next.
+    /// Handles the end of a read barrier. Serves the requests that waited for it, and starts another one for later
+    /// requests.
     pub fn confirmed_by_majority(&mut self, number: usize, barrier: u64, outcome: Barrier) {
         let applied = self.nodes[number].applied;
         if let Barrier::Passed(index) = outcome
@@ -126,7 +127,7 @@ impl World {
         }
     }
 
-    /// A read waits for a majority.
+    /// Queues a read until the next read barrier has passed.
     pub fn read_after_barrier(&mut self, number: usize, call: Call) {
         let barrier = self.ask_majority(number);
         if let Some(seat) = self.seat(number) {
@@ -134,7 +135,7 @@ impl World {
         }
     }
 
-    /// Hands an entry to the replica, which refuses it unless it leads in this very term.
+    /// Proposes an entry to the replica, which rejects it unless it is the leader of this exact term.
     pub fn submit_to_replica(&mut self, number: usize, payload: Bytes, to: Vec<ReplyTo>) {
         let term = self.nodes[number].member.term;
         let Some(seat) = self.seat(number) else { return };
@@ -143,18 +144,18 @@ impl World {
         let mut contents = Trace::default();
         contents.add_bytes(&payload);
         seat.contents.insert(proposal, contents.value());
-        // A replica that is being opened again has dropped the other end, and with the term what was proposed in it.
+        // If the replica is restarting, it has dropped the receiver, and the term's proposals end with the term.
         let _ = seat.proposals.send((proposal, term, payload));
         let began = self.elapsed();
         self.nodes[number].submitted.insert(proposal, Submitted { term, began, to });
     }
 
-    /// What became of a proposal.
+    /// Handles the outcome of a proposal.
     pub fn proposal_decided(&mut self, number: usize, proposal: u64, outcome: Outcome) {
         let contents = self.seat(number).and_then(|seat| seat.contents.remove(&proposal));
         let Some(Submitted { term, began, to }) = self.nodes[number].submitted.remove(&proposal) else { return };
         let current = self.nodes[number].office.as_ref().is_some_and(|office| office.term == term);
-        // The dispatcher of an earlier term is gone, and with it whoever it asked for.
+        // The dispatcher of an earlier term no longer exists, so drop its replies.
         let counts = |to: &ReplyTo| current || matches!(to, ReplyTo::Caller { .. });
         let error = match outcome {
             Outcome::Applied(index, Answers(Some((time, replies)))) => {
@@ -181,7 +182,7 @@ impl World {
         self.propose_soon(number);
     }
 
-    /// The process died with proposals under way.
+    /// After a crash, records the proposals in flight as unknown, and fails the waiting reads.
     pub fn forget_proposals(&mut self, number: usize) {
         let contents = self.seat(number).map(|seat| std::mem::take(&mut seat.contents)).unwrap_or_default();
         for contents in contents.into_values() {

@@ -1,4 +1,4 @@
-//! What a leader relies on without asking anybody, after the product's lease.
+//! The leader lease, modelled on the product's. While it is valid, a leader acts without contacting a majority.
 
 use std::time::Duration;
 
@@ -10,23 +10,22 @@ use super::port::Port;
 use super::replica::Core;
 use super::runtime::Instant;
 
-/// The lease of one replica. Its methods are for within its node.
+/// The lease of one replica. Call its methods only in its node's context (see `runtime::within`).
 pub struct Lease {
-    /// Its core.
     pub raft: Core,
-    /// What it was answered.
+    /// The port, which records the followers' acknowledgements.
     pub port: Port,
-    /// For how long an acknowledgement counts.
+    /// The time for which an acknowledgement keeps the lease valid.
     pub trust: Duration,
 }
 
 impl Lease {
-    /// Whether the replica leads and nobody else can, as it knows.
+    /// Returns whether the replica is the leader and no other replica can be.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         let metrics = self.raft.metrics();
         let figures = metrics.borrow_watched();
-        // Whom leadership is handed to is elected whatever promises the others have given this leader.
+        // The target of a leadership transfer is elected regardless of this leader's lease.
         if self.port.handing_over() >= figures.vote.leader_id.term && !planted::is(Bug::TrustsAfterHandOver) {
             return false;
         }

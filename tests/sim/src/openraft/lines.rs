@@ -1,7 +1,7 @@
-//! The ways between replicas: messages that stand for themselves, and connections.
+//! The transport between replicas: datagrams and connections.
 //!
-//! What is sent over a connection arrives in order, however late, or the connection breaks and nothing of it arrives any
-//! more. A link that is cut holds it up; when that lasts too long, or the process at the other end is gone, it breaks.
+//! Frames on a connection arrive in order, however late, until the connection breaks. A cut link delays them. The
+//! connection breaks if the cut lasts too long, or if the process at the other end crashes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,28 +10,28 @@ use super::types::node_of;
 use crate::events::{MS, Micros};
 use crate::world::{Event, World};
 
-/// What was held up is sent again after this.
+/// The interval at which blocked frames are retransmitted.
 const AGAIN: Micros = 200 * MS;
-/// A connection over which nothing came through for this long is given up: what keep-alives of the product come to.
+/// A connection that is blocked for this long breaks. This matches the product's keep-alive timeout.
 const KEPT_ALIVE: Micros = 4_000 * MS;
 
-/// A connection: the lane, the node that opened it, and the other.
+/// Identifies a connection: its lane, the node that opened it, and the other node.
 pub type Name = (Lane, usize, usize);
 
-/// One connection after the other between the same two nodes.
+/// The current connection on one lane between two nodes.
 #[derive(Debug, Default)]
 pub struct Line {
-    /// Which it is.
+    /// A number that increases each time the connection breaks.
     number: u64,
-    /// From the node that opened it, and back.
+    /// The two directions: from the node that opened the connection, and back.
     ways: [Way; 2],
 }
 
 #[derive(Debug, Default)]
 struct Way {
-    /// When the last frame arrives.
+    /// The arrival time of the last frame.
     last: Micros,
-    /// Held up, in order.
+    /// The frames that a cut link blocks, in order.
     stuck: VecDeque<Frame>,
     since: Micros,
 }
@@ -40,7 +40,7 @@ struct Way {
 pub type Lines = BTreeMap<Name, Line>;
 
 impl World {
-    /// A replica sends a frame.
+    /// Sends a frame from a replica.
     pub fn send_frame(&mut self, node: usize, lane: Lane, frame: Frame) {
         let to = node_of(frame.to);
         if lane == Lane::Control {
@@ -60,7 +60,7 @@ impl World {
         }
     }
 
-    /// Sends what is held up, as far as the link lets it through.
+    /// Sends the waiting frames of one direction. If the link is cut, retries later or breaks the connection.
     pub fn push_line(&mut self, name: Name, back: bool, number: u64) {
         let now = self.now();
         let (lane, client, server) = name;
@@ -87,7 +87,7 @@ impl World {
         }
     }
 
-    /// A frame arrives at its node.
+    /// Handles a frame that arrives at its node.
     pub fn frame_arrives(&mut self, lane: Lane, number: u64, frame: Frame) {
         let (from, to) = (node_of(frame.from), node_of(frame.to));
         let name = if frame.body.is_answer() { (lane, to, from) } else { (lane, from, to) };
@@ -98,7 +98,7 @@ impl World {
         if self.nodes[to].up {
             return self.deliver(to, lane, frame);
         }
-        // Nobody listens there, which the machine tells at once.
+        // The process is down, so its machine refuses the connection immediately.
         match lane {
             Lane::Control if !frame.body.is_answer() => {
                 let refusal = frame.answer(Body::Refusal("refused".into()));
@@ -109,7 +109,7 @@ impl World {
         }
     }
 
-    /// A connection is over; the next frame opens another.
+    /// Breaks a connection. The next frame opens a new one.
     pub fn break_line(&mut self, name: Name) {
         let (lane, client, server) = name;
         let Some(cluster) = &mut self.cluster else { return };
@@ -122,7 +122,7 @@ impl World {
         }
     }
 
-    /// A process died: every connection it had is over.
+    /// Breaks every connection of a crashed node.
     pub fn break_lines_of(&mut self, node: usize) {
         let Some(cluster) = &self.cluster else { return };
         let names: Vec<Name> =

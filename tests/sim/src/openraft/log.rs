@@ -1,4 +1,4 @@
-//! A replica's log as openraft sees it: its storage and its reader, over a simulated disk.
+//! Implements openraft's log storage and log reader on a simulated disk.
 
 use std::fmt::Debug;
 use std::io;
@@ -15,16 +15,16 @@ use super::disk::{Disk, Frame, Waiting};
 use super::port::{Ask, Met, Port};
 use super::types::{Entry, LogId, TypeConfig, Vote};
 
-/// A disk that its node's world and its replica's tasks both look at.
+/// A disk that is shared between the world and a replica's tasks.
 pub type Shared = Arc<Mutex<Disk>>;
 
-/// Looks at a disk.
+/// Locks a disk.
 pub fn lock(disk: &Shared) -> MutexGuard<'_, Disk> {
-    // A change that panics is a finding, and ends the run.
+    // Poisoning does not matter: a panic is reported as a violation, and ends the run.
     disk.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// See the module. Clones are the same log.
+/// The log storage of a replica. Clones share the same log.
 #[derive(Clone)]
 pub struct Log {
     disk: Shared,
@@ -32,7 +32,6 @@ pub struct Log {
 }
 
 impl Log {
-    /// The log on a disk.
     #[must_use]
     pub fn new(disk: Shared, port: Port) -> Self {
         Log { disk, port }
@@ -57,7 +56,7 @@ impl RaftLogReader<TypeConfig> for Log {
         Ok(lock(&self.disk).live().vote)
     }
 
-    /// Nothing when `start` was purged meanwhile: later entries would reach the follower as if they followed what it has.
+    /// Returns nothing if `start` was purged. The follower would otherwise treat later entries as its next ones.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let disk = lock(&self.disk);
         if disk.live().first_index() > start {
@@ -66,7 +65,7 @@ impl RaftLogReader<TypeConfig> for Log {
         Ok(disk.live().range(start, end))
     }
 
-    /// Fails when the first entries were purged: the state machine must not skip what it has not applied.
+    /// Fails if the first entries were purged, because the state machine must not skip entries.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -158,7 +157,7 @@ impl RaftLogStorage<TypeConfig> for Log {
     }
 }
 
-/// From the first index to one past the last.
+/// Converts a range to an inclusive start and an exclusive end.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(index) => *index,

@@ -1,4 +1,5 @@
-//! The state machine as openraft sees it: what is committed is handed to the world, which applies it to the node's rows.
+//! Implements openraft's state machine. It passes committed entries to the world, which applies them to the node's
+//! rows.
 
 use std::io;
 
@@ -9,33 +10,29 @@ use openraft::{EmptyNode, OptionalSend, RaftSnapshotBuilder};
 use super::port::{ApplyJob, Ask, Hold, InstallJob, Port, Rows};
 use super::types::{CommittedLeaderId, LogId, Mark, SnapshotMeta, StoredMembership, TypeConfig};
 
-/// A snapshot of openraft's.
+/// openraft's snapshot type.
 pub type Snapshot = RaftSnapshot<CommittedLeaderId, u64, EmptyNode, SnapshotData>;
 
-/// Entries applied together at most.
+/// The maximum number of entries that are applied together.
 const CHUNK_ENTRIES: usize = 256;
 
-/// What openraft carries as "the snapshot".
+/// The data of a snapshot.
 pub enum SnapshotData {
-    /// This replica's own rows; they are copied only when they have to travel.
+    /// This replica's own rows. They are copied only when they are sent.
     Own {
-        /// Keeps the log that the receiver will need next.
+        /// Prevents the purge of the entries that the receiver will need next.
         hold: Hold,
     },
     /// Rows received from the leader.
-    Received {
-        /// All of them.
-        rows: Rows,
-    },
+    Received { rows: Rows },
 }
 
-/// See the module.
+/// The state machine of a replica.
 pub struct Machine {
     port: Port,
 }
 
 impl Machine {
-    /// The state machine of a replica.
     #[must_use]
     pub fn new(port: Port) -> Self {
         Machine { port }
@@ -85,7 +82,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
         let SnapshotData::Received { rows } = snapshot else {
-            // openraft offers a replica its own rows only at start, and only when they are behind themselves.
+            // openraft installs a replica's own snapshot only at startup, if it is ahead of the rows. That cannot
+            // happen here.
             return Err(io::Error::other("a replica cannot install its own rows"));
         };
         let meta = meta.clone();
@@ -99,7 +97,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-/// Makes a checkpoint.
+/// Creates checkpoints.
 pub struct Builder {
     port: Port,
 }

@@ -1,11 +1,13 @@
-//! The agreed log with the real library that agrees: openraft's cores, one per node, in the world's time.
+//! Consensus with the real openraft library: one core (`Raft` instance) per node, running in virtual time.
 //!
-//! Real: openraft, with the product's configuration and its way to tell of commits (`raft_tuning`). Simulated: its runtime ([`runtime`]), disks ([`disk`]),
-//! links ([`lines`]). Written again, small, after the product: what is between openraft and these ([`log`], [`machine`],
-//! [`network`], [`server`]), and what starts and follows a core ([`replica`]) and cuts logs ([`keep`]).
+//! - Real: openraft, with the product's configuration and its batching of commit notifications (`raft_tuning`).
+//! - Simulated: the async [`runtime`], the [`disk`] and the transport ([`lines`], [`frame`]).
+//! - Reimplemented in a smaller form, modelled on the product: openraft's storage and network traits ([`log`],
+//!   [`machine`], [`network`], [`server`]), the tasks around a core ([`replica`]), leadership ([`leading`], [`lease`])
+//!   and log purging ([`keep`]).
 //!
-//! Tasks ask the world for what they need ([`port`]); the world answers ([`cluster`]) and looks at Raft's own rules on the
-//! way ([`laws`]). Some of what breaks is made for this alone ([`trouble`]).
+//! Tasks send requests to the world through a [`port`]. [`cluster`] serves them, and checks Raft's safety properties
+//! with [`laws`]. [`trouble`] adds faults that target Raft, and [`setting`] holds the additional settings of a run.
 
 pub mod cluster;
 pub mod disk;

@@ -1,5 +1,5 @@
-//! What openraft sends, written again after the product's client of its peers: appends in a pipeline on the log lane,
-//! everything small on the control lane.
+//! Implements openraft's network traits, modelled on the product's peer client. Appends are pipelined on the log lane,
+//! and small messages use the control lane.
 
 use std::time::Duration;
 
@@ -21,20 +21,19 @@ use super::runtime::{Instant, Runtime};
 use super::types::{TypeConfig, Vote, node_of};
 use raft_tuning::commits::batch_commits;
 
-/// Appends of one session that may be under way.
+/// The maximum number of appends in flight in one session.
 const PIPELINE: usize = 32;
-/// How long an answer on the log lane may take.
+/// The timeout for a response on the log lane.
 const APPEND_DEADLINE: Duration = Duration::from_secs(5);
-/// How long either side of a transfer waits for the other.
+/// The timeout for the response to the announcement of a snapshot.
 const IDLE: Duration = Duration::from_secs(30);
-/// How long checking and installing a snapshot may take.
+/// The timeout for sending and installing a snapshot.
 const INSTALL: Duration = Duration::from_secs(600);
 
-/// Makes the clients of one replica.
+/// The factory for the clients of one replica.
 pub struct Network {
-    /// Its port.
     pub port: Port,
-    /// Its id.
+    /// The replica's id.
     pub me: u64,
 }
 
@@ -60,7 +59,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// Speaks to one replica.
+/// A client for one peer replica.
 pub struct Client {
     port: Port,
     me: u64,
@@ -76,7 +75,7 @@ fn odd(what: impl ToString) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::from_string(what))
 }
 
-/// The content of an answer.
+/// Returns the body of a response. Turns a rejection or a closed channel into an error.
 fn accept(answer: Result<Result<Body, String>, tokio::sync::oneshot::error::RecvError>) -> Result<Body, String> {
     match answer {
         Ok(Ok(Body::Refusal(reason))) => Err(reason),
@@ -100,7 +99,7 @@ impl Client {
 
     async fn send_snapshot(&self, vote: Vote) -> Result<Vote, String> {
         let (rows, mark) = self.port.wait(Ask::Travel).await.ok_or("the replica halted")?;
-        // The rows may have moved on under another leader since this replica led.
+        // The rows may already include entries from a later leader.
         if mark.applied.is_some_and(|id| id.leader_id.term > vote.leader_id.term) {
             return Err("the leadership ended".into());
         }
@@ -187,8 +186,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
                         match accept(answer).map_err(unreachable)? {
                             Body::Appended(answer) => {
                                 if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-                                    // Of this very request: openraft takes an answer for one to every request under way
-                                    // that ends at the same entry, also to those that never arrived.
+                                    // Record the acknowledgement of this exact request. openraft counts a response for
+                                    // every request in flight that ends at the same entry, including those that never
+                                    // arrived.
                                     port.acknowledged(target, term, sent);
                                 }
                                 if prev.is_none() && answer.is_conflict() {

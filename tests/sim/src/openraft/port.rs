@@ -1,7 +1,7 @@
-//! What a replica's tasks and the world around them tell each other.
+//! The interface between a replica's tasks and the world.
 //!
-//! Tasks cannot touch the world that polls them. They leave what they ask for in the port of their process and wait for
-//! the answer; the world looks into the port after every poll. A port lives as long as its process.
+//! Tasks cannot access the world that polls them. They queue requests in their process's port and wait for the
+//! response. The world reads the port after every poll. A port lives as long as its process.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,118 +18,116 @@ use super::frame::{Body, Frame, Lane};
 use super::runtime::Instant;
 use super::types::{Mark, SnapshotMeta, TypeConfig};
 
-/// Rows on their way or in a checkpoint.
+/// The rows of a snapshot or a checkpoint.
 pub type Rows = Arc<MemoryStore>;
 
-/// Entries to be applied in order, and who waits for it.
+/// A request to apply entries in order.
 pub struct ApplyJob {
-    /// With whom to tell what each came to.
+    /// The entries, each with the responder for its result.
     pub entries: Vec<EntryResponder<TypeConfig>>,
-    /// Told when the rows are written.
+    /// Notified when the rows are written.
     pub done: oneshot::Sender<()>,
 }
 
-/// A snapshot to be taken over.
+/// A request to install a snapshot.
 pub struct InstallJob {
-    /// What was announced.
     pub meta: SnapshotMeta,
-    /// What came.
     pub rows: Rows,
-    /// Told when they are the rows.
+    /// Notified when the snapshot is installed.
     pub done: oneshot::Sender<()>,
 }
 
-/// What a proposal came to.
+/// The outcome of a proposal.
 #[derive(Debug)]
 pub enum Outcome {
-    /// It was applied here as this entry.
+    /// It was applied on this node at this index.
     Applied(u64, super::types::Answers),
-    /// It never entered the log: another node leads, if it is known which.
+    /// It was not appended, because this replica is not the leader. Holds the leader, if known.
     NotLeader(Option<u64>),
-    /// It never entered the log: no majority has answered this leader of late.
+    /// It was not appended, because no majority has acknowledged this leader recently.
     NoQuorum,
-    /// Nobody knows.
+    /// It may or may not be committed.
     Unknown,
 }
 
-/// What became of a read barrier.
+/// The outcome of a read barrier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Barrier {
-    /// Everything up to this entry is applied, and this node led after the question.
+    /// Entries up to this index are applied, and this node was still the leader after the barrier began.
     Passed(u64),
-    /// Another node leads, if it is known which.
+    /// This replica is not the leader. Holds the leader, if known.
     NotLeader(Option<u64>),
-    /// No majority answered in time.
+    /// No majority responded in time.
     NoQuorum,
 }
 
-/// Who leads, as a replica knows it.
+/// A replica's view of the current leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// The newest term it has seen.
+    /// The newest known term.
     pub term: u64,
     /// The leader in that term.
     pub leader: Option<u64>,
-    /// It is this replica, and a majority elected it.
+    /// Whether this replica is the leader, elected by a majority.
     pub we_lead: bool,
 }
 
-/// What tasks ask for, or tell.
+/// A request or notification from a task to the world.
 pub enum Ask {
-    /// The log has something to write.
+    /// Write the queued frames of the log.
     Write,
-    /// Entries are to be applied.
+    /// Apply entries.
     Apply(ApplyJob),
-    /// The rows are to be brought into files.
+    /// Flush the rows to files.
     Checkpoint(oneshot::Sender<Mark>),
-    /// The rows as they are now are to travel.
+    /// Copy the current rows, to send them as a snapshot.
     Travel(oneshot::Sender<(Rows, Mark)>),
-    /// The rows are to be replaced.
+    /// Replace the rows with a snapshot.
     Install(InstallJob),
-    /// A frame is to be sent.
+    /// Send a frame.
     Send(Lane, Frame),
-    /// The replica runs, and is to be had where [`Start`](super::replica::Start) says.
+    /// The core has started, and was sent through the channel in [`Start`](super::replica::Start).
     Started,
-    /// It cannot run, or runs no more.
+    /// The core failed to start, or has stopped.
     Ended(String),
-    /// Somebody else leads than before.
+    /// The term or the leader has changed.
     Leads(Leadership),
-    /// A proposal with this number was decided.
+    /// The proposal with this number has an outcome.
     Decided(u64, Outcome),
-    /// The read barrier with this number is over.
+    /// The read barrier with this number has ended.
     Barrier(u64, Barrier),
-    /// It voted, or asked for votes as itself: term and candidate.
+    /// The replica voted, or requested votes for itself: (term, candidate).
     Voted(u64, u64),
-    /// Something that is counted.
+    /// Increment a coverage counter.
     Met(Met),
     /// A rule of Raft was broken.
     Broke(String),
 }
 
-/// What is counted.
+/// A situation that the coverage counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Met {
-    /// A candidate was refused because the replica had only just started.
+    /// A vote request was rejected because the replica had just started.
     TooEarly,
-    /// Entries that were cut off because another leader has others there.
+    /// This many entries were truncated because they conflicted with another leader's.
     Truncated(u64),
-    /// A question whether one would be elected.
+    /// A pre-vote request was sent.
     PreVote,
-    /// A snapshot that a replica did not need.
+    /// A replica was offered a snapshot that it did not need.
     NeedlessSnapshot,
-    /// A transfer of a snapshot that did not arrive.
+    /// A snapshot transfer failed.
     BrokenTransfer,
-    /// A read barrier that asked nobody.
+    /// A read barrier passed under the lease, without a round trip.
     BarrierLeased,
-    /// A read barrier that did not pass.
+    /// A read barrier failed.
     BarrierFailed,
-    /// openraft let a read barrier pass, and no answer to what was sent since had arrived.
+    /// openraft passed a read barrier, although no majority had acknowledged a message sent after its start.
     BarrierRepeated,
-    /// A proposal that the leader refused for want of a majority.
+    /// The leader rejected a proposal because it had no quorum.
     NoQuorum,
 }
 
-/// A request on its way: to which node, how, and who waits for the answer.
+/// A request in flight: the target node, the lane, and the channel for the response.
 type Asked = (usize, Lane, oneshot::Sender<Result<Body, String>>);
 
 #[derive(Default)]
@@ -137,11 +135,11 @@ struct Inner {
     asks: VecDeque<Ask>,
     asked: u64,
     waiting: BTreeMap<u64, Asked>,
-    /// How often the connection to a node broke.
+    /// The number of times that each connection has broken.
     breaks: BTreeMap<(usize, Lane), u64>,
-    /// In the newest term in which anybody answered: when what each replica answered last was sent.
+    /// The newest term with an acknowledgement and, for each replica, the send time of its newest acknowledged request.
     acked: (u64, BTreeMap<u64, Instant>),
-    /// The newest term in which the replica was told to hand over.
+    /// The newest term in which a leadership transfer was requested.
     handing_over: u64,
     mark: Mark,
     durable: Mark,
@@ -149,17 +147,17 @@ struct Inner {
     installing: bool,
 }
 
-/// See the module. Cheap to clone.
+/// The port of one process. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct Port(Arc<Mutex<Inner>>);
 
-/// Keeps the log from being cut above an index while a snapshot travels, and a little longer.
+/// A guard that prevents log purges above an index while a snapshot is sent, and for a short time afterwards.
 pub struct Hold {
     number: u64,
     port: Port,
 }
 
-/// The log is still held this long after a snapshot was sent: until the leader has learnt how far the receiver is.
+/// The time for which a hold outlives its snapshot transfer, so that the leader can learn the receiver's position.
 const HOLD_AFTER: Duration = Duration::from_secs(10);
 
 impl Drop for Hold {
@@ -171,7 +169,7 @@ impl Drop for Hold {
     }
 }
 
-/// A snapshot is being received.
+/// A guard that exists while a snapshot is being received.
 pub struct Turn(Port);
 
 impl Drop for Turn {
@@ -181,37 +179,37 @@ impl Drop for Turn {
 }
 
 impl Port {
-    /// Of a process, in this life of its node, that begins with rows this far, all of them in files.
+    /// Creates the port for boot number `life` of a node, whose rows are durable up to `mark`.
     #[must_use]
     pub fn new(life: u32, mark: Mark) -> Self {
-        // An answer to an earlier life must not be taken for one to this.
+        // Number requests by boot, so that a response from before a crash cannot match a new request.
         let inner = Inner { asked: u64::from(life) << 32, mark: mark.clone(), durable: mark, ..Inner::default() };
         Port(Arc::new(Mutex::new(inner)))
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Every change is one step.
+        // Poisoning does not matter, because no panic can leave the state half changed.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Leaves a request.
+    /// Queues a request.
     pub fn ask(&self, ask: Ask) {
         self.lock().asks.push_back(ask);
     }
 
-    /// Leaves a request and waits for its answer; `None` when the world has none.
+    /// Queues a request and waits for its response. Returns `None` if the world drops the request.
     pub async fn wait<T>(&self, ask: impl FnOnce(oneshot::Sender<T>) -> Ask) -> Option<T> {
         let (answer, answered) = oneshot::channel();
         self.ask(ask(answer));
         answered.await.ok()
     }
 
-    /// The oldest request that was not looked at.
+    /// Removes the oldest queued request.
     pub fn next(&self) -> Option<Ask> {
         self.lock().asks.pop_front()
     }
 
-    /// Sends a request to another node; its answer arrives in the receiver, or why there is none.
+    /// Sends a request to another node. The returned channel receives the response or an error.
     pub fn converse(&self, lane: Lane, to: usize, mut frame: Frame) -> oneshot::Receiver<Result<Body, String>> {
         let (answer, answered) = oneshot::channel();
         let mut inner = self.lock();
@@ -222,16 +220,16 @@ impl Port {
         answered
     }
 
-    /// An answer came.
+    /// Passes a response to the task that waits for it.
     pub fn answered(&self, number: u64, body: Body) {
         let waiting = self.lock().waiting.remove(&number);
         if let Some((_, _, answer)) = waiting {
-            // Who asked may have lost patience.
+            // The task may have timed out.
             let _ = answer.send(Ok(body));
         }
     }
 
-    /// The connection to a node broke: nobody gets an answer over it.
+    /// Fails all requests in flight on a connection that has broken.
     pub fn broken(&self, to: usize, lane: Lane) {
         let mut inner = self.lock();
         *inner.breaks.entry((to, lane)).or_default() += 1;
@@ -248,7 +246,7 @@ impl Port {
         }
     }
 
-    /// A number for a session.
+    /// Returns a new session number.
     #[must_use]
     pub fn session(&self) -> u64 {
         let mut inner = self.lock();
@@ -256,13 +254,13 @@ impl Port {
         inner.asked
     }
 
-    /// Tells the present connection to a node from earlier ones.
+    /// Returns a number that distinguishes the current connection to a node from earlier ones.
     #[must_use]
     pub fn connection(&self, to: usize, lane: Lane) -> u64 {
         self.lock().breaks.get(&(to, lane)).copied().unwrap_or(0)
     }
 
-    /// A replica took this node for the leader in a term, in answer to what was sent at that moment.
+    /// Records that a replica acknowledged this node as the leader of `term`, for a request that was sent at `sent`.
     pub fn acknowledged(&self, replica: u64, term: u64, sent: Instant) {
         let mut inner = self.lock();
         if term > inner.acked.0 {
@@ -274,18 +272,19 @@ impl Port {
         }
     }
 
-    /// The replica is told to hand over what it leads in this term.
+    /// Records that a leadership transfer was requested in this term.
     pub fn hand_over(&self, term: u64) {
         self.lock().handing_over = term;
     }
 
-    /// The newest term in which it was told so; 0 before the first.
+    /// Returns the newest term in which a leadership transfer was requested, or 0 if there is none.
     #[must_use]
     pub fn handing_over(&self) -> u64 {
         self.lock().handing_over
     }
 
-    /// Since when, for certain, a majority takes the replica with these figures for the leader of its term; itself does now.
+    /// Returns the latest time at which a majority is known to have accepted this replica as the leader of its term.
+    /// The replica's own acknowledgement counts as `now`.
     #[must_use]
     pub fn quorum_of(&self, figures: &RaftMetrics<TypeConfig>, now: Instant) -> Option<Instant> {
         if !leads(figures) {
@@ -305,24 +304,23 @@ impl Port {
         at[weakest].filter(|_| inner.acked.0 == term || voters == [me])
     }
 
-    /// How far the rows are.
+    /// Returns the applied position of the rows.
     #[must_use]
     pub fn mark(&self) -> Mark {
         self.lock().mark.clone()
     }
 
-    /// The rows are this far now.
     pub fn set_mark(&self, mark: Mark) {
         self.lock().mark = mark;
     }
 
-    /// How far the newest checkpoint is.
+    /// Returns the applied position of the newest checkpoint.
     #[must_use]
     pub fn durable(&self) -> Mark {
         self.lock().durable.clone()
     }
 
-    /// A checkpoint was completed; what is durable never steps back.
+    /// Records a completed checkpoint. The durable position never decreases.
     pub fn set_durable(&self, mark: Mark) {
         let mut inner = self.lock();
         if mark.index() >= inner.durable.index() {
@@ -330,7 +328,7 @@ impl Port {
         }
     }
 
-    /// Keeps what is above an index in the log.
+    /// Prevents log purges above `index`.
     #[must_use]
     pub fn hold(&self, index: u64) -> Hold {
         let mut inner = self.lock();
@@ -340,7 +338,7 @@ impl Port {
         Hold { number, port: self.clone() }
     }
 
-    /// The lowest index held now.
+    /// Returns the lowest index that is still held.
     #[must_use]
     pub fn held(&self, now: Instant) -> Option<u64> {
         let mut inner = self.lock();
@@ -348,7 +346,7 @@ impl Port {
         inner.holds.values().map(|(index, _)| *index).min()
     }
 
-    /// One snapshot is received at a time.
+    /// Returns a guard for receiving a snapshot, or `None` if another snapshot is being received.
     #[must_use]
     pub fn take_turn(&self) -> Option<Turn> {
         let busy = std::mem::replace(&mut self.lock().installing, true);
@@ -356,5 +354,5 @@ impl Port {
     }
 }
 
-/// A proposal on its way to the replica: number, term, entry.
+/// A proposal for the replica: (number, term, encoded entry).
 pub type Proposal = (u64, u64, Bytes);

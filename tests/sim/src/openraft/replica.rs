@@ -1,5 +1,4 @@
-//! One replica from its start to its end: the tasks around openraft's core, written again after the product's replica,
-//! supervisor, barrier and group.
+//! The tasks around the openraft core of one replica, modelled on the product's replica, supervisor, barrier and group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,28 +23,24 @@ use super::types::{CommittedLeaderId, Payload, TypeConfig};
 /// openraft's core.
 pub type Core = Raft<TypeConfig, Machine>;
 
-/// How a replica starts.
+/// The parameters for starting a replica.
 pub struct Start {
-    /// Its id.
     pub id: u64,
-    /// Its port.
     pub port: Port,
-    /// Its log.
     pub log: Log,
-    /// As the product configures openraft.
+    /// The product's configuration of openraft.
     pub config: Arc<Config>,
-    /// How long a replica that may have promised something grants no vote.
+    /// The time for which a restarted replica grants no vote, because it may have acknowledged a leader's lease.
     pub probation: Duration,
-    /// It begins the group with these members, if nobody has.
+    /// If set, the replica bootstraps the group with these members, unless the group is already initialized.
     pub founds: Option<Vec<u64>>,
-    /// Where the core goes when it runs, with the moment before which it grants no vote. Not through the port, which is a
-    /// part of what the core consists of.
+    /// Receives the running core, and the time before which it grants no vote. The core contains the port, so it is not
+    /// sent through the port.
     pub runs: oneshot::Sender<(Core, Instant)>,
-    /// What is proposed here.
     pub proposals: mpsc::UnboundedReceiver<Proposal>,
 }
 
-/// The life of a replica.
+/// Runs a replica until its core stops.
 pub async fn live(start: Start) {
     let Start { id, port, mut log, config, probation, founds, runs, proposals } = start;
     let began = Instant::now();
@@ -61,7 +56,7 @@ pub async fn live(start: Start) {
     };
     let votes_from = if promised { began + probation } else { began };
     if votes_from > Instant::now() {
-        // Its own vote is a vote too.
+        // Do not start elections either, because a candidate votes for itself.
         raft.runtime_config().elect(false);
     }
     raft.run();
@@ -87,7 +82,8 @@ pub async fn live(start: Start) {
     port.ask(Ask::Ended(reason));
 }
 
-/// Rows are brought forward by the log, which keeps what they lack. When it does not, files were lost.
+/// Returns an error message if the log has purged entries that the rows do not include, which means that files were
+/// lost.
 async fn out_of_reach(port: &Port, log: &mut Log) -> Option<String> {
     let state = log.get_log_state().await.ok()?;
     let (applied, purged) = (port.mark().index(), state.last_purged_log_id?.index);
@@ -100,11 +96,11 @@ async fn found(raft: &Core, members: Vec<u64>) {
     }
     let members: std::collections::BTreeMap<u64, EmptyNode> =
         members.into_iter().map(|id| (id, EmptyNode::default())).collect();
-    // Refused when somebody was faster, which is as good.
+    // This fails if the group was initialized meanwhile, which is fine.
     let _ = raft.initialize(members).await;
 }
 
-/// Passes on who leads until the core ends.
+/// Reports changes of leadership until the core stops.
 async fn follow(raft: &Core, port: &Port) {
     let mut figures = raft.server_metrics();
     let mut known = Leadership::default();
@@ -129,13 +125,13 @@ fn leadership(figures: &RaftServerMetrics<TypeConfig>) -> Leadership {
     }
 }
 
-/// Hands entries to the core in the order in which they come.
+/// Passes proposals to the core in order.
 async fn propose(raft: Core, port: Port, mut proposals: mpsc::UnboundedReceiver<Proposal>) {
     while let Some((number, term, payload)) = proposals.recv().await {
         let (responder, outcome) = ProgressResponder::complete_only();
         let request = raft.write(Payload(payload)).with_leader(CommittedLeaderId::new(term));
         if request.responder(responder).await.is_err() {
-            // The core is gone, and never saw it.
+            // The core has stopped, and never received the proposal.
             port.ask(Ask::Decided(number, Outcome::NotLeader(None)));
             continue;
         }
@@ -168,7 +164,8 @@ fn forwarded(forward: &ForwardToLeader<TypeConfig>) -> Barrier {
     }
 }
 
-/// Makes certain that this node leads and has applied what is committed; tells under `number` what came of it.
+/// Runs a read barrier: confirms that this node is the leader and has applied all committed entries. Reports the
+/// outcome under `number`.
 pub async fn confirm(lease: Lease, number: u64, deadline: Duration) {
     let confirmed = Runtime::timeout(deadline, pass(&lease)).await;
     let outcome = match confirmed {
@@ -182,7 +179,7 @@ pub async fn confirm(lease: Lease, number: u64, deadline: Duration) {
     lease.port.ask(Ask::Barrier(number, outcome));
 }
 
-/// As the product's barrier: without a question while the lease lasts.
+/// Passes the barrier without a round trip while the lease is valid, as the product does.
 async fn pass(lease: &Lease) -> Result<u64, RaftError<TypeConfig, LinearizableReadError<TypeConfig>>> {
     if lease.is_valid()
         && let Ok(read) = lease.raft.ensure_linearizable(ReadPolicy::LeaseRead).await
@@ -194,7 +191,8 @@ async fn pass(lease: &Lease) -> Result<u64, RaftError<TypeConfig, LinearizableRe
     ask(lease).await
 }
 
-/// As the product's barrier: openraft may count an answer from before for a question that never arrived.
+/// Confirms leadership with a round trip. As in the product, repeats it if openraft counted a response to an earlier
+/// request.
 async fn ask(lease: &Lease) -> Result<u64, RaftError<TypeConfig, LinearizableReadError<TypeConfig>>> {
     let began = Instant::now();
     loop {

@@ -1,11 +1,13 @@
-//! The runtime openraft runs on here: tasks of nodes, polled by the world on its one thread, in its time.
+//! A deterministic async runtime for openraft. The world polls the tasks of all nodes on one thread, in virtual time.
 //!
-//! Every task belongs to a node. It is polled when it was woken and its node's process runs, and is dropped when that
-//! process dies. Of several tasks that are ready the dice of the node choose, as the threads of a real runtime would: in
-//! any order, yet in the same one for the same seed. Time is the node's own count of it, which drifts; a wait ends by an
-//! event of the world, so a process that is stopped wakes late and does not know.
+//! Every task belongs to a node. It is polled when it has been woken and its node is running, and it is dropped when
+//! the node crashes. The node's random number generator chooses among ready tasks, so the order is arbitrary, as with
+//! real threads, but the same for the same seed.
 //!
-//! What waits on what is tokio's channels, as in the product: they need no runtime.
+//! Tasks read their node's monotonic clock, which drifts. Timers are events of the world, so a paused process wakes
+//! late without noticing the pause.
+//!
+//! Tasks communicate through tokio's channels, as in the product. These need no tokio runtime.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,9 +28,9 @@ use crate::clock::Clock;
 use crate::events::Micros;
 use crate::rng::Rng;
 
-/// A process has counted this long when a run begins, so that no moment before it is below zero.
+/// The uptime of every process at the start of a run, so that subtracting from an instant does not underflow.
 const UPTIME: Duration = Duration::from_secs(86_400);
-/// Waits shorter than this are not those of ticks.
+/// Shorter sleeps are not ticks, and are not aligned to a beat.
 const SHORT: Duration = Duration::from_micros(10);
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -41,41 +43,39 @@ thread_local! {
 #[derive(Default)]
 struct Processes {
     now: Micros,
-    /// Whose task runs.
+    /// The node whose task is running.
     current: usize,
     all: Vec<Process>,
     alarms: Vec<Alarm>,
 }
 
-/// One process.
 struct Process {
     clock: Clock,
     rng: Rng,
-    /// Two to a heartbeat, the first one this long after the beginning.
+    /// The interval (half a heartbeat) and the phase of the beats to which ticks are aligned.
     beat: Option<(Duration, Duration)>,
     life: u32,
-    /// Nothing of it is polled.
+    /// Whether the process is paused. Its tasks are then not polled.
     stopped: bool,
     tasks: BTreeMap<u64, (Arc<Wakeup>, Option<Task>)>,
     tasks_made: u64,
-    /// In an order of its own: whom a watch channel wakes first is chance.
+    /// A sorted set, because a watch channel wakes its receivers in a random order.
     ready: BTreeSet<u64>,
     timers: BTreeMap<u64, Waker>,
     timers_made: u64,
 }
 
-/// A wait that the world has to end.
+/// A timer that the world must schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Alarm {
-    /// Whose.
     pub node: usize,
-    /// When, in the world's time.
+    /// The expiry, in the world's time.
     pub at: Micros,
     /// Number of the timer, for [`ring`].
     pub timer: u64,
 }
 
-/// Makes a task ready.
+/// The waker of a task.
 struct Wakeup {
     node: usize,
     life: u32,
@@ -92,7 +92,7 @@ impl Wake for Wakeup {
         if self.queued.swap(true, Ordering::Relaxed) {
             return;
         }
-        // When the thread ends the tasks that are left are dropped, and wake each other for nothing.
+        // When the thread ends, the remaining tasks are dropped and may wake each other. Ignore that.
         let _ = HERE.try_with(|here| {
             let mut here = here.borrow_mut();
             let process = here.all.get_mut(self.node).filter(|process| process.life == self.life);
@@ -114,7 +114,7 @@ fn current<T>(f: impl FnOnce(&mut Process) -> T) -> T {
     })
 }
 
-/// Begins anew with processes that count time by these clocks and throw these dice.
+/// Resets the runtime, with one process for each clock and random number generator.
 pub fn begin(processes: impl IntoIterator<Item = (Clock, Rng)>) {
     clear();
     with(|here| {
@@ -125,12 +125,12 @@ pub fn begin(processes: impl IntoIterator<Item = (Clock, Rng)>) {
 
 /// Ends every process.
 pub fn clear() {
-    // Dropped when nothing is borrowed: tasks wake others as they go.
+    // Drop the tasks after the borrow ends, because dropping a task can wake others.
     let gone = with(|here| (std::mem::take(&mut here.all), std::mem::take(&mut here.alarms)));
     drop(gone);
 }
 
-/// Ends a process: its tasks are dropped wherever they are, and whoever waited for it waits for nothing.
+/// Ends a process, and drops its tasks and timers.
 pub fn kill(node: usize) {
     let gone = with(|here| {
         here.current = node;
@@ -142,28 +142,28 @@ pub fn kill(node: usize) {
     drop(gone);
 }
 
-/// Ticks of this node fall on beats, as in the product.
+/// Aligns the ticks of a node to beats, as in the product.
 pub fn set_beat(node: usize, beat: Duration, phase: Duration) {
     with(|here| here.all[node].beat = Some((beat, phase)));
 }
 
-/// Stops a process, or lets it go on.
+/// Pauses or resumes a process.
 pub fn stop(node: usize, stopped: bool) {
     with(|here| here.all[node].stopped = stopped);
 }
 
-/// Moves time.
+/// Advances the time.
 pub fn advance(now: Micros) {
     with(|here| here.now = here.now.max(now));
 }
 
-/// Runs `f` as a part of a node's process: what it spawns is that node's.
+/// Runs `f` in the context of a node. The tasks that it spawns belong to that node.
 pub fn within<T>(node: usize, f: impl FnOnce() -> T) -> T {
     with(|here| here.current = node);
     f()
 }
 
-/// Polls one task that is ready, of the first node that has one; says which.
+/// Polls one ready task of the first node that has any. Returns the node and the task's number.
 pub fn poll_one() -> Option<(usize, u64)> {
     let (node, number, wakeup, mut task) = with(|here| {
         loop {
@@ -173,7 +173,7 @@ pub fn poll_one() -> Option<(usize, u64)> {
             let place = process.rng.below(process.ready.len() as u64) as usize;
             let number = process.ready.iter().nth(place).copied()?;
             process.ready.remove(&number);
-            // One that is over may be woken by whoever still has its waker.
+            // A finished task can still be woken through an old waker.
             if let Some((wakeup, task)) = process.tasks.get_mut(&number)
                 && let Some(task) = task.take()
             {
@@ -198,12 +198,12 @@ pub fn poll_one() -> Option<(usize, u64)> {
     Some((node, number))
 }
 
-/// The waits that began since this was asked last.
+/// Returns the timers that were started since the last call.
 pub fn alarms() -> Vec<Alarm> {
     with(|here| std::mem::take(&mut here.alarms))
 }
 
-/// A wait is over.
+/// Expires a timer, and wakes its task.
 pub fn ring(node: usize, timer: u64) {
     let waker = with(|here| here.all[node].timers.remove(&timer));
     if let Some(waker) = waker {
@@ -211,7 +211,7 @@ pub fn ring(node: usize, timer: u64) {
     }
 }
 
-/// How long ago a moment of this node is.
+/// Returns the time that has passed since `moment` on a node's clock.
 pub fn since(node: usize, moment: Instant) -> Duration {
     with(|here| {
         let now = here.now;
@@ -240,7 +240,7 @@ impl Process {
     }
 }
 
-/// A moment by a node's own count of time; of no use to other nodes.
+/// An instant on one node's monotonic clock. It cannot be compared with those of other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Instant(Duration);
 
@@ -286,7 +286,7 @@ impl Sub for Instant {
     }
 }
 
-/// Waits for a moment.
+/// A future that completes at an instant.
 #[derive(Debug)]
 pub struct Sleep {
     until: Instant,
@@ -313,7 +313,8 @@ impl Future for Sleep {
             }
             let timer = known.filter(|timer| process.timers.contains_key(timer)).unwrap_or_else(|| {
                 process.timers_made += 1;
-                // Rounded up: a clock that runs fast or slow is looked at again when it rings.
+                // Round up. With a drifting clock the timer may still expire early, and the next poll then starts a new
+                // one.
                 let length = process.clock.lasts(left.as_micros() as Micros) + 1;
                 here.alarms.push(Alarm { node, at: world + length, timer: process.timers_made });
                 process.timers_made
@@ -330,7 +331,7 @@ impl Future for Sleep {
 impl Drop for Sleep {
     fn drop(&mut self) {
         let Some(timer) = self.timer else { return };
-        // A timer of a process that has died means nothing to the one after it: numbers are never used twice.
+        // Timer numbers are never reused, so a timer of a crashed process cannot affect its successor.
         let gone = HERE.try_with(|here| {
             let mut here = here.borrow_mut();
             let current = here.current;
@@ -340,7 +341,7 @@ impl Drop for Sleep {
     }
 }
 
-/// A future and the end of the patience with it.
+/// A future with a deadline.
 pub struct Timeout<F> {
     future: Pin<Box<F>>,
     sleep: Sleep,
@@ -357,7 +358,7 @@ impl<F: Future> Future for Timeout<F> {
     }
 }
 
-/// It took too long.
+/// The error of an expired timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Elapsed;
 
@@ -367,7 +368,7 @@ impl fmt::Display for Elapsed {
     }
 }
 
-/// The end of a task.
+/// The join handle of a task.
 #[derive(Debug)]
 pub struct Joining<T>(oneshot::Receiver<T>);
 
@@ -379,7 +380,7 @@ impl<T> Future for Joining<T> {
     }
 }
 
-/// A task was dropped.
+/// The error of joining a task that was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gone;
 
@@ -389,7 +390,7 @@ impl fmt::Display for Gone {
     }
 }
 
-/// The dice of the node whose task runs.
+/// The random number generator of the node whose task is running.
 #[derive(Clone, Copy, Debug)]
 pub struct Dice;
 
@@ -413,7 +414,7 @@ impl rand::TryRng for Dice {
     }
 }
 
-/// See the module.
+/// The implementation of openraft's `AsyncRuntime`.
 #[derive(Debug)]
 pub struct Runtime;
 
@@ -437,7 +438,7 @@ impl AsyncRuntime for Runtime {
     {
         let (tell, told) = oneshot::channel();
         let task: Task = Box::pin(async move {
-            // Nobody needs to wait for it.
+            // The join handle may have been dropped.
             let _ = tell.send(future.await);
         });
         with(|here| {
@@ -472,7 +473,7 @@ impl AsyncRuntime for Runtime {
         Timeout { future: Box::pin(future), sleep: Sleep::until(deadline) }
     }
 
-    /// Never: a task that panics is a finding, and ends the run.
+    /// Always returns false: a panic in a task is reported as a violation, and ends the run.
     fn is_panic(_: &Gone) -> bool {
         false
     }
@@ -481,7 +482,7 @@ impl AsyncRuntime for Runtime {
         Dice
     }
 
-    /// One process that nothing happens to, for openraft's own tests of runtimes.
+    /// Creates one process without faults, for openraft's runtime test suite.
     fn new(_threads: usize) -> Self {
         begin([(Clock::default(), Rng::new(1))]);
         Runtime
@@ -520,7 +521,7 @@ impl AsyncRuntime for Runtime {
     }
 }
 
-/// From a moment to the beat at or after it.
+/// Returns the time from `moment` to the first beat at or after it.
 fn to_beat(moment: Duration, beat: Duration, phase: Duration) -> Duration {
     let past = (moment + beat - phase).as_nanos() % beat.as_nanos();
     let left = (beat.as_nanos() - past) % beat.as_nanos();
@@ -536,7 +537,7 @@ mod tests {
         openraft_rt::testing::Suite::<Runtime>::test_all();
     }
 
-    /// Red when a process that is dead goes on, or its wakers reach the one after it.
+    /// Fails if the tasks of a crashed process keep running, or if their wakers affect its successor.
     #[test]
     fn the_tasks_of_a_dead_process_are_gone() {
         begin([(Clock::default(), Rng::new(1)), (Clock::default(), Rng::new(2))]);
@@ -557,7 +558,7 @@ mod tests {
         assert_eq!(poll_one(), Some((0, 2)), "numbers are not used again");
     }
 
-    /// Red when ready tasks are polled in one order only, or in another one the second time.
+    /// Fails if the poll order is the same for all seeds, or differs for the same seed.
     #[test]
     fn the_order_of_ready_tasks_is_the_dice_s() {
         let order = |seed| {
@@ -571,7 +572,7 @@ mod tests {
         assert_ne!(order(1), order(2));
     }
 
-    /// Red when `sleep_until` does not round up to a beat, or a drifting clock ends a wait early.
+    /// Fails if `sleep_until` does not round up to a beat, or if a drifting clock ends a sleep early.
     #[test]
     fn a_wait_ends_at_a_beat_by_the_node_s_own_clock() {
         begin([(Clock { offset: 0, drift_ppm: -20_000 }, Rng::new(1))]);
@@ -584,7 +585,7 @@ mod tests {
         });
         assert_eq!(poll_one(), Some((0, 1)));
         let [alarm] = alarms()[..] else { unreachable!("one wait") };
-        // The beat at 120 ms, by a clock that counts 2 % too little.
+        // The beat at 120 ms, on a clock that is 2 % slow.
         assert_eq!(alarm.at, 122_401);
         advance(alarm.at);
         ring(0, alarm.timer);

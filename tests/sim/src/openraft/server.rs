@@ -1,4 +1,4 @@
-//! What other replicas send here, written again after the product's server of its peers.
+//! Handles requests from other replicas, modelled on the product's peer server.
 
 use std::pin::pin;
 
@@ -14,19 +14,17 @@ use super::port::{Ask, Met, Port, Rows};
 use super::runtime::{Instant, Runtime};
 use super::types::{LogId, Mark, SnapshotMeta, TypeConfig, Vote};
 
-/// A replica that runs, for those who speak to it.
+/// A handle for serving requests to a running replica.
 #[derive(Clone)]
 pub struct Served {
-    /// Its core.
     pub raft: Raft<TypeConfig, Machine>,
-    /// Its port.
     pub port: Port,
-    /// It grants no vote before this.
+    /// The replica grants no vote before this time.
     pub votes_from: Instant,
 }
 
 impl Served {
-    /// Answers a request that stands for itself.
+    /// Handles a request that is not part of an append session.
     pub async fn handle(self, body: Body) -> Body {
         let answered = match body {
             Body::Append(request) => {
@@ -45,8 +43,8 @@ impl Served {
         answered.unwrap_or_else(Body::Refusal)
     }
 
-    /// A leader may rely on its lease for as long as a majority keeps it, and a replica that restarts has forgotten to whom
-    /// it gave one.
+    /// Returns a rejection if the replica has started too recently to vote. Before its restart, it may have
+    /// acknowledged a lease on which a leader still relies.
     fn too_early(&self, request: &VoteRequest<TypeConfig>) -> Option<VoteResponse<TypeConfig>> {
         if request.leadership_transfer || Instant::now() >= self.votes_from {
             return None;
@@ -79,14 +77,14 @@ impl Served {
         self.raft.server_metrics().borrow_watched().vote
     }
 
-    /// Whether everything up to `last` is on disk here under this leader's vote.
+    /// Returns whether all entries up to `last` are durable here under this leader's vote.
     fn holds(&self, vote: &Vote, last: &LogId) -> bool {
         let Some(flushed) = self.raft.watch_log_progress().get() else { return false };
         flushed.vote == *vote
             && flushed.last_log_id.is_some_and(|id| id.leader_id == last.leader_id && id.index >= last.index)
     }
 
-    /// Whether a snapshot that is announced need not come.
+    /// Returns the response to an announced snapshot if it is invalid or not needed, or `None` if it should be sent.
     fn begin(&self, vote: Vote, mark: &Mark) -> Option<Body> {
         let Some(last) = mark.applied else { return Some(Body::Refusal("an empty snapshot".into())) };
         if last.leader_id.term > vote.leader_id.term {
@@ -110,7 +108,7 @@ impl Served {
         Ok(Body::Installed(response.map_err(|error| error.to_string())?.vote))
     }
 
-    /// Serves a session of appends: its requests reach the core in their order, and are answered in it.
+    /// Starts an append session. Its requests reach the core in order, and get their responses in the same order.
     pub fn session(self) -> mpsc::UnboundedSender<Frame> {
         let (frames, inbox) = mpsc::unbounded_channel::<Frame>();
         let (note, mut asked) = mpsc::unbounded_channel::<Frame>();

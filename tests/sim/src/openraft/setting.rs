@@ -1,4 +1,4 @@
-//! What a seed is made of beside what every seed is made of.
+//! The additional random settings of a run with openraft.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,35 +10,31 @@ use crate::events::{MS, Micros};
 use crate::rng::Rng;
 use raft_tuning::timing::{Timing, raft_config};
 
-/// The setting of one run.
+/// The openraft settings of one run.
 #[derive(Clone, Debug)]
 pub struct Setting {
-    /// As the product has them by default.
+    /// The product's default timing.
     pub timing: Timing,
-    /// As the product configures openraft.
+    /// The product's configuration of openraft.
     pub config: Arc<Config>,
-    /// Entries take up to this long to be applied.
+    /// The maximum time to apply a batch of entries.
     pub apply: Micros,
-    /// A snapshot takes up to this long to travel, and again to be taken over.
+    /// The maximum time to transfer a snapshot, and also to install it.
     pub snapshot: Micros,
-    /// After so many in a million applies all rows are brought into files, as a store does when its memory is full.
+    /// Applied batches per million after which all rows are flushed to files, as when a store's memtable is full.
     pub flush_ppm: u32,
-    /// Whether logs are to be cut is looked at this often.
+    /// The interval of the check for checkpoints and log purges.
     pub keep_every: Micros,
-    /// Mean time between two of the troubles made for replicas; `None`: none happen.
+    /// The mean time between the faults of [`super::trouble`], or `None` for no such faults.
     pub trouble_every: Option<Micros>,
-    /// So many in a million voters lose their power as they vote.
+    /// Votes per million after which the voter loses power.
     pub voter_cut_ppm: u32,
-    /// A follower that was not heard for this long holds no log any more.
+    /// A follower that is silent for this long no longer prevents log purges.
     pub patience: Duration,
 }
 
 impl Setting {
-    /// The setting of a seed.
-    ///
-    /// # Panics
-    ///
-    /// If openraft refuses the product's configuration.
+    /// Generates random settings. Panics if openraft rejects the product's configuration.
     #[must_use]
     pub fn new(rng: &mut Rng) -> Self {
         let timing = Timing::default();
@@ -61,13 +57,13 @@ impl Setting {
     }
 }
 
-/// Half a heartbeat: the ticks of a node fall on these.
+/// Returns the interval to which a node's ticks are aligned: half a heartbeat.
 #[must_use]
 pub fn beat(timing: &Timing) -> Duration {
     timing.heartbeat / 2
 }
 
-/// When the first beat of a node is: none of a few nodes beat close to each other.
+/// Returns the offset of a node's first beat. The golden ratio keeps the beats of different nodes apart.
 #[must_use]
 pub fn phase(timing: &Timing, node: usize) -> Duration {
     beat(timing).mul_f64(((node + 1) as f64 * 0.618_033_988_749_895).fract())

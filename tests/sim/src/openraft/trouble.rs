@@ -1,4 +1,4 @@
-//! What breaks for replicas beside what breaks for everybody: at the moments at which Raft relies on what it promised.
+//! Additional faults for runs with openraft. They target the times at which Raft relies on a vote or a lease.
 
 use openraft_rt::{AsyncRuntime, WatchReceiver};
 
@@ -9,22 +9,22 @@ use crate::events::{MS, SECOND};
 use crate::swarm::NODES;
 use crate::world::{Event, World};
 
-/// A follower that lacks no more than this many entries may be handed leadership.
+/// The maximum number of entries by which the target of a leadership transfer may lag.
 const LAG_MAX: u64 = 16;
 
-/// What breaks.
+/// A fault that targets Raft.
 #[derive(Clone, Copy, Debug)]
 pub enum Trouble {
-    /// One of the others, when its time has come.
+    /// A periodic fault: either a restart during an election, or a leadership transfer.
     Any,
-    /// A node dies and is back very soon.
+    /// A node crashes and restarts quickly.
     Restart(usize),
-    /// A node that has just voted loses its power.
+    /// A node that has just voted loses power.
     PowerCut(usize),
 }
 
 impl World {
-    /// Sets the next of them.
+    /// Schedules the next periodic fault.
     pub fn plan_trouble(&mut self) {
         let every = self.cluster.as_ref().and_then(|cluster| cluster.setting.trouble_every);
         if let Some(every) = every {
@@ -33,7 +33,7 @@ impl World {
         }
     }
 
-    /// Something breaks.
+    /// Injects a fault.
     pub fn trouble(&mut self, trouble: Trouble) {
         if self.quiet {
             return;
@@ -58,8 +58,8 @@ impl World {
         }
     }
 
-    /// One follower loses sight of the leader, and when it wants to be elected the other one has just started, not knowing
-    /// to whom it gave a lease.
+    /// Cuts one follower off from the leader, and restarts the other at about the time of the resulting election. The
+    /// restarted follower no longer remembers the leader's lease.
     fn forget_lease(&mut self) {
         let Some(leader) = (0..NODES).find(|&node| self.nodes[node].office.is_some()) else { return };
         let (mut blind, mut forgetful) = ((leader + 1) % NODES, (leader + 2) % NODES);
@@ -74,7 +74,7 @@ impl World {
         self.queue.at(at, Event::Trouble(Trouble::Restart(forgetful)));
     }
 
-    /// The leader hands over to a follower that is ready.
+    /// Transfers leadership to a random follower, if it has nearly caught up.
     fn hand_over(&mut self) {
         let Some(leader) = (0..NODES).find(|&node| self.nodes[node].office.is_some()) else { return };
         let to = (leader + 1 + self.fate.below(NODES as u64 - 1) as usize) % NODES;
@@ -89,13 +89,14 @@ impl World {
                 seat.port.hand_over(figures.vote.leader_id.term);
             }
             runtime::within(leader, || {
-                // Fails when the core is gone, which its follower tells.
+                // This fails only if the core has stopped, which `replica::live` reports.
                 Runtime::spawn(async move { drop(raft.trigger().transfer_leader(target).await) })
             });
         }
     }
 
-    /// A replica votes. If it is unlucky it loses its power before the vote is safe, and nobody else hears of the candidate.
+    /// Sometimes cuts a voter's power just after it votes, and isolates the candidate. A vote that is not durable is
+    /// then lost.
     pub fn voted(&mut self, voter: usize, candidate: u64) {
         let candidate = node_of(candidate);
         let chance = self.cluster.as_ref().map_or(0, |cluster| cluster.setting.voter_cut_ppm);
@@ -112,7 +113,7 @@ impl World {
         }
     }
 
-    /// While a leader is sure that nobody else can lead, nobody else is elected.
+    /// Checks that no other node holds a valid leader lease when a node is elected.
     pub fn judge_lease(&mut self, elected: usize) {
         let sure = (0..NODES).filter(|&node| node != elected && self.nodes[node].up);
         let sure = sure.into_iter().find(|&node| self.is_trusted(node));

@@ -1,4 +1,4 @@
-//! The types openraft is given here: as the product's, but for the runtime and the reply.
+//! The openraft type configuration. It matches the product's, except for the runtime and the reply.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use openraft::vote::leader_id_std;
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 
-/// What an entry carries.
+/// The payload of an entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Payload(pub Bytes);
 
@@ -18,7 +18,7 @@ impl fmt::Display for Payload {
     }
 }
 
-/// What applying an entry came to: its time, and a reply for every command. `None` for entries without any.
+/// The result of applying an entry: its time, and one reply per command. `None` for Raft's own entries.
 #[derive(Debug, Default)]
 pub struct Answers(pub Option<(Timestamp, Vec<Reply>)>);
 
@@ -29,7 +29,7 @@ impl fmt::Display for Answers {
 }
 
 openraft::declare_raft_types!(
-    /// Replicas have ids of their own, as in the product: see [`replica_id`].
+    /// The type configuration. As in the product, replica ids differ from node numbers: see [`replica_id`].
     pub TypeConfig:
         D = Payload,
         R = Answers,
@@ -39,42 +39,40 @@ openraft::declare_raft_types!(
         AsyncRuntime = crate::openraft::runtime::Runtime,
 );
 
-/// Names the leader of a committed term.
+/// Identifies the leader of a committed term.
 pub type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;
-/// An entry's place and term.
+/// The term and index of an entry.
 pub type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
-/// A promise.
 pub type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
-/// An entry.
 pub type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
-/// Who belongs to the group, and by which entry.
+/// The members of the group, and the entry that set them.
 pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
-/// How far a snapshot reaches.
+/// The last entry and the membership of a snapshot.
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
-/// The replica of a node with a sequence number.
+/// Builds a replica id from a node and a sequence number.
 #[must_use]
 pub fn replica_id(node: usize, sequence: u32) -> u64 {
     (node as u64 + 1) << 32 | u64::from(sequence)
 }
 
-/// The node a replica lives on.
+/// Returns the node of a replica.
 #[must_use]
 pub fn node_of(replica: u64) -> usize {
     ((replica >> 32) as usize).saturating_sub(1)
 }
 
-/// How far rows are.
+/// The applied position of a replica's rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mark {
-    /// The last entry applied to them.
+    /// The last applied entry.
     pub applied: Option<LogId>,
     /// The members as of that entry.
     pub membership: StoredMembership,
 }
 
 impl Mark {
-    /// Index of the last entry applied; 0 before the first.
+    /// Returns the index of the last applied entry, or 0 if there is none.
     #[must_use]
     pub fn index(&self) -> u64 {
         self.applied.map_or(0, |id| id.index)

@@ -85,7 +85,7 @@ impl World {
         }
     }
 
-    /// Returns what is broken when everything has come to rest.
+    /// Runs the final checks of both sales, and returns the violations as (promise, detail).
     pub fn judge_sale(&mut self, leader: usize) -> Vec<(String, String)> {
         let (Some(sales), Some(gifts)) = (&mut self.sales, &self.gifts) else { return Vec::new() };
         let (rows, now) = (&self.nodes[leader].store, self.nodes[leader].machine.watermark());

@@ -1,8 +1,8 @@
-//! Two sales in every sixteenth seed, in the place of gifts and with their providers and executors.
+//! The sales workload: two sales in every sixteenth seed. They replace gifts, and use the same providers and executors.
 //!
-//! At the concert, users line up for a few seats and mugs, pay by card or from a wallet, walk away and cancel, while
-//! the business raises prices and stock. The shop sells what needs feature level 3. The checkers run after every write
-//! that changes a sale.
+//! At the concert (`users`), users join a line for a few seats and mugs, pay by card or from a wallet, abandon orders
+//! and cancel them, while the seller changes prices and stock. The shop (`shop`, `cards`) sells items that need feature
+//! level 3. The checkers (`judge`, `view`) run after every write that changes a sale, and at the end.
 
 mod cards;
 mod judge;
@@ -20,28 +20,28 @@ use shop::Shop;
 
 /// The topic whose executors approve orders.
 pub const APPROVAL_TOPIC: &str = "order.check";
-/// A panic is a finding of the run.
+/// The message for a failed read. The panic is reported as a violation.
 const READ: &str = "the rows of the sale can be read";
 const SALE: &str = "concert";
 const USERS: u64 = 14;
-/// What each wallet is charged with, once.
+/// The amount with which each wallet is topped up, once.
 const CHARGE_WON: u64 = 5_000;
 
-/// What there is of a sale in a run.
+/// The state of the sales workload.
 #[derive(Debug)]
 pub struct Sales {
     rng: Rng,
-    /// Orders that were asked for.
+    /// The number of orders requested for the concert.
     orders: u64,
     seen: Seen,
     shop: Shop,
-    /// The newest entry after which the checkers looked.
+    /// The index of the newest entry after which the checkers ran.
     checked: u64,
-    /// What they found, once for each promise.
+    /// The first violation of each promise.
     broken: Vec<Violation>,
 }
 
-/// The part of a call that its answer does not show.
+/// Facts about a request that the coverage needs and that its response does not show.
 #[derive(Clone, Copy, Debug)]
 pub enum Asked {
     /// A use, a return or an operator's refund of a gift card.
@@ -55,7 +55,7 @@ pub enum Asked {
 }
 
 impl Sales {
-    /// Of a seed; `None` in most.
+    /// Returns the sales workload of a seed, or `None` if it has none.
     #[must_use]
     pub fn of(seed: u64) -> Option<Box<Sales>> {
         let mut rng = Rng::new(seed ^ 0x0073_616c_6573);
@@ -78,7 +78,7 @@ pub fn adapt(seed: u64, swarm: &mut Swarm) {
     }
 }
 
-/// Whether a seed is one with a sale.
+/// Returns whether a seed has sales.
 #[must_use]
 pub fn has_sale(seed: u64) -> bool {
     seed % 16 == 15

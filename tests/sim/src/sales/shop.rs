@@ -26,7 +26,7 @@ const CARD: &str = "card";
 const CLASSES: [&str; 2] = ["adult", "youth"];
 /// The items that need approval: one without a price, and one with a price.
 const APPROVED: [&str; 2] = ["coupon", "bundle"];
-/// The ends of the ids of orders that executors reject, and approve around the end of their hold.
+/// Suffixes of order ids. Executors reject the first kind, and approve the second around the end of its hold.
 const REJECTED: &str = "-rejected";
 const LATE: &str = "-late";
 
@@ -35,7 +35,7 @@ const LATE: &str = "-late";
 pub(super) struct Shop {
     rng: Rng,
     orders: u64,
-    /// The sale closes and its cards expire when all machines sleep for the second time.
+    /// Whether the sale closes, and its cards expire, during the second suspension of all machines.
     ends_early: bool,
     pub(super) cards: Cards,
     pub(super) seen: Seen,
@@ -55,7 +55,7 @@ impl Shop {
             return (self.put(began_ms), Asked::Other);
         }
         let orders = sale::orders(rows, NAMESPACE, SHOP, "", usize::MAX).unwrap_or_default();
-        // Every seventh user walks away.
+        // Every seventh order is abandoned.
         let is_payable = |order: &&Order| {
             order.state() == OrderState::Pending
                 && order.paying_since == 0

@@ -1,4 +1,5 @@
-//! What users and the business do next. They decide by the rows of any replica, which may be far behind.
+//! Generates the calls of the concert's users and seller. They decide by the rows of any replica, which may be far
+//! behind.
 
 use bytes::Bytes;
 use domain::sale::{
@@ -24,11 +25,11 @@ pub(super) const HOLD_MS: u64 = 10_000;
 pub(super) const YEAR_MS: u64 = 365 * 86_400_000;
 
 impl World {
-    /// A caller's next call, in a run with a sale.
+    /// Returns a caller's next call, or `None` in a run without sales.
     pub fn invent_purchase(&mut self) -> Option<(Ask, About)> {
         let (sales, began_ms) = (self.sales.as_mut()?, self.gifts.as_ref()?.began_ms);
         let node = &self.nodes[sales.rng.below(NODES as u64) as usize];
-        // The server too proposes the shop's commands and fields only at this level.
+        // Like the server, propose the shop's commands and fields only at this feature level.
         let at_shop = sales.rng.coin() && node.machine.level() >= LEVEL_CONTROL;
         let (own, about) = if sales.rng.chance(80_000) {
             let user = if at_shop { buyer(sales.rng.below(BUYERS)) } else { user(sales.rng.below(USERS)) };
@@ -70,7 +71,7 @@ impl Sales {
         Kind::Put(PutSale { sale, items: vec![mug, show], ..PutSale::default() })
     }
 
-    /// What some user wants; `None`: nothing.
+    /// Returns the next command of a random user, or `None` if that user has nothing to do.
     fn wish(&mut self, rows: &dyn Read) -> Option<Kind> {
         let user = user(self.rng.below(USERS));
         let standing = sale::standing(rows, NAMESPACE, SALE, &user).ok()??;

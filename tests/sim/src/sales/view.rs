@@ -1,4 +1,4 @@
-//! Shows the rows of a sale as the protocol does, for the checkers.
+//! Converts the rows of a sale to protocol messages, for the checkers.
 
 use checkers::sales::Snapshot;
 use domain::sale::{self, Order, Stocked};
