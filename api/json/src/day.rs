@@ -1,14 +1,11 @@
-//! A moment that people say as a day: `{"date": "2027-02-14", "time": "09:30"}` in place of a local time.
+//! The shorthand `{"date": "2027-02-14", "time": "09:30"}` for a local time.
 
 use serde_json::{Map, Value, json};
 
 use crate::Wrong;
 
-/// The same object with a local time instead of a day. A day alone stays one: it is its midnight.
-///
-/// # Errors
-///
-/// It is no day or no time, or another moment is there too.
+/// Replaces `date` and `time` in an object with a local time. A date without a time means its midnight. Fails if either
+/// is invalid, or if the object also has another kind of time.
 pub(crate) fn as_local_time(path: &str, mut object: Map<String, Value>) -> Result<Map<String, Value>, Wrong> {
     let mut take = |name: &str| object.remove(name).filter(|value| !value.is_null());
     let (date, time) = (take("date"), take("time"));
@@ -18,14 +15,14 @@ pub(crate) fn as_local_time(path: &str, mut object: Map<String, Value>) -> Resul
     let Some(date) = date else {
         return match time {
             None => Ok(object),
-            Some(_) => Err(Wrong::field(format!("{path}.date"), "expected a day beside the time, such as 2027-02-14")),
+            Some(_) => Err(Wrong::field(format!("{path}.date"), "expected a date with the time, such as 2027-02-14")),
         };
     };
     if object.values().any(|value| !value.is_null()) {
-        return Err(Wrong::field(path, "expected one of date, local, at, got more"));
+        return Err(Wrong::field(path, "expected one of date, local, at, got several"));
     }
     let day =
-        date.as_str().and_then(input::time::day).ok_or_else(|| wrong("date", "a day such as 2027-02-14", &date))?;
+        date.as_str().and_then(input::time::day).ok_or_else(|| wrong("date", "a date such as 2027-02-14", &date))?;
     let date_time = match &time {
         None => day.to_string(),
         Some(time) => {
@@ -62,10 +59,10 @@ mod tests {
     #[test]
     fn what_is_no_day_or_more_than_one_is_refused() {
         for (send, said) in [
-            (json!({ "time": "09:30" }), "send.date: expected a day beside the time"),
-            (json!({ "date": "2027-02-30" }), "send.date: expected a day"),
-            (json!({ "date": "2027-02-14T09:30" }), "send.date: expected a day"),
-            (json!({ "date": 20270214 }), "send.date: expected a day"),
+            (json!({ "time": "09:30" }), "send.date: expected a date with the time"),
+            (json!({ "date": "2027-02-30" }), "send.date: expected a date"),
+            (json!({ "date": "2027-02-14T09:30" }), "send.date: expected a date"),
+            (json!({ "date": 20270214 }), "send.date: expected a date"),
             (json!({ "date": "2027-02-14", "time": "25:00" }), "send.time: expected a time"),
             (json!({ "date": "2027-02-14", "time": "T09:30" }), "send.time: expected a time"),
             (json!({ "date": "2027-02-14", "at": "2027-02-14T00:00:00Z" }), "send: expected one of"),

@@ -1,4 +1,4 @@
-//! The stream of a backup.
+//! Streaming backups.
 
 use std::time::Duration;
 
@@ -6,24 +6,24 @@ use proto::admin::v1::backup_response::Part;
 use proto::admin::v1::recovery_service_client::RecoveryServiceClient;
 use proto::admin::v1::{BackupRequest, BackupResponse};
 
-use crate::call::{Client, How, MESSAGE_BYTES_MAX};
+use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 
-/// A backup on its way from one node. It cannot be continued after an error.
+/// A backup that is being streamed from one node. It cannot be resumed after an error.
 pub struct Backup(tonic::Streaming<BackupResponse>);
 
 impl Client {
-    /// Begins a backup at any node that knows all leaders.
+    /// Starts a backup on any node that knows all leaders.
     pub async fn backup(&self) -> Result<Backup, Error> {
         let open = |channel, request| async move {
             RecoveryServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).backup(request).await
         };
-        self.call(How::repeatable(), BackupRequest {}, open).await.map(Backup)
+        self.call(CallOptions::repeatable(), BackupRequest {}, open).await.map(Backup)
     }
 }
 
 impl Backup {
-    /// The next part. The backup is complete only if the last one is its manifest.
+    /// Returns the next part. The backup is complete only if the last part is its manifest.
     pub async fn next(&mut self) -> Result<Option<Part>, Error> {
         let message = self.0.message().await;
         let message =

@@ -1,17 +1,18 @@
-//! Calls that are declared in their .proto file: one function makes them all.
+//! [`Client::send`], which makes any unary call that is declared in a .proto file.
 
 use http::uri::PathAndQuery;
 use proto::calls::{Place, Request};
 use tonic::Status;
 
-use crate::call::{Client, How, MESSAGE_BYTES_MAX};
+use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 
 impl Client {
-    /// Makes the call of a request, such as [`PlaceOrderRequest`](proto::sale::v1::PlaceOrderRequest). A change is durable when it is answered.
+    /// Sends any declared request, such as [`PlaceOrderRequest`](proto::sale::v1::PlaceOrderRequest). A change is
+    /// durable when this returns `Ok`.
     ///
-    /// An empty namespace is that of the client, and an empty `request_id` is made. After an unknown outcome the call is repeated, unless the
-    /// repeat would be refused: because of an `expected_version`, for example.
+    /// An empty namespace is replaced by the client's, and an empty `request_id` is generated. The call is retried
+    /// after an unknown outcome, unless a retry would be rejected, for example because of an `expected_version`.
     ///
     /// ```no_run
     /// # async fn example(client: client::Client) -> Result<(), client::Error> {
@@ -20,10 +21,6 @@ impl Client {
     /// # Ok(())
     /// # }
     /// ```
-    ///
-    /// # Errors
-    ///
-    /// The server refused, or did not answer in time.
     pub async fn send<R: Request>(&self, mut request: R) -> Result<R::Response, Error> {
         if let Some(namespace) = request.namespace() {
             self.fill_namespace(namespace);
@@ -34,9 +31,9 @@ impl Client {
         let namespace = request.namespace().cloned().unwrap_or_default();
         let about = match request.place() {
             Place::Record(id) => self.about(&namespace, id),
-            Place::Code(_) | Place::Link(_) | Place::Settings | Place::Anywhere => How::repeatable(),
+            Place::Code(_) | Place::Link(_) | Place::Settings | Place::Anywhere => CallOptions::repeatable(),
         };
-        let how = How { repeatable: request.is_repeatable(), ..about };
+        let how = CallOptions { repeatable: request.is_repeatable(), ..about };
         let call = |channel, request| async move {
             let mut service = tonic::client::Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
             let closed = |error: tonic::transport::Error| Status::from_error(error.into());

@@ -10,10 +10,10 @@ use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::{IdRecord, Lane, Run, Topic, Trigger, corrupt, decode_trigger, trigger_id};
 use crate::reply::{Outcome, Receipt};
-use crate::standing::{self, FiredFacts};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 use crate::topics::Topics;
+use crate::trigger_state::{self, FireRecords};
 
 use super::dispatch::positions_of;
 use super::status;
@@ -234,7 +234,7 @@ fn failed_view(
     trigger: Trigger,
 ) -> Result<TriggerView, StoreError> {
     let outcome = if lane.class() == Class::Dead { Outcome::DeadLettered } else { Outcome::Retrying };
-    let receipt = standing::progress_receipt(position, standing::progress(&trigger)?, outcome);
+    let receipt = trigger_state::progress_receipt(position, trigger_state::progress(&trigger)?, outcome);
     let created = Timestamp::from_millis(trigger.created);
     assemble(topic, id, lane, position, created, Some(trigger), receipt)
 }
@@ -278,13 +278,15 @@ impl Chunk {
         let end = ends.into_iter().min();
         let rows = found.len();
         let marks = topic.lanes[lane.class() as usize];
-        let mut facts = FiredFacts::new(lane);
+        let mut fire_records = FireRecords::new(lane);
         let mut views = BTreeMap::new();
         for (position, found) in found {
             if end.is_some_and(|end| position > end) {
                 break;
             }
-            if let Some(view) = found.view(store, topic, lane, marks, watermark, present, position, &mut facts)? {
+            if let Some(view) =
+                found.view(store, topic, lane, marks, watermark, present, position, &mut fire_records)?
+            {
                 views.insert(position, view);
             }
         }
@@ -303,7 +305,7 @@ impl Found {
         watermark: Timestamp,
         present: Timestamp,
         position: Position,
-        facts: &mut FiredFacts<'_>,
+        fire_records: &mut FireRecords<'_>,
     ) -> Result<Option<TriggerView>, StoreError> {
         match self {
             Found::Row(value) => {
@@ -312,11 +314,11 @@ impl Found {
                     return failed_view(topic, lane, position, &id, trigger).map(Some);
                 }
                 let receipt = if !marks.has_fired(position, watermark) {
-                    standing::scheduled_receipt(position, &trigger)
+                    trigger_state::scheduled_receipt(position, &trigger)
                 } else if position < marks.floor {
                     return Ok(None);
                 } else {
-                    standing::fired_receipt(position, facts.at(store, position)?)
+                    trigger_state::fired_receipt(position, fire_records.at(store, position)?)
                 };
                 let created = Timestamp::from_millis(trigger.created);
                 assemble(topic, &id, lane, position, created, Some(trigger), receipt).map(Some)
@@ -393,7 +395,7 @@ fn read_runs(
         last = Some((due, scheduling));
         for position in positions_of(due, scheduling, &run).filter(|&position| position >= from) {
             let id = run.find(position.generation.place()).and_then(|(group, item)| group.ids.get(item));
-            match (id, standing::run_receipt(position, completing, &run)) {
+            match (id, trigger_state::run_receipt(position, completing, &run)) {
                 (Some(id), Ok(receipt)) => {
                     let (id, visible_until) = (id.clone(), run.visible_until);
                     // A history row at this position means that the id was restarted.

@@ -1,6 +1,6 @@
 //! Checks each id row, and checks by counting that the rows it refers to exist.
 
-use super::{Check, Pointed, name};
+use super::{Check, References, describe};
 use crate::keys::{self, IdHash};
 use crate::lane::{LaneId, Position};
 use crate::machine::idempotency::REMEMBERED_MAX;
@@ -10,7 +10,7 @@ use crate::store::StoreError;
 
 /// What an id row refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Names {
+enum Target {
     /// A trigger row. If the feature level allows Clear, it may be an item of a run instead.
     Row,
     /// An item of a run, whose trigger row is deleted.
@@ -23,13 +23,13 @@ enum Names {
 
 impl Check<'_> {
     pub(super) fn ids(&mut self) -> Result<(), StoreError> {
-        let mut named = Pointed::default();
+        let mut counted = References::default();
         self.table(keys::ID, |check, key, value| {
             check.summary.ids += 1;
             let record = match IdRecord::decode(value) {
                 Ok(record) if key.len() == 17 => record,
                 Ok(_) => {
-                    check.tell(key, "has a malformed key", name::UNREACHABLE);
+                    check.report(key, "has a malformed key", describe::UNREACHABLE);
                     return Ok(());
                 }
                 Err(error) => {
@@ -38,71 +38,82 @@ impl Check<'_> {
                 }
             };
             if check.topic(record.lane).is_none() {
-                check.tell(
+                check.report(
                     key,
-                    format!("names {}, which is not there", name::lane(record.lane, &check.topics)),
-                    name::HALTS,
+                    format!("refers to a lane of an unknown topic: {}", describe::lane(record.lane, &check.topics)),
+                    describe::HALTS,
                 );
                 return Ok(());
             }
-            check.id_facts(key, &record);
-            match check.named(&record) {
-                Names::Row => named.rows += 1,
-                Names::Item => named.items += 1,
-                Names::End => named.ended += 1,
-                Names::Nothing => {}
+            check.id_fields(key, &record);
+            match check.target(&record) {
+                Target::Row => counted.rows += 1,
+                Target::Item => counted.items += 1,
+                Target::End => counted.ended += 1,
+                Target::Nothing => {}
             }
             Ok(())
         })?;
         // The earlier scans counted each referenced row that exists, so equal counts mean that none is missing.
-        if named == self.pointed { Ok(()) } else { self.name_ids() }
+        if counted == self.references { Ok(()) } else { self.report_dangling_ids() }
     }
 
-    fn named(&self, record: &IdRecord) -> Names {
+    fn target(&self, record: &IdRecord) -> Target {
         let marks = self.marks(record.lane);
         match record.stage {
-            Stage::Retry | Stage::Dead => Names::Row,
-            Stage::Ended => Names::End,
-            Stage::Live if record.position >= marks.floor => Names::Row,
-            Stage::Live if record.position >= marks.forgotten => Names::Item,
-            Stage::Live => Names::Nothing,
+            Stage::Retry | Stage::Dead => Target::Row,
+            Stage::Ended => Target::End,
+            Stage::Live if record.position >= marks.floor => Target::Row,
+            Stage::Live if record.position >= marks.forgotten => Target::Item,
+            Stage::Live => Target::Nothing,
         }
     }
 
-    fn id_facts(&mut self, key: &[u8], record: &IdRecord) {
+    fn id_fields(&mut self, key: &[u8], record: &IdRecord) {
         let (watermark, applied) = (self.watermark(), self.meta.applied);
         if record.created > watermark || record.position.generation.index() > applied {
-            let at = name::position(record.position);
-            self.tell(key, format!("names {at}, made at {}: after the newest entry", record.created), name::DIVERGES);
+            let at = describe::position(record.position);
+            self.report(
+                key,
+                format!("is newer than the last applied entry: {at}, created at {}", record.created),
+                describe::DIVERGES,
+            );
         }
         let tail = &record.tail;
         if tail.requests.len() > REMEMBERED_MAX {
-            let wrong = format!("remembers {} requests, at most {REMEMBERED_MAX} can be", tail.requests.len());
-            self.tell(key, wrong, name::DIVERGES);
+            let wrong = format!("stores {} requests, but the limit is {REMEMBERED_MAX}", tail.requests.len());
+            self.report(key, wrong, describe::DIVERGES);
         }
         let answers = tail.requests.iter().map(|remembered| remembered.receipt.as_ref());
         let readable = |receipt: Option<&StoredReceipt>| receipt.is_some_and(|receipt| receipt.receipt().is_ok());
         if !answers.into_iter().all(readable) {
-            self.unreadable(key, "an answer it remembers");
+            self.unreadable(key, "a stored reply is invalid");
         }
         if record.stage == Stage::Ended {
             match tail.ended.as_ref().map(StoredReceipt::receipt) {
                 Some(Ok(receipt)) => {
                     let end = Position { due: receipt.due, generation: receipt.generation };
                     if end != record.position || receipt.decided > watermark || receipt.log_index > applied {
-                        self.tell(key, format!("has the receipt of {}", name::position(end)), name::DIVERGES);
+                        self.report(
+                            key,
+                            format!(
+                                "has a receipt that does not match its position or the last applied entry: {}",
+                                describe::position(end)
+                            ),
+                            describe::DIVERGES,
+                        );
                     }
                     if receipt.outcome == Outcome::Completed {
-                        self.tally(record.lane).completed_alone += 1;
+                        self.tally(record.lane).completed_individually += 1;
                     }
                 }
-                _ => self.unreadable(key, "how it ended"),
+                _ => self.unreadable(key, "its final receipt is missing or invalid"),
             }
         }
     }
 
     /// Reports the ids that refer to missing rows.
-    fn name_ids(&mut self) -> Result<(), StoreError> {
+    fn report_dangling_ids(&mut self) -> Result<(), StoreError> {
         self.table(keys::ID, |check, key, value| {
             check.summary.rows -= 1;
             let Ok(record) = IdRecord::decode(value) else { return Ok(()) };
@@ -110,9 +121,9 @@ impl Check<'_> {
                 return Ok(());
             };
             let (lane, position) = (record.lane, record.position);
-            let at = format!("{}, {}", name::lane(lane, &check.topics), name::position(position));
-            match check.named(&record) {
-                Names::Row => {
+            let at = format!("{}, {}", describe::lane(lane, &check.topics), describe::position(position));
+            match check.target(&record) {
+                Target::Row => {
                     let row = check.store.get(&keys::due(lane, position))?;
                     let id = row.as_ref().map(|row| check.hash_of(lane, row));
                     let cleared = record.stage == Stage::Live && check.may_be_cleared();
@@ -120,25 +131,29 @@ impl Check<'_> {
                         return Ok(());
                     }
                     if id.is_none() {
-                        check.tell(key, format!("names a trigger that is not there: {at}"), name::LOST);
+                        check.report(key, format!("refers to a missing trigger: {at}"), describe::LOST);
                     } else if id.flatten().is_some_and(|other| other.0 != hash) {
-                        check.tell(key, format!("names the trigger of another id: {at}"), name::LOST);
+                        check.report(key, format!("refers to the trigger of another id: {at}"), describe::LOST);
                     }
                 }
-                Names::Item => {
+                Target::Item => {
                     if !check.is_in_a_run(lane, position, IdHash(hash))? {
-                        check.tell(key, format!("names a trigger that no run has completed: {at}"), name::LOST);
+                        check.report(
+                            key,
+                            format!("refers to a trigger before the floor that no run has completed: {at}"),
+                            describe::LOST,
+                        );
                     }
                 }
-                Names::End => {
+                Target::End => {
                     let end = check.store.get(&keys::ended(record.visible_until, IdHash(hash)))?;
                     let history = keys::history(lane, position);
                     if end.as_deref() != Some(&history[..]) || check.store.get(&history)?.is_none() {
-                        let wrong = format!("ended, and the rows it is listed and swept by do not say so: {at}");
-                        check.tell(key, wrong, name::MISLISTED);
+                        let wrong = format!("has ended, but its history row or expiry row is missing or wrong: {at}");
+                        check.report(key, wrong, describe::MISLISTED);
                     }
                 }
-                Names::Nothing => {}
+                Target::Nothing => {}
             }
             Ok(())
         })

@@ -13,15 +13,15 @@
 //! `forgotten` that no compaction has dropped, completed rows above the floor, and counters that are zero.
 
 mod counters;
+mod describe;
 mod ended;
 mod firing;
 mod ids;
-mod name;
 mod runs;
 #[cfg(test)]
 mod tests;
 mod topics;
-mod waiting;
+mod triggers;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -81,14 +81,14 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
         meta: Meta::first(),
         topics: Vec::new(),
         tallies: BTreeMap::new(),
-        pointed: Pointed::default(),
+        references: References::default(),
     };
     check.meta()?;
     let (level, build) = (check.meta.feature_level, FEATURE_LEVEL);
     if level > build {
         // This build cannot interpret such rows, so any result would be a guess.
         return Err(StoreError(format!(
-            "the rows need feature level {level}, this build has {build}: use the newer one"
+            "the rows need feature level {level}, this build has {build}: use a newer build"
         )));
     }
     check.topics()?;
@@ -96,12 +96,12 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
     check.lanes()?;
     check.fired()?;
     check.releases()?;
-    check.waiting()?;
+    check.triggers()?;
     check.runs()?;
     check.ended()?;
     check.ids()?;
     check.counters()?;
-    check.strangers()?;
+    check.unknown_rows()?;
     Ok(check.summary)
 }
 
@@ -115,13 +115,13 @@ struct Tally {
     /// Items of runs.
     items: u64,
     /// Ids that were completed individually.
-    completed_alone: u64,
+    completed_individually: u64,
 }
 
 /// Counts of references from id rows. They are counted once from the referenced rows and once from the id rows, and
 /// then compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Pointed {
+struct References {
     /// Trigger rows.
     rows: u64,
     /// Run items before the floor.
@@ -138,19 +138,19 @@ struct Check<'a> {
     /// Indexed by topic number. `None` for a topic that cannot be read.
     topics: Vec<Option<Topic>>,
     tallies: BTreeMap<LaneId, Tally>,
-    pointed: Pointed,
+    references: References,
 }
 
 impl Check<'_> {
-    fn tell(&mut self, key: &[u8], wrong: impl Into<String>, means: &'static str) {
+    fn report(&mut self, key: &[u8], wrong: impl Into<String>, means: &'static str) {
         self.summary.problems += 1;
-        let row = name::of(key, &self.topics);
+        let row = describe::of(key, &self.topics);
         (self.problem)(Problem { key: key.to_vec(), row, wrong: wrong.into(), means });
     }
 
     /// Reports a row that cannot be decoded.
     fn unreadable(&mut self, key: &[u8], why: impl std::fmt::Display) {
-        self.tell(key, format!("cannot be read: {why}"), name::HALTS);
+        self.report(key, format!("cannot be read: {why}"), describe::HALTS);
     }
 
     /// Visits the rows of a table. The visitor may read other rows.
@@ -195,7 +195,7 @@ impl Check<'_> {
         let lane = keys::lane_of(key);
         let known = lane.filter(|lane| self.topic(*lane).is_some());
         if known.is_none() {
-            self.tell(key, "is of a lane that no topic has", name::UNREACHABLE);
+            self.report(key, "belongs to an unknown topic or lane", describe::UNREACHABLE);
         }
         known
     }
@@ -208,35 +208,42 @@ impl Check<'_> {
             Some(Err(error)) => self.unreadable(&keys::meta(), error),
             None => {
                 if read::any_between(self.store, &[keys::META], &[0xff])? {
-                    self.tell(&keys::meta(), "is missing, though other rows are there", name::HALTS);
+                    self.report(&keys::meta(), "is missing, although other rows exist", describe::HALTS);
                 }
             }
         }
         self.summary.rows += u64::from(value.is_some());
         (self.summary.applied, self.summary.watermark) = (self.meta.applied, self.meta.watermark());
         if self.meta.applied >= 1 << 52 || self.meta.epoch == 0 {
-            let wrong = format!("says applied {}, epoch {}: neither can be", self.meta.applied, self.meta.epoch);
-            self.tell(&keys::meta(), wrong, name::HALTS);
+            let wrong = format!(
+                "has an impossible applied index or epoch: index {}, epoch {}",
+                self.meta.applied, self.meta.epoch
+            );
+            self.report(&keys::meta(), wrong, describe::HALTS);
         }
         if let Some(sweep) = self.meta.sweep
             && sweep.oldest_due_ms > self.meta.watermark_ms
         {
             let wrong = format!(
-                "says that the round of forgetting has met nothing due before {} ms, after the watermark of {} ms",
+                "has a sweep whose oldest due time, {} ms, is after the watermark of {} ms",
                 sweep.oldest_due_ms, self.meta.watermark_ms
             );
-            self.tell(&keys::meta(), wrong, name::DIVERGES);
+            self.report(&keys::meta(), wrong, describe::DIVERGES);
         }
         Ok(())
     }
 
     /// Reports rows that belong to no known table, and counts the domain rows.
-    fn strangers(&mut self) -> Result<(), StoreError> {
+    fn unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
         for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (keys::NAMESPACE + 1, keys::DOMAIN_FIRST)] {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;
-                self.tell(key, format!("has the unknown tag {:#04x}", key.first().unwrap_or(&0)), name::UNREACHABLE);
+                self.report(
+                    key,
+                    format!("has the unknown tag {:#04x}", key.first().unwrap_or(&0)),
+                    describe::UNREACHABLE,
+                );
                 ControlFlow::Continue(())
             })?;
         }
@@ -244,7 +251,7 @@ impl Check<'_> {
         store.scan(&[keys::META], &[keys::META + 1], &mut |key, _| {
             if key.len() > 1 {
                 longer += 1;
-                self.tell(key, "has a key longer than one byte", name::UNREACHABLE);
+                self.report(key, "has a key longer than one byte", describe::UNREACHABLE);
             }
             ControlFlow::Continue(())
         })?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, name};
+use super::{Check, describe};
 use crate::keys::{self, IdHash};
 use crate::lane::{Generation, LaneId, Position};
 use crate::record::{IdRecord, Run, Stage, trigger_id};
@@ -18,7 +18,7 @@ impl Check<'_> {
         self.table(keys::RUN, |check, key, value| {
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             let Some((due, scheduling, completing)) = keys::run_fields(key) else {
-                check.tell(key, "is not the key of a run", name::HALTS);
+                check.report(key, "has a malformed key", describe::HALTS);
                 return Ok(());
             };
             let run = match Run::decode(value) {
@@ -28,22 +28,26 @@ impl Check<'_> {
                     return Ok(());
                 }
             };
-            check.run_facts(key, lane, due, scheduling, completing, &run);
+            check.run_fields(key, lane, due, scheduling, completing, &run);
             if origin.replace((lane, due, scheduling)) != Some((lane, due, scheduling)) {
                 places.clear();
             }
             for group in &run.groups {
                 for (&place, id) in group.places.iter().zip(&group.ids) {
                     if place as usize >= Generation::COMMANDS_PER_ENTRY_MAX {
-                        check.tell(key, format!("has the place {place}, which no entry has"), name::HALTS);
+                        check.report(
+                            key,
+                            format!("has the place {place}, which is beyond the limit of an entry"),
+                            describe::HALTS,
+                        );
                         continue;
                     }
                     let position = Position { due, generation: Generation::new(scheduling, place as usize) };
                     if !places.insert(place) {
-                        check.tell(
+                        check.report(
                             key,
-                            format!("completes {} a second time", name::position(position)),
-                            name::DIVERGES,
+                            format!("completes {} a second time", describe::position(position)),
+                            describe::DIVERGES,
                         );
                         continue;
                     }
@@ -54,36 +58,45 @@ impl Check<'_> {
         })
     }
 
-    fn run_facts(&mut self, key: &[u8], lane: LaneId, due: Timestamp, scheduling: u64, completing: u64, run: &Run) {
+    fn run_fields(&mut self, key: &[u8], lane: LaneId, due: Timestamp, scheduling: u64, completing: u64, run: &Run) {
         if !lane.class().is_first_attempt() {
-            self.tell(key, "is of a lane whose triggers end one by one", name::DIVERGES);
+            self.report(key, "is in a retry or dead lane, which stores no runs", describe::DIVERGES);
         }
         if scheduling > completing || completing > self.meta.applied || run.decided > self.watermark() {
-            let wrong =
-                format!("was decided at {}, which does not fit the newest entry, {}", run.decided, self.meta.applied);
-            self.tell(key, wrong, name::DIVERGES);
+            let wrong = format!(
+                "has an impossible time or entry index: decided at {}, last applied entry {}",
+                run.decided, self.meta.applied
+            );
+            self.report(key, wrong, describe::DIVERGES);
         }
         if run.visible_until < run.decided || run.groups.is_empty() {
-            let wrong = format!("has {} groups and is visible until {}", run.groups.len(), run.visible_until);
-            self.tell(key, wrong, name::DIVERGES);
+            let wrong = format!(
+                "is empty or expires before it was decided: {} groups, visible until {}",
+                run.groups.len(),
+                run.visible_until
+            );
+            self.report(key, wrong, describe::DIVERGES);
         }
         let forgotten = self.marks(lane).forgotten;
         if (Position { due, generation: Generation::new(scheduling, 0) }) < forgotten {
-            let wrong = format!("lies before {}, where all runs are forgotten", name::position(forgotten));
-            self.tell(key, wrong, name::UNREACHABLE);
+            let wrong = format!(
+                "should have been deleted: it lies before the forgotten mark at {}",
+                describe::position(forgotten)
+            );
+            self.report(key, wrong, describe::UNREACHABLE);
         }
         for group in &run.groups {
             if group.fired_index > completing || group.fired_time > run.decided.as_millis() {
-                self.tell(
+                self.report(
                     key,
                     format!("was fired by entry {}, after it was completed", group.fired_index),
-                    name::DIVERGES,
+                    describe::DIVERGES,
                 );
             }
             let executors: u64 = group.executor_counts.iter().map(|&count| u64::from(count)).sum();
             if executors != group.places.len() as u64 {
-                let wrong = format!("names executors of {executors} successes and has {}", group.places.len());
-                self.tell(key, wrong, name::DIVERGES);
+                let wrong = format!("has executors for {executors} successes, but contains {}", group.places.len());
+                self.report(key, wrong, describe::DIVERGES);
             }
         }
     }
@@ -107,7 +120,11 @@ impl Check<'_> {
         self.tally(lane).items += 1;
         let marks = self.marks(lane);
         if !marks.has_fired(position, self.watermark()) {
-            self.tell(key, format!("completes {}, which has not fired", name::position(position)), name::DIVERGES);
+            self.report(
+                key,
+                format!("completes {}, which has not fired", describe::position(position)),
+                describe::DIVERGES,
+            );
         }
         let above = position >= marks.floor;
         let row = if above { self.store.get(&keys::due(lane, position))? } else { None };
@@ -116,8 +133,8 @@ impl Check<'_> {
             let same = row.as_ref().map(|row| trigger_id(row).is_ok_and(|other| other == id));
             if same != Some(true) {
                 let what = if same.is_none() { "has no row" } else { "has another id" };
-                let wrong = format!("completes {id:?} at {}, where the trigger {what}", name::position(position));
-                self.tell(key, wrong, name::DIVERGES);
+                let wrong = format!("completes {id:?} at {}, where the trigger {what}", describe::position(position));
+                self.report(key, wrong, describe::DIVERGES);
             }
             return Ok(());
         }
@@ -129,11 +146,11 @@ impl Check<'_> {
             None => None,
         };
         if place == Some((Stage::Live, lane, position)) {
-            *(if above { &mut self.pointed.rows } else { &mut self.pointed.items }) += 1;
+            *(if above { &mut self.references.rows } else { &mut self.references.items }) += 1;
         } else if visible_until > self.watermark() && !self.is_retired(lane, position)? {
-            let what = if place.is_some() { "says something else" } else { "is missing" };
-            let wrong = format!("completes {id:?} at {}, and the row of that id {what}", name::position(position));
-            self.tell(key, wrong, name::DIVERGES);
+            let what = if place.is_some() { "does not match" } else { "is missing" };
+            let wrong = format!("completes {id:?} at {}, but the row of that id {what}", describe::position(position));
+            self.report(key, wrong, describe::DIVERGES);
         }
         Ok(())
     }

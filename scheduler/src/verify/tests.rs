@@ -168,12 +168,12 @@ fn a_partition_with_rows_of_every_kind_has_no_problem() {
 }
 
 #[test]
-fn a_row_that_is_missing_is_missed() {
+fn missing_rows_are_reported() {
     let whole = partition();
     for (key, value) in whole.rows() {
         let mut store = whole.clone();
         store.write(vec![Write::Delete { key: key.clone() }]);
-        let row = name::of(key, &[]);
+        let row = describe::of(key, &[]);
         // No other row can confirm these: releases, old fire records, and the counter of the watermark's minute.
         let now = keys::fired(Timestamp::from_millis(3_000));
         let lost_for_good = match key[0] {
@@ -192,21 +192,21 @@ fn a_row_that_is_missing_is_missed() {
 }
 
 #[test]
-fn a_row_that_cannot_be_read_is_told_of() {
+fn unreadable_rows_are_reported() {
     let whole = partition();
     for key in whole.rows().keys() {
         for value in [&b""[..], b"\x07", b"\x01", b"\x01\xff\xff"] {
             let mut store = whole.clone();
             store.write(vec![put(key, value)]);
             // Describe the key without topic names, because the damaged row may be the topic's.
-            assert!(!problems(&store).is_empty(), "{} is {value:?}", name::of(key, &[]));
+            assert!(!problems(&store).is_empty(), "{} is {value:?}", describe::of(key, &[]));
         }
     }
 }
 
 /// Each case must be reported with the given words.
 #[test]
-fn what_disagrees_is_told_of() {
+fn inconsistent_rows_are_reported() {
     let whole = partition();
     let normal = mail(Class::Normal);
     let trigger = |id: &str| encode_trigger(id, &crate::record::Trigger::default());
@@ -231,9 +231,9 @@ fn what_disagrees_is_told_of() {
     let minute = |minutes: u64| Timestamp::from_millis(minutes * MINUTE);
     let far = minute(9);
     let cases: Vec<(Write, &str)> = vec![
-        (meta(&|meta| meta.watermark_ms = 2_000), "after the newest"),
-        (meta(&|meta| meta.applied = 2), "after the newest"),
-        (meta(&|meta| meta.epoch = 0), "neither can be"),
+        (meta(&|meta| meta.watermark_ms = 2_000), "newer than the last applied entry"),
+        (meta(&|meta| meta.applied = 2), "newer than the last applied entry"),
+        (meta(&|meta| meta.epoch = 0), "impossible applied index or epoch"),
         (put(&[keys::META, 7], ""), "longer than one byte"),
         (put(&[0x07, 1], ""), "unknown tag 0x07"),
         (put(&[0x1b, 1], ""), "unknown tag 0x1b"),
@@ -241,101 +241,101 @@ fn what_disagrees_is_told_of() {
         (put(&keys::topic_name("shop", "other"), crate::record::encode_topic_number(TopicId(0))), "has another name"),
         (
             put(&keys::topic(TopicId(7)), whole.rows()[&keys::topic(TopicId(1))[..]].to_vec()),
-            "topic number 2 is expected",
+            "topic number 2 is missing",
         ),
         (marks(normal, &|marks| marks.floor = at(4_000, 3, 0)), "after the watermark"),
         (marks(normal, &|marks| marks.floor = at(1_000, 1, 2)), "lies before the floor"),
         (marks(normal, &|marks| marks.forgotten = at(2_000, 1, 0)), "beyond the floor"),
         (marks(normal, &|marks| marks.floor = at(500, 1, 0)), "has no row"),
-        (marks(normal, &|marks| marks.released = Some(at(1_000, 1, 0))), "nothing holds the lane back"),
+        (marks(normal, &|marks| marks.released = Some(at(1_000, 1, 0))), "neither paused nor rate-limited"),
         (marks(slow(), &|marks| marks.released = None), "paused or rate-limited"),
-        (marks(slow(), &|marks| marks.released = Some(at(9_000, 1, 0))), "released more than was due"),
-        (marks(mail(Class::Dead), &|marks| marks.floor = at(1, 0, 0)), "dead letters never get"),
-        (marks(mail(Class::Retry), &|marks| marks.forgotten = at(1, 0, 0)), "only first attempts"),
-        (put(&keys::lane(LaneId::new(TopicId(5), Class::High)), Lane::default().encode()), "no topic has"),
-        (put(&keys::fired(Timestamp::from_millis(2_500)), encode_fired(1)), "the moment before"),
-        (put(&keys::fired(Timestamp::from_millis(4_000)), encode_fired(4)), "after the newest"),
+        (marks(slow(), &|marks| marks.released = Some(at(9_000, 1, 0))), "released mark is after the watermark"),
+        (marks(mail(Class::Dead), &|marks| marks.floor = at(1, 0, 0)), "must not have a floor"),
+        (marks(mail(Class::Retry), &|marks| marks.forgotten = at(1, 0, 0)), "only a first-attempt lane"),
+        (put(&keys::lane(LaneId::new(TopicId(5), Class::High)), Lane::default().encode()), "unknown topic or lane"),
+        (put(&keys::fired(Timestamp::from_millis(2_500)), encode_fired(1)), "the earlier record"),
+        (put(&keys::fired(Timestamp::from_millis(4_000)), encode_fired(4)), "newer than the last applied entry"),
         (
             put(
                 &keys::released(slow(), at(1_500, 1, 10)),
                 encode_release(at(1_600, 1, 0), Fired { time: minute(0), index: 2 }),
             ),
-            "where it ends",
+            "has an empty range",
         ),
         (
             put(
                 &keys::released(mail(Class::Retry), at(1_500, 1, 10)),
                 encode_release(Position::MIN, Fired { time: minute(0), index: 2 }),
             ),
-            "keeps no releases",
+            "stores no releases",
         ),
-        (put(&keys::due(normal, at(1_000, 1, 1)), trigger("x")), "\"x\", which has no row"),
-        (put(&keys::due(normal, at(1_000, 1, 1)), trigger("far")), "whose row says Live"),
-        (put(&keys::due(normal, at(1_000, 1, 2)), trigger("b")), "the run that has it the id \"c\""),
-        (put(&keys::due(normal, at(8 * MINUTE, 1, 20)), trigger("y")), "\"y\", which has no row"),
-        (put(&keys::due(normal, at(8 * MINUTE, 9, 0)), trigger("z")), "was made after the newest entry"),
-        (put(&keys::due(LaneId::new(TopicId(4), Class::High), at(1, 1, 0)), trigger("z")), "no topic has"),
+        (put(&keys::due(normal, at(1_000, 1, 1)), trigger("x")), "\"x\", but the row of that id is missing"),
+        (put(&keys::due(normal, at(1_000, 1, 1)), trigger("far")), "that id has the stage Live"),
+        (put(&keys::due(normal, at(1_000, 1, 2)), trigger("b")), "its run has the id \"c\""),
+        (put(&keys::due(normal, at(8 * MINUTE, 1, 20)), trigger("y")), "\"y\", but the row of that id is missing"),
+        (put(&keys::due(normal, at(8 * MINUTE, 9, 0)), trigger("z")), "was created after the last applied entry"),
+        (put(&keys::due(LaneId::new(TopicId(4), Class::High), at(1, 1, 0)), trigger("z")), "unknown topic or lane"),
         (put(&keys::due(mail(Class::Dead), at(2_000, 1, 6)), trigger("dead")), "no failed attempt"),
-        (put(&[keys::DUE, 0, 0, 0, 1, 9], trigger("z")), "is not a position"),
-        (id_row(&whole, "b", |record| record.position = at(1_000, 1, 20)), "names a trigger that is not there"),
-        (id_row(&whole, "b", |record| record.position = at(1_000, 1, 2)), "names the trigger of another id"),
+        (put(&[keys::DUE, 0, 0, 0, 1, 9], trigger("z")), "has a malformed key"),
+        (id_row(&whole, "b", |record| record.position = at(1_000, 1, 20)), "refers to a missing trigger"),
+        (id_row(&whole, "b", |record| record.position = at(1_000, 1, 2)), "refers to the trigger of another id"),
+        (id_row(&whole, "far", |record| record.position = at(1_000, 1, 0)), "that no run has completed"),
+        (id_row(&whole, "a", |record| record.position = at(999, 1, 0)), "that no run has completed"),
+        (id_row(&whole, "a", |record| record.position = at(999, 1, 0)), "the row of that id does not match"),
+        (id_row(&whole, "b", |record| record.created = far), "newer than the last applied entry"),
         (
-            id_row(&whole, "far", |record| record.position = at(1_000, 1, 0)),
-            "names a trigger that no run has completed",
+            id_row(&whole, "b", |record| record.lane = LaneId::new(TopicId(3), Class::Normal)),
+            "a lane of an unknown topic",
         ),
-        (id_row(&whole, "a", |record| record.position = at(999, 1, 0)), "names a trigger that no run has completed"),
-        (id_row(&whole, "a", |record| record.position = at(999, 1, 0)), "the row of that id says something else"),
-        (id_row(&whole, "b", |record| record.created = far), "after the newest entry"),
-        (id_row(&whole, "b", |record| record.lane = LaneId::new(TopicId(3), Class::Normal)), "which is not there"),
-        (id_row(&whole, "gone", |record| record.visible_until = far), "do not say so"),
-        (id_row(&whole, "gone", |record| record.tail.ended = None), "how it ended"),
-        (id_row(&whole, "gone", |record| record.position = at(5 * MINUTE, 1, 4)), "has the receipt of"),
-        (id_row(&whole, "dead", |record| (record.stage, record.lane) = (Stage::Live, normal)), "whose row says Live"),
+        (id_row(&whole, "gone", |record| record.visible_until = far), "history row or expiry row is missing"),
+        (id_row(&whole, "gone", |record| record.tail.ended = None), "its final receipt"),
+        (id_row(&whole, "gone", |record| record.position = at(5 * MINUTE, 1, 4)), "has a receipt that does not match"),
+        (
+            id_row(&whole, "dead", |record| (record.stage, record.lane) = (Stage::Live, normal)),
+            "that id has the stage Live",
+        ),
         (changed_run(&|run| run.groups[0].ids[1] = "b".into()), "has another id"),
-        (changed_run(&|run| run.groups[0].ids[0] = "b".into()), "says something else"),
+        (changed_run(&|run| run.groups[0].ids[0] = "b".into()), "does not match"),
         (changed_run(&|run| run.groups[0].ids[0] = "x".into()), "is missing"),
         (changed_run(&|run| run.groups[0].places[0] = 2), "a second time"),
-        (changed_run(&|run| run.groups[0].places[0] = 5_000), "which no entry has"),
+        (changed_run(&|run| run.groups[0].places[0] = 5_000), "beyond the limit of an entry"),
         (changed_run(&|run| run.groups[0].places[1] = 30), "has no row"),
         (changed_run(&|run| run.groups[0].fired_index = 3), "after it was completed"),
-        (changed_run(&|run| run.groups[0].executor_counts[0] = 1), "names executors of 1"),
-        (changed_run(&|run| run.decided = far), "does not fit the newest entry"),
+        (changed_run(&|run| run.groups[0].executor_counts[0] = 1), "has executors for 1"),
+        (changed_run(&|run| run.decided = far), "impossible time or entry index"),
         (changed_run(&|run| run.visible_until = minute(0)), "visible until"),
         (put(&keys::run(normal, far, 1, 2), whole.rows()[&run_key[..]].to_vec()), "has not fired"),
-        (put(&keys::history(normal, at(77, 1, 3)), encode_history("nobody")), "named by no end"),
-        (put(&keys::history(normal, at(5 * MINUTE, 1, 3)), encode_history("b")), "which is another id"),
+        (put(&keys::history(normal, at(77, 1, 3)), encode_history("nobody")), "neither an expiry row nor an id row"),
+        (put(&keys::history(normal, at(5 * MINUTE, 1, 3)), encode_history("b")), "a different id"),
         (
             put(&keys::ended(far, IdHash::of("shop", "b")), keys::history(normal, at(5 * MINUTE, 1, 3)).to_vec()),
-            "another id",
+            "a different id",
         ),
-        (
-            put(&keys::ended(far, IdHash::of("shop", "x")), keys::history(normal, at(1, 1, 3)).to_vec()),
-            "a row that is missing",
-        ),
-        (put(&keys::ended(far, IdHash::of("shop", "x")), "what"), "no row of the history"),
-        (counter(&keys::live(normal), 4), "is 4, and the lane has 4 rows of which 1 are completed: 3"),
-        (counter(&keys::live(mail(Class::Retry)), 0), "is 0, and the lane has 1 rows"),
-        (counter(&keys::done(normal), 2), "is 2, and 3 completions are still kept"),
+        (put(&keys::ended(far, IdHash::of("shop", "x")), keys::history(normal, at(1, 1, 3)).to_vec()), "a missing row"),
+        (put(&keys::ended(far, IdHash::of("shop", "x")), "what"), "the key of a history row"),
+        (counter(&keys::live(normal), 4), "is 4 but should be 3: the lane has 4 rows, of which 1 are completed"),
+        (counter(&keys::live(mail(Class::Retry)), 0), "is 0 but should be 1"),
+        (counter(&keys::done(normal), 2), "is 2, but 3 completions are still stored"),
         (put(&keys::done(normal), "short"), "has 5 bytes"),
-        (counter(&keys::count(far, normal), 1), "is 1, and 2 triggers are due in it"),
-        (counter(&keys::count(minute(11), normal), 1), "no trigger is due in it"),
-        (counter(&keys::count(minute(11), normal), -1), "is -1"),
-        (counter(&keys::count(minute(11), mail(Class::Dead)), 1), "a lane that is delivered"),
-        (counter(&keys::count(Timestamp::from_millis(61_000), normal), 1), "is not of a minute"),
+        (counter(&keys::count(far, normal), 1), "is 1, but 2 triggers are due"),
+        (counter(&keys::count(minute(11), normal), 1), "no trigger is due"),
+        (counter(&keys::count(minute(11), normal), -1), "is negative: -1"),
+        (counter(&keys::count(minute(11), mail(Class::Dead)), 1), "a dead lane"),
+        (counter(&keys::count(Timestamp::from_millis(61_000), normal), 1), "does not start at a whole minute"),
     ];
     for (number, (write, words)) in cases.into_iter().enumerate() {
         let mut store = whole.clone();
         store.write(vec![write.clone()]);
-        let told = problems(&store);
+        let reported = problems(&store);
         assert!(
-            told.iter().any(|problem| problem.wrong.contains(words)),
-            "case {number}, {words:?}: {write:?}: {told:#?}"
+            reported.iter().any(|problem| problem.wrong.contains(words)),
+            "case {number}, {words:?}: {write:?}: {reported:#?}"
         );
     }
 }
 
 #[test]
-fn keys_are_told_in_words() {
+fn keys_are_described() {
     let mut store = partition();
     store.write(vec![put(&keys::due(mail(Class::Normal), at(1_000, 1, 1)), encode_trigger("x", &Default::default()))]);
     let row = "trigger of shop/mail, normal, due 1000 ms, generation 4097 (entry 1, place 1)";
@@ -344,7 +344,7 @@ fn keys_are_told_in_words() {
     for tag in 0..=0xffu8 {
         for length in 0..40 {
             let key: Vec<u8> = std::iter::once(tag).chain((0..length).map(|byte| byte ^ tag)).collect();
-            assert!(!name::of(&key, &[]).is_empty());
+            assert!(!describe::of(&key, &[]).is_empty());
         }
     }
 }
@@ -370,12 +370,12 @@ fn a_store_that_cannot_be_read_is_an_error() {
 
 /// Fails if this build checks rows of a newer build. It would report false problems.
 #[test]
-fn rows_of_a_newer_level_are_not_judged() {
+fn rows_of_a_newer_level_are_not_checked() {
     let mut store = MemoryStore::default();
     let meta = Meta { feature_level: FEATURE_LEVEL + 1, ..Meta::first() };
     store.write(vec![Write::Put { key: keys::meta().to_vec(), value: meta.to_value() }]);
     let mut problems = 0;
     let refused = rows(&store, &mut |_| problems += 1).unwrap_err();
-    assert!(refused.to_string().contains("use the newer one"), "{refused}");
+    assert!(refused.to_string().contains("use a newer build"), "{refused}");
     assert_eq!(problems, 0);
 }

@@ -1,6 +1,6 @@
 //! Checks topics, their name index, namespaces, and the marks of lanes.
 
-use super::{Check, name};
+use super::{Check, describe};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::record::{Lane, Namespace, Topic, decode_topic_number};
@@ -12,7 +12,7 @@ impl Check<'_> {
         self.table(keys::NAMESPACE, |check, key, value| {
             match Namespace::from_value(value) {
                 Ok(found) if keys::namespace(&found.namespace) == key => {}
-                Ok(_) => check.tell(key, "are those of another namespace", name::DIVERGES),
+                Ok(_) => check.report(key, "the row contains the settings of another namespace", describe::DIVERGES),
                 Err(error) => check.unreadable(key, error),
             }
             Ok(())
@@ -20,7 +20,11 @@ impl Check<'_> {
         for topic in self.topics.clone().into_iter().flatten() {
             let paused = crate::read::paused_namespace(self.store, &topic.namespace, &topic.name);
             if paused.is_ok_and(|paused| paused.is_some() != topic.namespace_paused) {
-                self.tell(&keys::topic(topic.id), "does not agree with the pause of its namespace", name::DIVERGES);
+                self.report(
+                    &keys::topic(topic.id),
+                    "the pause flag does not match the pause of the namespace",
+                    describe::DIVERGES,
+                );
             }
         }
         Ok(())
@@ -29,12 +33,16 @@ impl Check<'_> {
     pub(super) fn topics(&mut self) -> Result<(), StoreError> {
         self.table(keys::TOPIC, |check, key, value| {
             let expected = check.topics.len() as u32;
-            let Some(number) = name::topic_number(key).filter(|number| *number < crate::machine::TOPICS_MAX) else {
-                check.tell(key, "is not the key of a topic", name::HALTS);
+            let Some(number) = describe::topic_number(key).filter(|number| *number < crate::machine::TOPICS_MAX) else {
+                check.report(key, "the key is malformed, or the topic number is too large", describe::HALTS);
                 return Ok(());
             };
             if number != expected {
-                check.tell(key, format!("comes where topic number {expected} is expected"), name::HALTS);
+                check.report(
+                    key,
+                    format!("the topic numbers have a gap: topic number {expected} is missing"),
+                    describe::HALTS,
+                );
             }
             // The gap was reported. Later topics are still checked under their own numbers.
             check.topics.resize_with((number as usize).max(check.topics.len()), || None);
@@ -61,10 +69,10 @@ impl Check<'_> {
                     if same {
                         names += 1;
                     } else {
-                        check.tell(
+                        check.report(
                             key,
-                            format!("names topic number {}, which has another name", number.0),
-                            name::DIVERGES,
+                            format!("refers to topic number {}, which is missing or has another name", number.0),
+                            describe::DIVERGES,
                         );
                     }
                 }
@@ -78,10 +86,10 @@ impl Check<'_> {
         for topic in self.topics.clone().into_iter().flatten() {
             let key = keys::topic_name(&topic.namespace, &topic.name);
             if self.store.get(&key)?.is_none() {
-                self.tell(
+                self.report(
                     &key,
-                    format!("is missing, though topic number {} has this name", topic.id.0),
-                    name::DIVERGES,
+                    format!("is missing, although topic number {} has this name", topic.id.0),
+                    describe::DIVERGES,
                 );
             }
         }
@@ -97,9 +105,11 @@ impl Check<'_> {
                         topic.lanes[lane.class() as usize] = marks;
                     }
                 }
-                Ok(_) => {
-                    check.tell(key, format!("has {} bytes, which is no number of marks", value.len()), name::HALTS)
-                }
+                Ok(_) => check.report(
+                    key,
+                    format!("the value has an invalid length of {} bytes", value.len()),
+                    describe::HALTS,
+                ),
                 Err(error) => check.unreadable(key, error),
             }
             Ok(())
@@ -120,32 +130,32 @@ impl Check<'_> {
         let watermark = Position::end_of(self.watermark());
         if floor > watermark {
             let wrong =
-                format!("have the floor at {}, after the watermark of {}", name::position(floor), watermark.due);
-            self.tell(&key, wrong, name::LOST);
+                format!("the floor at {} is after the watermark of {}", describe::position(floor), watermark.due);
+            self.report(&key, wrong, describe::LOST);
         }
         if forgotten > floor {
-            let (forgotten, floor) = (name::position(forgotten), name::position(floor));
-            let wrong = format!("have everything before {forgotten} forgotten, beyond the floor at {floor}");
-            self.tell(&key, wrong, name::LOST);
+            let (forgotten, floor) = (describe::position(forgotten), describe::position(floor));
+            let wrong = format!("the forgotten mark at {forgotten} is beyond the floor at {floor}");
+            self.report(&key, wrong, describe::LOST);
         }
         if class == Class::Dead && floor > Position::MIN {
-            self.tell(&key, "have a floor, which dead letters never get", name::LOST);
+            self.report(&key, "a dead lane must not have a floor", describe::LOST);
         }
         if class >= Class::Retry && forgotten > Position::MIN {
-            self.tell(&key, "have something forgotten, which only first attempts are", name::DIVERGES);
+            self.report(&key, "only a first-attempt lane may have a forgotten mark", describe::DIVERGES);
         }
         if released.is_some_and(|released| released > watermark) {
-            let wrong = format!("have released more than was due at the watermark of {}", watermark.due);
-            self.tell(&key, wrong, name::DIVERGES);
+            let wrong = format!("the released mark is after the watermark of {}", watermark.due);
+            self.report(&key, wrong, describe::DIVERGES);
         }
 
         let held = class != Class::Dead && topic.is_held();
         if held != released.is_some() {
             let wrong = match held {
-                true => "have no released position, though the topic is paused or rate-limited",
-                false => "have a released position, though nothing holds the lane back",
+                true => "the released mark is missing, although the topic is paused or rate-limited",
+                false => "the released mark is set, although the lane is neither paused nor rate-limited",
             };
-            self.tell(&key, wrong, name::DIVERGES);
+            self.report(&key, wrong, describe::DIVERGES);
         }
     }
 }

@@ -1,0 +1,120 @@
+//! The stored format of the log: an entry has a time and a list of commands.
+//!
+//! These prost messages are separate from the public protocol. A field that was ever written to a log keeps its number
+//! and meaning. A new kind of command needs a higher [`Entry::level`]. A replica that does not know a kind or a level
+//! halts; it never skips the entry.
+
+mod lane;
+mod outcome;
+mod settings;
+mod trigger;
+
+use bytes::Bytes;
+
+pub use lane::{Clear, RaiseFloor, Release};
+pub use outcome::{Complete, CompleteRun, Fail, Report, Retry, SkipLate, Token};
+pub use settings::{NamespaceSettings, Pause, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
+pub use trigger::{
+    Abort, Cancel, Change, Drop, IfExists, Label, LocalTime, Operation, Requeue, Reschedule, RetryNow, RunNow,
+    Schedule, Skip, Transact, When,
+};
+
+/// One log entry.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Entry {
+    /// The leader's time in milliseconds. Applying the entry advances the watermark to it. Never earlier than the
+    /// previous entry's time.
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
+    /// At most [`Generation::COMMANDS_PER_ENTRY_MAX`](crate::lane::Generation::COMMANDS_PER_ENTRY_MAX).
+    #[prost(message, repeated, tag = "2")]
+    pub commands: Vec<Command>,
+    /// The feature level a replica needs to apply this entry.
+    #[prost(uint32, tag = "3")]
+    pub level: u32,
+}
+
+/// One command. After decoding, `kind` is `None` if this build does not know the kind.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Command {
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
+    pub kind: Option<Kind>,
+}
+
+/// The kinds of command.
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub enum Kind {
+    /// Creates a trigger.
+    #[prost(message, tag = "1")]
+    Schedule(Schedule),
+    /// Cancels a trigger that has not fired.
+    #[prost(message, tag = "2")]
+    Cancel(Cancel),
+    /// Changes the due time of a trigger that has not fired.
+    #[prost(message, tag = "3")]
+    Reschedule(Reschedule),
+    /// Makes a trigger due now.
+    #[prost(message, tag = "4")]
+    RunNow(RunNow),
+    /// Completes one trigger, which is looked up by id.
+    #[prost(message, tag = "5")]
+    Complete(Complete),
+    /// Records a failed attempt. The trigger moves to the retry lane, or to the dead letters after its last attempt.
+    #[prost(message, tag = "6")]
+    Retry(Retry),
+    /// Records a permanent failure.
+    #[prost(message, tag = "7")]
+    Fail(Fail),
+    /// Completes many first attempts in one lane. The leader merges them from individual reports.
+    #[prost(message, tag = "8")]
+    CompleteRun(CompleteRun),
+    /// Lets a rate-limited lane fire up to a position.
+    #[prost(message, tag = "9")]
+    Release(Release),
+    /// Dead-letters a trigger that is later than its late policy allows.
+    #[prost(message, tag = "10")]
+    SkipLate(SkipLate),
+    /// Creates or replaces the settings of a topic.
+    #[prost(message, tag = "11")]
+    SetTopic(SetTopic),
+    /// Requeues a dead letter for delivery.
+    #[prost(message, tag = "12")]
+    Requeue(Requeue),
+    /// Discards a dead letter.
+    #[prost(message, tag = "13")]
+    Drop(Drop),
+    /// Raises the floor of a lane.
+    #[prost(message, tag = "14")]
+    RaiseFloor(RaiseFloor),
+    /// A command for the business domains.
+    #[prost(message, tag = "15")]
+    Business(Business),
+    /// Removes completed rows above the floor of a lane. Since feature level 2.
+    #[prost(message, tag = "16")]
+    Clear(Clear),
+    /// Sets the pause, the quotas and the payload encryption of a namespace. Since feature level 2.
+    #[prost(message, tag = "17")]
+    SetNamespace(SetNamespace),
+    /// Dead-letters a due trigger of a paused topic, on an operator's request. Since feature level 2.
+    #[prost(message, tag = "18")]
+    Skip(Skip),
+    /// Changes several triggers, all or none. Since feature level 2.
+    #[prost(message, tag = "19")]
+    Transact(Transact),
+    /// Stops a trigger that has fired. Since feature level 3.
+    #[prost(message, tag = "20")]
+    Abort(Abort),
+    /// Ends the wait for the next attempt. Since feature level 3.
+    #[prost(message, tag = "21")]
+    RetryNow(RetryNow),
+}
+
+/// A command for the business domains.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Business {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    /// Encoded in the domain's own schema.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub body: Bytes,
+}
