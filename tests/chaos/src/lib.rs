@@ -20,4 +20,5 @@ pub mod overlap;
 pub mod run;
 pub mod sales;
 pub mod switch;
+mod threads;
 pub mod workload;

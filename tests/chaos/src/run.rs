@@ -23,6 +23,7 @@ use crate::network::{self, Network};
 use crate::outcome::{Outcome, Tally};
 use crate::overlap::Beside;
 use crate::sales::{self, Sales, Selling};
+use crate::threads;
 use crate::workload::Workload;
 
 /// Hosts for nodes that come and go, beside those of the first members.
@@ -107,6 +108,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     };
     outcome.packets = world.network.switch().counts();
     selling.iter().for_each(Selling::stop);
+    let mut dumps = Vec::new();
     match settled(&mut world, injected, falling).await {
         Ok(healed) => {
             let stepped = outcome.faults.contains_key(&Fault::ClockStep) || !outcome.beside.is_empty();
@@ -130,6 +132,10 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
                 }
             }
             outcome.verdict = Some(verdict);
+            if outcome.stuck.is_some() {
+                // The next step stops the nodes.
+                dumps = threads::of_nodes(&world.cluster);
+            }
             match leftovers::verify(&mut world.cluster, server) {
                 Ok(damage) => outcome.damage = damage,
                 Err(error) => outcome.stuck = Some(error.to_string()),
@@ -137,10 +143,13 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         }
         Err(error) => outcome.stuck = Some(error.to_string()),
     }
+    if outcome.stuck.is_some() && dumps.is_empty() {
+        dumps = threads::of_nodes(&world.cluster);
+    }
     if outcome.last_word() == crate::outcome::LastWord::Broken {
         let walk = if arguments.crash_points { " --crash-points" } else { "" };
         eprintln!("replay with: bosingak-chaos --minutes {} --seed {}{walk}", arguments.minutes, arguments.seed);
-        keep(&world, arguments, directory.path())?;
+        keep(&world, arguments, directory.path(), &dumps)?;
     }
     let World { cluster, workload, network, disks, .. } = world;
     // In this order: nobody may use what is taken away.
@@ -277,7 +286,7 @@ fn judge(world: &World, clock_error_us: i64) -> checkers::Verdict {
 }
 
 /// Keeps what somebody will want to look at.
-fn keep(world: &World, arguments: &Arguments, directory: &Path) -> Result<()> {
+fn keep(world: &World, arguments: &Arguments, directory: &Path, dumps: &[(u64, String)]) -> Result<()> {
     let kept = arguments.dir.join(format!("chaos-{}-{}", arguments.seed, harness::clock::now_ms()));
     std::fs::create_dir_all(&kept)?;
     let history = world.workload.recorder().history();
@@ -287,6 +296,9 @@ fn keep(world: &World, arguments: &Arguments, directory: &Path) -> Result<()> {
         if log.is_file() {
             std::fs::copy(log, kept.join(format!("node-{}.log", node.id)))?;
         }
+    }
+    for (node, dump) in dumps {
+        std::fs::write(kept.join(format!("node-{node}.threads")), dump)?;
     }
     gifts::keep(directory, &kept)?;
     eprintln!("history and logs are in {}", kept.display());
