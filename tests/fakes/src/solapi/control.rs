@@ -1,0 +1,143 @@
+//! Lets tests configure the fake, in process or through `/fake/solapi/…`.
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::post;
+use bytes::Bytes;
+use serde::Deserialize;
+
+use super::check::Template;
+use super::store::Ending;
+use super::{Limits, Solapi};
+use crate::control::{parse, refusal};
+use crate::inbox;
+
+impl Solapi {
+    /// Approves a text: `#{name}` in it is a gap.
+    ///
+    /// # Errors
+    ///
+    /// When there are too many: how many there may be.
+    pub fn approve(&self, template_id: &str, title: Option<&str>, content: &str) -> Result<(), String> {
+        let (title, content) = (title.map(str::to_owned), content.to_owned());
+        self.keep_template(Template { template_id: template_id.to_owned(), content, title })
+    }
+
+    /// Says how messages of a type (`ATA`, `SMS`, `LMS`; empty: all) to this number end from now on: with a status code of four
+    /// digits, in the list or, `at_once`, in the answer already. A code of 1xxx in the answer refuses the message.
+    ///
+    /// # Errors
+    ///
+    /// What is wrong with it, and what was expected.
+    pub fn end_with(&self, to: &str, kind: &str, status_code: &str, at_once: bool) -> Result<(), String> {
+        self.keep_result(NumberResult {
+            to: to.to_owned(),
+            kind: kind.to_owned(),
+            status_code: status_code.to_owned(),
+            at_once,
+        })
+        .map_err(|(field, message)| format!("{field}: {message}"))
+    }
+
+    /// Replaces the limits of the account.
+    pub fn limit(&self, limits: Limits) {
+        self.books().usage.limits = limits;
+    }
+
+    /// Returns the number of calls that exceeded the limits.
+    pub fn throttled(&self) -> u64 {
+        self.books().usage.throttled
+    }
+
+    fn keep_template(&self, template: Template) -> Result<(), String> {
+        let mut books = self.books();
+        if books.templates.len() >= 1_000 {
+            return Err("at most 1000 templates expected".to_owned());
+        }
+        books.templates.insert(template.template_id.clone(), template);
+        Ok(())
+    }
+
+    fn keep_result(&self, result: NumberResult) -> Result<(), (&'static str, &'static str)> {
+        let NumberResult { to, kind, status_code, at_once } = result;
+        if status_code.len() != 4 || !status_code.bytes().all(|b| b.is_ascii_digit()) {
+            return Err(("statusCode", "four digits expected"));
+        }
+        let mut books = self.books();
+        if books.results.len() >= 100_000 {
+            return Err(("to", "at most 100000 numbers expected"));
+        }
+        books.results.insert((inbox::normal(&to), kind), Ending { status_code, at_once });
+        Ok(())
+    }
+}
+
+pub(super) fn router(solapi: Solapi) -> Router {
+    Router::new()
+        .route("/fake/solapi/templates", post(template))
+        .route("/fake/solapi/results", post(result))
+        .route("/fake/solapi/reports", post(reports))
+        .route("/fake/solapi/limits", post(set_limits))
+        .with_state(solapi)
+}
+
+async fn set_limits(State(solapi): State<Solapi>, body: Bytes) -> Response {
+    match parse(&body) {
+        Ok(limits) => solapi.limit(limits),
+        Err(response) => return *response,
+    }
+    StatusCode::NO_CONTENT.into_response()
+}
+
+async fn template(State(solapi): State<Solapi>, body: Bytes) -> Response {
+    let template: Template = match parse(&body) {
+        Ok(template) => template,
+        Err(response) => return *response,
+    };
+    match solapi.keep_template(template) {
+        Ok(()) => StatusCode::NO_CONTENT.into_response(),
+        Err(message) => refusal(StatusCode::BAD_REQUEST, "templateId", &message),
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct NumberResult {
+    to: String,
+    #[serde(rename = "type", default)]
+    kind: String,
+    status_code: String,
+    #[serde(default)]
+    at_once: bool,
+}
+
+async fn result(State(solapi): State<Solapi>, body: Bytes) -> Response {
+    let result: NumberResult = match parse(&body) {
+        Ok(result) => result,
+        Err(response) => return *response,
+    };
+    match solapi.keep_result(result) {
+        Ok(()) => StatusCode::NO_CONTENT.into_response(),
+        Err((field, message)) => refusal(StatusCode::BAD_REQUEST, field, message),
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ReportSetting {
+    url: Option<String>,
+    copies: Option<usize>,
+}
+
+async fn reports(State(solapi): State<Solapi>, body: Bytes) -> Response {
+    let ReportSetting { url, copies } = match parse(&body) {
+        Ok(setting) => setting,
+        Err(response) => return *response,
+    };
+    match solapi.0.reporter.set(url.as_deref(), copies.unwrap_or(1)) {
+        Ok(()) => StatusCode::NO_CONTENT.into_response(),
+        Err((field, message)) => refusal(StatusCode::BAD_REQUEST, field, message),
+    }
+}

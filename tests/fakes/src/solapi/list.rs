@@ -1,0 +1,64 @@
+//! The routes that read messages and groups.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use axum::response::{IntoResponse, Response};
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::store::Stored;
+use super::{Solapi, error};
+
+/// Messages in one answer of the list.
+const LIMIT_MAX: usize = 500;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct ListQuery {
+    #[serde(rename = "dateType")]
+    _date_type: Option<String>,
+    to: Option<String>,
+    message_id: Option<String>,
+    /// A JSON array.
+    message_ids: Option<String>,
+    start_date: Option<Timestamp>,
+    end_date: Option<Timestamp>,
+    limit: Option<usize>,
+    start_key: Option<String>,
+}
+
+pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQuery>) -> Response {
+    if query.start_date.is_some() != query.end_date.is_some() {
+        return error(400, "ValidationError", "startDate and endDate: both or neither expected");
+    }
+    let Ok(ids) = serde_json::from_str::<BTreeSet<String>>(query.message_ids.as_deref().unwrap_or("[]")) else {
+        return error(400, "ValidationError", "messageIds: a JSON array of strings expected");
+    };
+    let limit = query.limit.unwrap_or(20).clamp(1, LIMIT_MAX);
+    let books = solapi.books();
+    let fits = |stored: &&Arc<Stored>| {
+        query.to.as_ref().is_none_or(|to| stored.message.to == *to)
+            && query.message_id.as_ref().is_none_or(|id| stored.id == *id)
+            && (ids.is_empty() || ids.contains(stored.id.as_str()))
+            && query.start_date.is_none_or(|start| stored.created >= start)
+            && query.end_date.is_none_or(|end| stored.created < end)
+            // Ids grow, and the newest come first.
+            && query.start_key.as_ref().is_none_or(|key| stored.id <= *key)
+    };
+    let mut found = books.messages.iter().filter(fits);
+    let page: serde_json::Map<_, _> =
+        found.by_ref().take(limit).map(|stored| (stored.id.clone(), stored.json())).collect();
+    let next = found.next().map(|stored| stored.id.clone());
+    Json(json!({ "startKey": query.start_key, "nextKey": next, "limit": limit, "messageList": page })).into_response()
+}
+
+pub(super) async fn group(State(solapi): State<Solapi>, Path(id): Path<String>) -> Response {
+    match solapi.books().messages.iter().find(|stored| stored.group.id == id) {
+        Some(stored) => Json(stored.group.json()).into_response(),
+        None => error(404, "ResourceNotFound", "no such group"),
+    }
+}

@@ -1,0 +1,149 @@
+//! The state of the fake: accepted messages, their groups, and the settings that tests have made.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::check::{Accepted, Template};
+use super::limits::Usage;
+use super::sign::Signatures;
+use super::{KOREA, NAME, SENDER};
+use crate::inbox;
+
+/// Messages that are listed; older ones are forgotten.
+const LISTED_MAX: usize = 100_000;
+
+#[derive(Default)]
+pub(super) struct Books {
+    pub(super) signatures: Signatures,
+    pub(super) messages: VecDeque<Arc<Stored>>,
+    count: u64,
+    pub(super) groups: u64,
+    pub(super) usage: Usage,
+    pub(super) templates: BTreeMap<String, Template>,
+    /// By number and type; the empty type is all of them.
+    pub(super) results: BTreeMap<(String, String), Ending>,
+}
+
+/// How a message ends.
+#[derive(Clone, Debug)]
+pub(super) struct Ending {
+    pub(super) status_code: String,
+    /// The answer says so.
+    pub(super) at_once: bool,
+}
+
+/// The messages of one call.
+#[derive(Clone)]
+pub(super) struct Group {
+    pub(super) id: String,
+    /// The daily quota was too small for it.
+    pub(super) has_failed: bool,
+}
+
+impl Group {
+    pub(super) fn json(&self) -> Value {
+        match self.has_failed {
+            true => json!({ "groupId": self.id, "status": "FAILED", "log": [{ "message": "일일 한도 초과" }] }),
+            false => json!({ "groupId": self.id, "status": "SENDING", "log": [] }),
+        }
+    }
+}
+
+/// A message that was taken, as the list and the reports tell of it.
+pub(super) struct Stored {
+    pub(super) id: String,
+    pub(super) group: Group,
+    pub(super) message: Accepted,
+    pub(super) status_code: String,
+    is_replacement: bool,
+    pub(super) created: Timestamp,
+}
+
+impl Ending {
+    /// Whether it reached nobody, and never will.
+    fn is_failure(&self) -> bool {
+        !matches!(self.status_code.as_str(), "2000" | "3000" | "4000")
+    }
+}
+
+impl Books {
+    /// How this message ends: arrived, unless something else was asked for.
+    pub(super) fn ending(&self, accepted: &Accepted) -> Ending {
+        let to = address(accepted);
+        let asked = [accepted.kind, ""].iter().find_map(|kind| self.results.get(&(to.clone(), (*kind).to_owned())));
+        asked.cloned().unwrap_or_else(|| Ending { status_code: "4000".to_owned(), at_once: false })
+    }
+
+    /// Lists a message and, when it fails, the one that replaces it.
+    pub(super) fn take(&mut self, mut accepted: Accepted, group: &Group, now: Timestamp) -> Vec<Arc<Stored>> {
+        let replacement =
+            accepted.replacement.take().filter(|_| !group.has_failed && self.ending(&accepted).is_failure());
+        let mut taken = vec![self.take_one(accepted, group, false, now)];
+        taken.extend(replacement.map(|replacement| self.take_one(*replacement, group, true, now)));
+        taken
+    }
+
+    fn take_one(&mut self, message: Accepted, group: &Group, is_replacement: bool, created: Timestamp) -> Arc<Stored> {
+        self.count += 1;
+        let id = format!("M4V{:029}", self.count);
+        let status_code = if group.has_failed { "2000".to_owned() } else { self.ending(&message).status_code };
+        let stored = Arc::new(Stored { id, group: group.clone(), message, status_code, is_replacement, created });
+        if self.messages.len() == LISTED_MAX {
+            self.messages.pop_back();
+        }
+        self.messages.push_front(stored.clone());
+        stored
+    }
+}
+
+/// Where a message arrives, as the inbox calls it.
+pub(super) fn address(accepted: &Accepted) -> String {
+    if accepted.country == KOREA { accepted.to.clone() } else { format!("{}{}", accepted.country, accepted.to) }
+}
+
+impl Stored {
+    /// Made when it is asked for: most messages are never looked for.
+    pub(super) fn json(&self) -> Value {
+        let (message, date) = (&self.message, format!("{:.3}", self.created));
+        json!({
+            "_id": self.id,
+            "messageId": self.id,
+            "groupId": self.group.id,
+            "accountId": "12925149",
+            "type": message.kind,
+            "country": message.country,
+            "subject": message.subject,
+            "text": message.text,
+            "to": message.to,
+            "from": SENDER,
+            "customFields": message.custom_fields,
+            "status": "COMPLETE",
+            "statusCode": self.status_code,
+            "dateCreated": date,
+            "dateUpdated": date,
+            "dateReported": date,
+            "replacement": self.is_replacement,
+        })
+    }
+
+    /// As it arrives on a phone.
+    pub(super) fn arrived(&self) -> inbox::Message {
+        let message = &self.message;
+        let is_kakao = message.kind == "ATA";
+        inbox::Message {
+            provider: NAME,
+            channel: if is_kakao { "kakao" } else { "sms" },
+            provider_id: self.id.clone(),
+            to: address(message),
+            from: if is_kakao { "보신각 선물".to_owned() } else { SENDER.to_owned() },
+            title: message.subject.clone(),
+            body: message.text.clone(),
+            links: message.links.clone(),
+            tag: message.custom_fields.get("bosingakTag").cloned(),
+            at: self.created,
+        }
+    }
+}
