@@ -1,31 +1,33 @@
-//! The time the message providers put on what they take: that of this machine, or ahead of it where a cluster on a virtual clock is.
+//! The clock with which the fakes timestamp what they accept. It shows the machine's time, or runs ahead of it to match
+//! a cluster on a virtual clock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use jiff::{SignedDuration, Timestamp};
 
-/// Of all message providers of one [`Fakes`](crate::Fakes), and one of Toss Payments' own. Clones are the same clock, at most 292 years ahead of the machine's.
+/// A clock with an adjustable offset of at most 292 years. Clones share the offset.
 ///
-/// Signatures and tokens go by the machine's own time, as those of their callers do.
+/// The message providers of one [`Fakes`](crate::Fakes) share a clock, and Toss Payments has its own. Signatures and
+/// tokens are checked against the machine's time, because callers create them with it.
 #[derive(Clone, Debug, Default)]
 pub struct Clock(Arc<AtomicI64>);
 
 impl Clock {
-    /// The present moment.
+    /// Returns the current time.
     pub fn now(&self) -> Timestamp {
         let now = Timestamp::now();
         now.checked_add(SignedDuration::from_nanos(self.0.load(Ordering::Relaxed))).unwrap_or(now)
     }
 
-    /// From now on it goes on from this moment.
+    /// Sets the time. The clock keeps running from there.
     pub fn set(&self, to: Timestamp) {
-        // To the nanosecond: by a coarser step it would stand before the moment at first, and what is stamped then be early.
+        // The offset is exact to the nanosecond. If it were rounded down, the first timestamps would be before `to`.
         let ahead = to.duration_since(Timestamp::now()).as_nanos();
         self.0.store(i64::try_from(ahead).unwrap_or(i64::MAX), Ordering::Relaxed);
     }
 
-    /// This much passes at once.
+    /// Moves the clock forward.
     pub fn advance(&self, by: SignedDuration) {
         self.set(self.now().checked_add(by).unwrap_or(Timestamp::MAX));
     }

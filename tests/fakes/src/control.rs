@@ -1,4 +1,4 @@
-//! The routes that belong to no provider.
+//! The control routes that are common to all providers, and helpers for their own control routes.
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
@@ -17,20 +17,20 @@ pub(crate) fn router(switches: Switches) -> Router {
         .with_state(switches)
 }
 
-/// For every path nobody serves.
+/// Responds to an unknown path.
 pub(crate) async fn unknown(uri: Uri) -> Response {
-    refusal(StatusCode::NOT_FOUND, "path", &format!("nothing is at {}", uri.path()))
+    refusal(StatusCode::NOT_FOUND, "path", &format!("unknown path {}", uri.path()))
 }
 
-/// What is wrong with a request to `/fake/…`.
+/// Returns the error response of a `/fake/…` route.
 pub(crate) fn refusal(status: StatusCode, field: &str, message: &str) -> Response {
     (status, Json(json!({"error": {"field": field, "message": message}}))).into_response()
 }
 
-/// A body of a request to `/fake/…`.
+/// Parses the JSON body of a request to a `/fake/…` route.
 pub(crate) fn parse<T: serde::de::DeserializeOwned>(body: &Bytes) -> Result<T, Box<Response>> {
     serde_json::from_slice(body).map_err(|error| {
-        Box::new(refusal(StatusCode::BAD_REQUEST, "body", &format!("no JSON of this request: {error}")))
+        Box::new(refusal(StatusCode::BAD_REQUEST, "body", &format!("invalid JSON for this route: {error}")))
     })
 }
 

@@ -1,5 +1,5 @@
-//! A port that can be closed for a while, and connections that can be reset in the middle of a request. Neither can be had from
-//! a server that is kind to its callers, hence one of our own around hyper.
+//! A small server around hyper that can close its port for a while, and reset a connection in the middle of a request.
+//! Ordinary servers offer neither.
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,17 +26,15 @@ use tower::ServiceExt;
 use crate::smtp::Smtp;
 use crate::switches::{HangUp, Hatch};
 
-/// Connections of one port at a time; more wait to be accepted.
+/// The maximum number of open connections per port. Further ones wait to be accepted.
 const CONNECTIONS_MAX: usize = 4_096;
-/// Between two tries to have a port back that somebody else took meanwhile.
+/// The delay before retrying a failed bind or accept. Another process may take the port while it is closed.
 const BIND_AGAIN: Duration = Duration::from_millis(100);
 
-/// What is behind a port.
+/// The protocol that a port serves.
 #[derive(Clone)]
 pub(crate) enum Service {
-    /// Routes.
     Http(Router),
-    /// A mail relay.
     Smtp(Smtp),
 }
 
@@ -58,7 +56,7 @@ pub(crate) struct Door {
     stop: CancellationToken,
     places: Arc<Semaphore>,
     connections: JoinSet<()>,
-    /// Cancelled when the port is closed: connections end after what they have in hand.
+    /// Cancelled when the port closes. Connections then end after their current request.
     closing: CancellationToken,
 }
 
@@ -75,7 +73,7 @@ impl Door {
         }
     }
 
-    /// Serves until it is told to stop, then drops all connections.
+    /// Serves until `stop` is cancelled, then drops all connections.
     pub(crate) async fn serve(mut self, mut hatch: Hatch) {
         let stop = self.stop.clone();
         stop.run_until_cancelled(self.serve_on(&mut hatch)).await;
@@ -88,7 +86,7 @@ impl Door {
                 (true, None) => match TcpListener::bind(self.address).await {
                     Ok(listener) => self.listener = Some(listener),
                     Err(error) => {
-                        tracing::warn!(address = %self.address, %error, "the port is not to be had; trying again");
+                        tracing::warn!(address = %self.address, %error, "cannot bind the port; retrying");
                         tokio::time::sleep(BIND_AGAIN).await;
                         continue;
                     }
@@ -111,7 +109,7 @@ impl Door {
         }
     }
 
-    /// Accepts connections until the switch says something new.
+    /// Accepts connections until the switch changes.
     async fn accept(&mut self, listener: &TcpListener, hatch: &mut Hatch) {
         loop {
             while self.connections.try_join_next().is_some() {}
@@ -131,7 +129,7 @@ impl Door {
                         drop(place);
                     });
                 }
-                // Of the one connection, or for want of file descriptors.
+                // Either this one connection failed, or the process has run out of file descriptors.
                 Err(error) => {
                     tracing::warn!(address = %self.address, %error, "a connection was not accepted");
                     tokio::time::sleep(BIND_AGAIN).await;
@@ -141,7 +139,7 @@ impl Door {
     }
 }
 
-/// Of a port without a switch the other end is gone, and nothing ever changes.
+/// Waits for the switch to change. Never returns for a port without a switch, whose sender has been dropped.
 async fn changed(hatch: &mut Hatch) {
     if hatch.wanted.changed().await.is_err() {
         std::future::pending::<()>().await;
@@ -163,7 +161,7 @@ async fn connection(stream: TcpStream, router: Router, closing: CancellationToke
         }
     });
     let mut serving = pin!(http1::Builder::new().serve_connection(io, service));
-    // How a connection ended concerns its caller only.
+    // A connection error matters only to the client.
     tokio::select! {
         _ = serving.as_mut() => {}
         () = closing.cancelled() => {
@@ -180,7 +178,7 @@ async fn answer(router: Router, request: hyper::Request<Incoming>) -> Response {
     }
 }
 
-/// A connection that ends with a reset when it is told so before it is dropped.
+/// A connection that sends a TCP reset when it is dropped, if `reset` is set.
 struct Resettable {
     stream: TcpStream,
     reset: Arc<AtomicBool>,
@@ -191,7 +189,7 @@ impl Drop for Resettable {
         if self.reset.load(Ordering::Relaxed)
             && let Err(error) = rustix::net::sockopt::set_socket_linger(&self.stream, Some(Duration::ZERO))
         {
-            tracing::warn!(%error, "a connection ends without a reset");
+            tracing::warn!(%error, "cannot reset the connection");
         }
     }
 }
@@ -212,7 +210,7 @@ impl AsyncWrite for Resettable {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Shut down in order, it could not be reset any more.
+        // After an orderly shutdown the connection could no longer be reset.
         if self.reset.load(Ordering::Relaxed) {
             return Poll::Ready(Ok(()));
         }

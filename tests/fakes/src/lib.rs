@@ -1,5 +1,5 @@
-//! Stand-ins for the providers outside: each serves the published contract of one provider on loopback, keeps its state in
-//! memory, and has a switch to be slow, wrong or gone. For tests in one process, and as the program `bosingak-fakes` for demos.
+//! Fake payment and message providers. Each serves the documented API of one provider, and has a switch that makes it
+//! slow, failing or unreachable. Tests start them in their own process; demos can run the program `bosingak-fakes`.
 //!
 //! ```no_run
 //! # async fn example() -> anyhow::Result<()> {
@@ -14,20 +14,34 @@
 //! # }
 //! ```
 //!
-//! Everything is at [`Fakes::addr`]: what the providers publish, what tests and people do to them (`/fake/…`), and the switches:
+//! The shared port, [`Fakes::addr`], serves the HTTP APIs of all providers and these control routes:
 //!
 //! | route | |
 //! |---|---|
 //! | `GET /fake/health` | `ok` |
-//! | `GET /fake/switches` | where every switch is, and how many calls it has met |
-//! | `POST /fake/switches` | sets one: [`switches::Setting`] |
+//! | `GET /fake/switches` | the setting of every switch, and how many calls it has seen |
+//! | `POST /fake/switches` | sets a switch: [`switches::Setting`] |
 //! | `POST /fake/toss/payments`, `GET /fake/toss/ledger` | [`toss`] |
 //! | `POST /fake/solapi/…`, `/fake/fcm/…`, `/fake/smtp/…` | [`solapi`], [`fcm`], [`smtp`] |
-//! | `GET /inbox`, `GET /inbox/{address}`, `GET /fake/messages` | [`inbox`]: what the message providers delivered |
+//! | `GET /inbox`, `GET /inbox/{address}`, `GET /fake/messages` | [`inbox`]: the delivered messages |
 //!
-//! Each provider also has an address of its own ([`Fakes::addr_of`]), whose port is really closed when its switch says `refuse`.
+//! Each provider also has its own port ([`Fakes::addr_of`]), which is closed while its switch is set to `refuse`.
 //!
-//! A new provider is a file with a function that returns a [`Provider`], and a line in [`Fakes::start`].
+//! # Invariants
+//!
+//! - The fakes listen only on loopback, and keep all state in memory.
+//! - Switches select calls by counting, not at random, so runs are repeatable.
+//!
+//! # Modules, in reading order
+//!
+//! - `provider`: the parts of an HTTP provider. To add one, write a function that returns a [`Provider`], and call it
+//!   in [`Fakes::start`].
+//! - [`switches`]: fault injection.
+//! - [`toss`]: payments.
+//! - [`solapi`], [`fcm`], [`slack`], [`smtp`]: message providers. They deliver to the [`inbox`].
+//! - `clock`: the providers' adjustable time.
+//! - `control`: the common control routes.
+//! - `port`: the server behind each port.
 
 mod clock;
 mod control;
@@ -57,31 +71,26 @@ use solapi::Solapi;
 use switches::Switches;
 use toss::Toss;
 
-/// Why the fakes did not start.
+/// The reason why the fakes did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// They have no authentication worth the name, and take orders from whoever comes.
-    #[error("host: {0} is not a loopback address; the fakes serve nobody else")]
+    /// The host is not a loopback address. The control routes have no authentication, so they must not be exposed.
+    #[error("host: {0} is not a loopback address; the fakes listen only on loopback")]
     NotLoopback(IpAddr),
-    /// A port that is taken, most likely.
+    /// Binding failed, usually because the port is in use.
     #[error("cannot listen on {address}: {source}")]
-    Listen {
-        /// Where.
-        address: SocketAddr,
-        /// What the system says.
-        source: std::io::Error,
-    },
+    Listen { address: SocketAddr, source: std::io::Error },
 }
 
-/// Where the fakes listen, and what they take for a key.
+/// The addresses and credentials of the fakes.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// A loopback address. Default: 127.0.0.1.
     pub host: IpAddr,
-    /// The port of everything; the providers' own are the ones after it, in the order of [`Fakes::providers`]. 0, the default:
-    /// the system chooses them all.
+    /// The shared port. The providers get the following ports, in the order of [`Fakes::providers`]. With 0, the
+    /// default, the system chooses all ports.
     pub port: u16,
-    /// The secret key Toss Payments knows its merchant by. Default: [`toss::SECRET_KEY`].
+    /// The merchant's secret key at Toss Payments. Default: [`toss::SECRET_KEY`].
     pub toss_secret_key: String,
 }
 
@@ -91,7 +100,7 @@ impl Default for Options {
     }
 }
 
-/// The fakes, serving until they are shut down or dropped.
+/// The running fakes. They serve until they are shut down or dropped.
 pub struct Fakes {
     addr: SocketAddr,
     providers: Vec<(&'static str, SocketAddr)>,
@@ -104,11 +113,7 @@ pub struct Fakes {
 }
 
 impl Fakes {
-    /// Starts all of them. Returns when they listen.
-    ///
-    /// # Errors
-    ///
-    /// When the host is not a loopback address, or a port cannot be had.
+    /// Starts all fakes, and returns when they listen.
     pub async fn start(options: Options) -> Result<Fakes, Error> {
         if !options.host.is_loopback() {
             return Err(Error::NotLoopback(options.host));
@@ -123,7 +128,7 @@ impl Fakes {
         let mut serving = JoinSet::new();
         let mut everything = control::router(switches.clone()).merge(inbox.router());
         let mut addresses: Vec<(&'static str, SocketAddr)> = Vec::new();
-        // The ports after that of everything; all chosen by the system when that is.
+        // The providers use the ports after the shared one. If that is 0, the system chooses all of them.
         let port_of = |index: usize| if options.port == 0 { 0 } else { options.port.saturating_add(index as u16 + 1) };
         for (index, provider) in providers.into_iter().enumerate() {
             let api = provider.switched(&switches);
@@ -151,61 +156,52 @@ impl Fakes {
         Ok(Fakes { addr, providers: addresses, switches, toss, solapi, inbox, stop, serving })
     }
 
-    /// Where everything is.
+    /// Returns the shared address, which serves all HTTP routes.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// The name and own address of every provider. All speak HTTP but [`smtp`].
+    /// Returns the name and own address of every provider. All use HTTP except [`smtp`].
     pub fn providers(&self) -> &[(&'static str, SocketAddr)] {
         &self.providers
     }
 
-    /// The own address of a provider.
-    ///
-    /// # Panics
-    ///
-    /// When there is no provider of this name.
+    /// Returns a provider's own address. Panics if the name is unknown.
     pub fn addr_of(&self, provider: &str) -> SocketAddr {
         let found = self.providers.iter().find(|(name, _)| *name == provider);
         found.unwrap_or_else(|| panic!("no provider {provider:?} among {:?}", self.providers)).1
     }
 
-    /// The own address of a provider as a base URL, without a slash at its end.
-    ///
-    /// # Panics
-    ///
-    /// When there is no provider of this name.
+    /// Returns a provider's own address as a base URL without a trailing slash. Panics if the name is unknown.
     pub fn url_of(&self, provider: &str) -> String {
         format!("http://{}", self.addr_of(provider))
     }
 
-    /// The switches of all of them.
     pub fn switches(&self) -> &Switches {
         &self.switches
     }
 
-    /// Toss Payments, from the inside.
+    /// Returns a handle that controls the fake Toss Payments directly.
     pub fn toss(&self) -> &Toss {
         &self.toss
     }
 
-    /// SOLAPI, from the inside.
+    /// Returns a handle that controls the fake SOLAPI directly.
     pub fn solapi(&self) -> &Solapi {
         &self.solapi
     }
 
-    /// The time of the message providers.
+    /// Returns the clock of the message providers.
     pub fn clock(&self) -> &Clock {
         self.inbox.clock()
     }
 
-    /// What the message providers delivered.
+    /// Returns the delivered messages.
     pub fn inbox(&self) -> &Inbox {
         &self.inbox
     }
 
-    /// Closes all ports and all connections, those with a request in hand too. Returns when they are closed.
+    /// Closes all ports and connections, including those with a request in flight, and waits until they are closed.
     pub async fn shutdown(mut self) {
         self.stop.cancel();
         while self.serving.join_next().await.is_some() {}

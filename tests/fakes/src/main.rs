@@ -1,4 +1,4 @@
-//! `bosingak-fakes`: the providers outside, on this machine.
+//! `bosingak-fakes`: runs the fake providers of the [`fakes`] library as a program, and prints their addresses.
 
 use std::net::IpAddr;
 
@@ -9,21 +9,23 @@ use tokio::signal::unix::{SignalKind, signal};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Serves stand-ins for the providers outside (Toss Payments, SOLAPI, FCM, Slack, a mail relay) on loopback, until it is interrupted.
+/// Serves fake providers (Toss Payments, SOLAPI, FCM, Slack, an SMTP relay) on loopback until it is interrupted.
 ///
-/// `curl -X POST http://127.0.0.1:7390/fake/switches -d '{"provider":"toss","mode":"slow","ms":3000,"share":0.1}'` makes every
-/// tenth call slow; GET on the same path tells where the switches are. http://127.0.0.1:7390/inbox shows what was delivered to whom.
+/// Open http://127.0.0.1:7390/inbox to see the delivered messages. GET /fake/switches shows the injected faults. To
+/// make every tenth call to Toss Payments slow:
+///
+/// `curl http://127.0.0.1:7390/fake/switches -d '{"provider":"toss","mode":"slow","ms":3000,"share":0.1}'`
 #[derive(Parser)]
 #[command(name = "bosingak-fakes", version)]
 struct Args {
     /// Loopback address to listen on.
     #[arg(long, default_value = "127.0.0.1", value_name = "ADDRESS")]
     host: IpAddr,
-    /// Port of everything. Each provider also has a port of its own: those after this one, in the order in which they are told at
-    /// the start. 0 has the system choose.
+    /// Shared port for all HTTP routes. Each provider also gets one of the following ports, as printed at startup. With
+    /// 0, the system chooses all ports.
     #[arg(long, env = "BOSINGAK_FAKES_PORT", default_value_t = 7390, value_name = "PORT")]
     port: u16,
-    /// Secret key of the merchant at Toss Payments. No secret: it opens nothing but this.
+    /// Merchant's secret key for the fake Toss Payments. It is valid nowhere else.
     #[arg(long, default_value = fakes::toss::SECRET_KEY, value_name = "KEY")]
     toss_secret_key: String,
 }

@@ -1,4 +1,4 @@
-//! What every fake provider consists of.
+//! The parts that every fake HTTP provider has.
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -8,17 +8,17 @@ use axum::response::Response;
 
 use crate::switches::{Failure, Switches};
 
-/// One provider: what it publishes, and what tests and people may do to it.
+/// One provider: its API, and the routes that control it.
 pub struct Provider {
-    /// Its name in switches and on the command line, lower case.
+    /// The lower-case name in switches and on the command line.
     pub name: &'static str,
-    /// What it publishes. Subject to its switch.
+    /// The provider's documented API. The switch applies to it.
     pub api: Router,
-    /// What is done to it by tests and people, below `/fake/<name>`. Not subject to the switch.
+    /// The control routes, below `/fake/<name>`. The switch does not apply to them.
     pub control: Router,
-    /// The name of a call in switches, from method and path, such as `confirm`.
+    /// Maps a method and path to the name by which switches select the call, such as `confirm`.
     pub call_of: fn(&Method, &str) -> &'static str,
-    /// An error as this provider words it.
+    /// Builds an error response in this provider's format.
     pub failure: fn(&Failure) -> Response,
 }
 
@@ -31,7 +31,7 @@ struct Gate {
 }
 
 impl Provider {
-    /// What it publishes, behind its switch.
+    /// Returns the API with the switch applied.
     pub(crate) fn switched(&self, switches: &Switches) -> Router {
         let gate =
             Gate { switches: switches.clone(), provider: self.name, call_of: self.call_of, failure: self.failure };

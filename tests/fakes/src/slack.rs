@@ -1,11 +1,12 @@
-//! Slack's incoming webhooks, as far as a sender sees them: JSON with `text` is answered with `ok`, everything else with a word.
+//! A fake of Slack's incoming webhooks. It responds with `ok` to JSON that has a `text`, and otherwise with a one-word
+//! error.
 //!
 //! | route | |
 //! |---|---|
-//! | `POST /services/T0/B0/fakes` | [`PATH`]; what is posted arrives in the inbox of `operators` |
+//! | `POST /services/T0/B0/fakes` | [`PATH`]; delivers the message to the inbox of `operators` |
 //!
-//! Calls in switches are `send`. The code of a failure is the word it is answered with. The limit of a line a second is left to the
-//! switch.
+//! Switches can select the call `send`. A failure's code becomes the response body. Slack's limit of one message per
+//! second is not enforced; use a switch to simulate it.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -19,9 +20,9 @@ use crate::inbox::{Inbox, Link, Message, OPERATORS};
 use crate::provider::Provider;
 use crate::switches::Failure;
 
-/// Its name in switches and on the command line.
+/// The provider's name in switches and on the command line.
 pub const NAME: &str = "slack";
-/// The path of the only webhook there is.
+/// The path of the only webhook.
 pub const PATH: &str = "/services/T0/B0/fakes";
 
 pub(crate) fn provider(inbox: &Inbox) -> Provider {
@@ -48,7 +49,7 @@ async fn take(State(inbox): State<Inbox>, body: Bytes) -> Response {
         return (StatusCode::BAD_REQUEST, "no_text").into_response();
     };
     let (body, links) = read(text);
-    // A first line in bold is what Slack's own layouts make a headline of.
+    // A bold first line is the headline, as in Slack's own layouts.
     let (title, body) = match body.strip_prefix('*').and_then(|rest| rest.split_once("*\n")) {
         Some((title, rest)) if !title.contains('\n') => (Some(title.to_owned()), rest.to_owned()),
         _ => (None, body),
@@ -68,7 +69,7 @@ async fn take(State(inbox): State<Inbox>, body: Bytes) -> Response {
     "ok".into_response()
 }
 
-/// The text as Slack shows it, and its links of the form `<address|label>`.
+/// Returns the text as Slack displays it, and its links of the form `<address|label>`.
 fn read(text: &str) -> (String, Vec<Link>) {
     let plain = |text: &str| text.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&");
     let (mut shown, mut links, mut rest) = (String::new(), Vec::new(), text);

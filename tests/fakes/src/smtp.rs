@@ -1,13 +1,15 @@
-//! A mail relay, as a sender sees it (RFC 5321): EHLO, AUTH PLAIN, MAIL, RCPT, DATA, RSET, NOOP, QUIT, one command at a time.
+//! A fake SMTP relay (RFC 5321). It supports EHLO, AUTH PLAIN, MAIL, RCPT, DATA, RSET, NOOP and QUIT, without
+//! pipelining.
 //!
 //! | route | |
 //! |---|---|
-//! | `POST /fake/smtp/unregister` | `{address}`: nobody has this box; 550 5.1.1 |
-//! | `POST /fake/smtp/suspend` | `{stage}`: 554 5.7.1 at `recipient`, `data` or `content`; `null` ends that |
+//! | `POST /fake/smtp/unregister` | `{address}`: rejects this mailbox with 550 5.1.1 |
+//! | `POST /fake/smtp/suspend` | `{stage}`: replies 554 5.7.1 at `recipient`, `data` or `content`; `null` ends that |
 //!
-//! Calls in switches are `send`, decided once per message when its first recipient is named. A failure is answered to that recipient: its
-//! status is the code of three digits, its code the one with dots, such as 450 and `4.2.1`. With `timeout` the content is
-//! read and never answered; with `reset_after_accept` it is delivered before the connection is reset.
+//! Switches can select the call `send`. The switch is evaluated once per message, at its first RCPT command. A failure
+//! is the reply to that command: its status is the reply code (450), and its code is the enhanced status code
+//! (`4.2.1`). With `timeout` the relay reads the content and never replies. With `reset_after_accept` it delivers the
+//! message and then resets the connection.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,9 +32,9 @@ use crate::control::{parse, refusal};
 use crate::inbox::{self, Inbox};
 use crate::switches::{Mode, Switches};
 
-/// Its name in switches and on the command line.
+/// The provider's name in switches and on the command line.
 pub const NAME: &str = "smtp";
-/// The only user; nobody has to log in.
+/// The only user. Authentication is optional.
 pub const USER: &str = "bosingak";
 /// The user's password.
 pub const PASSWORD: &str = "password_of_the_fakes";
@@ -43,7 +45,7 @@ const RECIPIENTS_MAX: usize = 100;
 const UNREGISTERED_MAX: usize = 100_000;
 const SUSPENDED: &str = "554 5.7.1 access denied";
 
-/// The relay, in memory. Clones are the same relay.
+/// The fake relay. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Smtp(Arc<Inner>);
 
@@ -75,10 +77,10 @@ impl Smtp {
             .with_state(self.clone())
     }
 
-    /// Serves one connection to its end.
+    /// Serves one connection until it ends.
     pub(crate) async fn serve(&self, stream: TcpStream) {
         let mut session = Session { relay: self.clone(), stream: BufReader::new(stream), mail: None };
-        // How a connection ended concerns its caller only.
+        // A connection error matters only to the client.
         let _ = session.run().await;
     }
 
@@ -159,11 +161,11 @@ struct Session {
     mail: Option<Mail>,
 }
 
-/// What MAIL began.
+/// The transaction that a MAIL command has started.
 #[derive(Default)]
 struct Mail {
     recipients: Vec<String>,
-    /// What happens to it, once its first recipient is named.
+    /// The switch's decision, made at the first RCPT command.
     mode: Option<Mode>,
 }
 
@@ -230,7 +232,7 @@ impl Session {
         self.say("250 2.1.5 ok").await
     }
 
-    /// Whether the connection goes on.
+    /// Handles DATA. Returns whether the connection stays open.
     async fn content(&mut self) -> io::Result<bool> {
         if self.mail.as_ref().is_none_or(|mail| mail.recipients.is_empty()) {
             self.say("503 5.5.1 RCPT first").await?;
@@ -246,7 +248,7 @@ impl Session {
         match mode.unwrap_or_default() {
             _ if self.relay.rejects_at(Stage::Content) => self.say(SUSPENDED).await?,
             Mode::Timeout => {
-                // Until the caller gives up.
+                // Wait until the client disconnects.
                 io::copy(&mut self.stream, &mut io::sink()).await?;
                 return Ok(false);
             }
@@ -269,7 +271,7 @@ impl Session {
         Ok(true)
     }
 
-    /// Up to the line with a dot alone; `None` when it is too long.
+    /// Reads up to the line that has only a dot. Returns `None` if the content is too long.
     async fn read_content(&mut self) -> io::Result<Option<Vec<u8>>> {
         let (mut content, mut too_long) = (Vec::new(), false);
         loop {
@@ -281,7 +283,7 @@ impl Session {
             if line == b".\r\n" {
                 return Ok((!too_long).then_some(content));
             }
-            // A dot that begins a line was doubled on the way.
+            // Undo dot-stuffing: the client doubles a dot at the start of a line.
             let line = line.strip_prefix(b".").unwrap_or(&line);
             too_long |= content.len() + line.len() > CONTENT_BYTES_MAX;
             if !too_long {
@@ -313,7 +315,7 @@ impl Session {
     }
 }
 
-/// The address in `FROM:<address> …`.
+/// Extracts the address from `FROM:<address> …`.
 fn address(rest: &str, word: &str) -> Option<String> {
     let named = rest.get(..word.len()).filter(|start| start.eq_ignore_ascii_case(word)).map(|_| &rest[word.len()..])?;
     let (address, _) = named.trim_start().strip_prefix('<')?.split_once('>')?;

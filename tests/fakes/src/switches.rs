@@ -1,4 +1,5 @@
-//! Switches that make a provider slow, wrong or gone. Which calls are hit is counted, never drawn: a run is the same every time.
+//! Switches that make a provider slow, failing or unreachable. They select calls by counting, not at random, so runs
+//! are repeatable.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,61 +13,61 @@ use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-/// The longest a switch makes anybody wait.
+/// The longest delay that a switch can cause.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
-/// Bytes of a request that are read before it is left without an answer.
+/// The maximum size of a request body that a switch reads.
 const BODY_BYTES_MAX: usize = 2 << 20;
-/// Shares are kept as whole millionths.
+/// Shares are stored as whole millionths.
 const MILLION: u64 = 1_000_000;
 
-/// What a provider does to the calls that are hit.
+/// The behaviour of a provider for the selected calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(tag = "mode", rename_all = "snake_case")]
 pub enum Mode {
-    /// What it should.
+    /// Handles the call normally.
     #[default]
     Ok,
-    /// What it should, and then it takes its time to say so.
+    /// Handles the call at once, but delays the response.
     Slow {
-        /// Milliseconds between having done it and the answer.
+        /// The delay in milliseconds.
         ms: u64,
     },
-    /// Nothing, and answers with an error.
+    /// Responds with an error, without handling the call.
     Fail(Failure),
-    /// Nothing, and never answers. The connection stays.
+    /// Neither handles the call nor responds. The connection stays open.
     Timeout,
-    /// What it should, and then it resets the connection instead of answering.
+    /// Handles the call, then resets the connection instead of responding.
     ResetAfterAccept,
-    /// Nothing: the port of its own is closed. Where all providers share a port, the connection is reset.
+    /// Closes the provider's own port. On the shared port, resets the connection.
     Refuse,
 }
 
-/// An error to answer with.
+/// An error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Failure {
-    /// 400..=599.
+    /// The status, from 400 to 599.
     pub status: u16,
     /// The provider's error code.
     pub code: String,
-    /// For a human.
+    /// The error text.
     pub message: String,
-    /// Seconds in a Retry-After header, when there is to be one.
+    /// The value of the `Retry-After` header, in seconds.
     pub retry_after: Option<u64>,
 }
 
 impl Failure {
-    /// An error with this status and code.
+    /// Creates an error with this status and code.
     pub fn new(status: u16, code: &str) -> Self {
         Failure { status, code: code.to_owned(), message: "switched to fail".to_owned(), retry_after: None }
     }
 
-    /// The same, with a Retry-After header.
+    /// Adds a `Retry-After` header.
     pub fn retry_after(mut self, seconds: u64) -> Self {
         self.retry_after = Some(seconds);
         self
     }
 
-    /// The answer, with this body.
+    /// Builds the response with this body.
     pub fn response(&self, body: impl IntoResponse) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = (status, body).into_response();
@@ -77,46 +78,44 @@ impl Failure {
     }
 }
 
-/// Which calls are hit.
+/// The calls that a switch selects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reach {
-    /// All of them.
     #[default]
     All,
-    /// This many millionths of them, evenly: at 500,000 every second one.
+    /// This many calls per million, evenly spaced: 500,000 selects every second call.
     Millionths(u64),
-    /// As many as this, counted down; then none.
+    /// This many calls from now on.
     Next(u64),
 }
 
-/// A switch as it is to be.
+/// The setting of one provider's switch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Switch {
     /// The provider's name.
     pub provider: String,
-    /// What it does.
     #[serde(flatten)]
     pub mode: Mode,
-    /// To which calls: one kind, such as `confirm`, or all when absent.
+    /// The kind of call that it applies to, such as `confirm`. `None` means all kinds.
     pub call: Option<String>,
-    /// To how many of them.
+    /// The calls of that kind that it selects.
     pub reach: Reach,
 }
 
 impl Switch {
-    /// Does this to all calls of a provider.
+    /// Creates a switch that applies to all calls of a provider.
     pub fn new(provider: &str, mode: Mode) -> Self {
         Switch { provider: provider.to_owned(), mode, call: None, reach: Reach::All }
     }
 
-    /// To these only.
+    /// Limits the switch to some of the calls.
     pub fn reach(mut self, reach: Reach) -> Self {
         self.reach = reach;
         self
     }
 
-    /// To calls of this kind only.
+    /// Limits the switch to one kind of call.
     pub fn call(mut self, call: &str) -> Self {
         self.call = Some(call.to_owned());
         self
@@ -138,25 +137,24 @@ pub struct Setting {
     pub status: Option<u16>,
     /// With `fail`: the provider's error code.
     pub code: Option<String>,
-    /// With `fail`: for a human.
+    /// With `fail`: the error text.
     pub message: Option<String>,
     /// With `fail`: seconds in a Retry-After header.
     pub retry_after: Option<u64>,
-    /// Which kind of call; all when absent.
+    /// The kind of call. Default: all kinds.
     pub call: Option<String>,
-    /// Which share of the calls, 0..=1; all when absent. Not with `next`, nor with `refuse`.
+    /// The share of calls, from 0 to 1. Default: all. Not allowed with `next` or `refuse`.
     pub share: Option<f64>,
-    /// How many calls from now. Not with `share`, nor with `refuse`.
+    /// The number of calls from now on. Not allowed with `share` or `refuse`.
     pub next: Option<u64>,
 }
 
-/// What is wrong with a setting.
+/// An invalid setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {message}")]
 pub struct Error {
-    /// Which field.
     pub field: &'static str,
-    /// What was expected.
+    /// A description of the expected value.
     pub message: String,
 }
 
@@ -165,11 +163,7 @@ fn wrong<T>(field: &'static str, message: impl Into<String>) -> Result<T, Error>
 }
 
 impl Setting {
-    /// The switch it describes.
-    ///
-    /// # Errors
-    ///
-    /// Which field is wrong, missing, or of no use with this mode.
+    /// Converts the setting. Fails if a field is invalid, missing, or does not apply to the mode.
     pub fn into_switch(self) -> Result<Switch, Error> {
         let given = [
             ("ms", self.ms.is_some(), "slow"),
@@ -219,33 +213,33 @@ impl Setting {
     }
 }
 
-/// Where a switch is, and what it has met.
+/// A switch with its call counts.
 #[derive(Clone, Debug, Serialize)]
 pub struct Status {
-    /// As it was set; of [`Reach::Next`], what is left.
+    /// The setting. [`Reach::Next`] holds the remaining count.
     #[serde(flatten)]
     pub switch: Switch,
-    /// Calls it applied to since it was set.
+    /// The number of calls of the matching kind since the switch was set.
     pub seen: u64,
-    /// How many of them were hit.
+    /// The number of those calls that were selected.
     pub hit: u64,
 }
 
-/// The switches of all providers. Clones are the same switches.
+/// The switches of all providers. Clones share them.
 #[derive(Clone)]
 pub struct Switches(Arc<BTreeMap<&'static str, One>>);
 
 struct One {
     status: Mutex<Status>,
-    /// Whether the provider's own port is to be open.
+    /// Whether the provider's own port should be open.
     wanted: watch::Sender<bool>,
-    /// Whether it is.
+    /// Whether it is open.
     actual: watch::Sender<bool>,
 }
 
 impl One {
     fn status(&self) -> MutexGuard<'_, Status> {
-        // Nothing between lock and unlock leaves it half done.
+        // No code leaves the data inconsistent while it holds the lock.
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -260,12 +254,10 @@ impl Switches {
         Switches(Arc::new(providers.into_iter().map(|provider| (provider, one(provider))).collect()))
     }
 
-    /// Sets the switch of one provider, in the place of what it was set to before. Returns when that holds for every call from now
-    /// on; for [`Mode::Refuse`], when the provider's own port is closed.
+    /// Replaces a provider's switch, and returns when the new one applies to every call. For [`Mode::Refuse`], that is
+    /// when the provider's own port is closed.
     ///
-    /// # Errors
-    ///
-    /// When there is no such provider, or only a part of the calls is to be refused: a closed port refuses everybody.
+    /// Fails if the provider is unknown, or if `Refuse` is limited to some calls: a closed port affects all of them.
     pub async fn set(&self, switch: Switch) -> Result<(), Error> {
         let Some(one) = self.0.get(switch.provider.as_str()) else {
             let known: Vec<_> = self.0.keys().collect();
@@ -273,33 +265,32 @@ impl Switches {
         };
         let open = switch.mode != Mode::Refuse;
         if !open && (switch.reach != Reach::All || switch.call.is_some()) {
-            return wrong("mode", "refuse takes neither share, next nor call: a closed port refuses everybody");
+            return wrong(
+                "mode",
+                "refuse cannot be combined with share, next or call: a closed port affects all calls",
+            );
         }
         let mut actual = one.actual.subscribe();
         *one.status() = Status { switch, seen: 0, hit: 0 };
         one.wanted.send_replace(open);
-        // The sender lives in `self`: this does not fail.
+        // This cannot fail, because `self` owns the sender.
         let _ = actual.wait_for(|actual| *actual == open).await;
         Ok(())
     }
 
-    /// Has a provider do what it should again.
-    ///
-    /// # Errors
-    ///
-    /// When there is no such provider.
+    /// Restores a provider's normal behaviour. Fails if the provider is unknown.
     pub async fn reset(&self, provider: &str) -> Result<(), Error> {
         self.set(Switch::new(provider, Mode::Ok)).await
     }
 
-    /// Where they all are, by name.
+    /// Returns all switches, sorted by provider name.
     pub fn list(&self) -> Vec<Status> {
         self.0.values().map(|one| one.status().clone()).collect()
     }
 
-    /// What happens to this call. Counts it.
+    /// Counts a call and returns the mode that applies to it, or [`Mode::Ok`] if the provider is unknown.
     ///
-    /// A provider without HTTP asks here itself; one of an unknown name does what it should.
+    /// A provider that does not use HTTP calls this itself.
     pub fn decide(&self, provider: &str, call: &str) -> Mode {
         let Some(one) = self.0.get(provider) else { return Mode::Ok };
         let mut status = one.status();
@@ -315,7 +306,7 @@ impl Switches {
                 *left -= 1;
                 true
             }
-            // The calls at which the whole part of (calls × share) grows.
+            // Select the calls at which the integer part of calls × share increases.
             Reach::Millionths(share) => {
                 let due = |calls: u64| u128::from(calls) * u128::from(*share) / u128::from(MILLION);
                 due(before + 1) > due(before)
@@ -328,7 +319,7 @@ impl Switches {
         status.switch.mode.clone()
     }
 
-    /// The end at a provider's own port.
+    /// Returns the channels through which a provider's own port follows its switch.
     pub(crate) fn hatch(&self, provider: &str) -> Hatch {
         match self.0.get(provider) {
             Some(one) => Hatch { wanted: one.wanted.subscribe(), actual: one.actual.clone() },
@@ -337,31 +328,31 @@ impl Switches {
     }
 }
 
-/// What a port has to know of a switch.
+/// The channels between a switch and a port.
 pub(crate) struct Hatch {
-    /// Whether it is to be open.
+    /// Whether the port should be open.
     pub(crate) wanted: watch::Receiver<bool>,
-    /// Told when it is.
+    /// Reports whether it is open.
     pub(crate) actual: watch::Sender<bool>,
 }
 
 impl Hatch {
-    /// Of a port no switch is about.
+    /// Returns the channels of a port that has no switch.
     pub(crate) fn always_open() -> Self {
         Hatch { wanted: watch::Sender::new(true).subscribe(), actual: watch::Sender::new(true) }
     }
 }
 
-/// In the extensions of a request whose answer will be late by this much: until then the request is under way.
+/// A request extension: the response will be delayed by this much, and the request is in flight until then.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pause(pub(crate) Duration);
 
-/// In the extensions of a response that is not to be sent: the connection is reset instead.
+/// A response extension: reset the connection instead of sending the response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HangUp;
 
 impl Mode {
-    /// Does it to a call.
+    /// Applies this mode to a call.
     pub(crate) async fn carry_out(self, failure: fn(&Failure) -> Response, request: Request, next: Next) -> Response {
         match self {
             Mode::Ok => next.run(request).await,
@@ -372,12 +363,13 @@ impl Mode {
                 response
             }
             Mode::Fail(error) => {
-                // Read first: a caller that is still writing would find a broken connection instead of the answer.
+                // Read the body first. Otherwise a client that is still writing sees a broken connection, not the
+                // error.
                 let _ = to_bytes(request.into_body(), BODY_BYTES_MAX).await;
                 failure(&error)
             }
             Mode::Timeout => {
-                // Read first: a caller that gives up is noticed only then.
+                // Read the body first. Only then does the server notice a client that disconnects.
                 let _ = to_bytes(request.into_body(), BODY_BYTES_MAX).await;
                 tokio::time::sleep(WAIT_MAX).await;
                 hang_up()
@@ -391,7 +383,7 @@ impl Mode {
     }
 }
 
-/// Carries the request out in a task of its own: what was accepted is done, even when the caller does not wait for it.
+/// Handles the request in a separate task, so that it completes even if the client disconnects.
 async fn whole(request: Request, next: Next, pause: Option<Pause>) -> Response {
     let (mut parts, body) = request.into_parts();
     let Ok(body) = to_bytes(body, BODY_BYTES_MAX).await else { return hang_up() };

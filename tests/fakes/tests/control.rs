@@ -1,4 +1,4 @@
-//! What demos and other programs do to the fakes, over HTTP.
+//! Tests the control routes, as demos and other programs use them.
 
 use std::net::IpAddr;
 
@@ -13,7 +13,7 @@ struct Caller {
 
 impl Caller {
     async fn new() -> Caller {
-        // Without it a client panics, one that only speaks http:// too. Another test may have installed it before.
+        // Without a crypto provider the client panics, even for http://. Another test may have installed one already.
         let _ = rustls::crypto::ring::default_provider().install_default();
         Caller { http: Client::new(), fakes: Fakes::start(Options::default()).await.expect("ports") }
     }
@@ -30,7 +30,7 @@ impl Caller {
         read(self.http.post(self.url(path)).body(body.to_string())).await
     }
 
-    /// A call of the merchant.
+    /// Calls Toss Payments as the merchant.
     async fn toss(&self, path: &str, body: Value) -> (StatusCode, Value) {
         let key = Some("");
         let request = self.http.post(self.url(path)).basic_auth(fakes::toss::SECRET_KEY, key);
@@ -78,7 +78,7 @@ async fn switches_are_set_read_and_refused_by_field() {
     assert_eq!((status, &error["code"]), (StatusCode::IM_A_TEAPOT, &json!("TEAPOT")));
     let (_, list) = caller.get("/fake/switches").await;
     assert_eq!((&of_toss(&list)["seen"], &of_toss(&list)["hit"]), (&json!(1), &json!(1)));
-    // The next one is answered by the provider.
+    // The next call reaches the provider.
     assert_eq!(caller.toss("/v1/payments/confirm", json!({})).await.1["code"], "INVALID_REQUEST");
     for (body, field) in [
         (json!({"provider": "nobody", "mode": "ok"}), "provider"),
@@ -99,7 +99,7 @@ async fn a_refused_port_is_closed_and_comes_back() {
     caller.post("/fake/switches", json!({"provider": "toss", "mode": "refuse"})).await;
     let error = caller.http.get(&own).send().await.expect_err("a closed port");
     assert!(error.is_connect(), "{error:?}");
-    // Where it shares a port, the connection is reset.
+    // On the shared port, the connection is reset.
     let error = caller.http.get(caller.url("/v1/payments/no-such-key")).send().await.expect_err("a reset");
     assert!(!error.is_connect(), "{error:?}");
     caller.post("/fake/switches", json!({"provider": "toss", "mode": "ok"})).await;

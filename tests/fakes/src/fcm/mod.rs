@@ -1,15 +1,15 @@
-//! Firebase Cloud Messaging, HTTP v1, and the token end of Google's OAuth 2, as published, as far as a sender of single messages
-//! sees them.
+//! A fake of Firebase Cloud Messaging (HTTP v1) and of Google's OAuth 2 token endpoint. It covers what a sender of
+//! single messages needs.
 //!
 //! | route | |
 //! |---|---|
-//! | `POST /token` | a signed assertion (RS256) for a token of an hour |
+//! | `POST /token` | exchanges a signed assertion (RS256) for an access token that is valid for an hour |
 //! | `POST /v1/projects/bosingak-fakes/messages:send` | `{message: {token, notification, data, …}}` |
-//! | `GET /fake/fcm/service-account.json` | the account's file, with the token address it was asked at |
-//! | `POST /fake/fcm/unregister` | `{token}`: the app is gone from this device |
-//! | `POST /fake/fcm/revoke` | tokens of before are good no more |
+//! | `GET /fake/fcm/service-account.json` | the service account file; its token URL has the request's host |
+//! | `POST /fake/fcm/unregister` | `{token}`: simulates that the app was removed from this device |
+//! | `POST /fake/fcm/revoke` | invalidates all access tokens issued so far |
 //!
-//! Calls in switches are `token` and `send`. A registration token is taken as it comes, until it is unregistered.
+//! Switches can select the calls `token` and `send`. Any registration token is accepted until it is unregistered.
 
 mod token;
 
@@ -32,16 +32,16 @@ use crate::provider::Provider;
 use crate::switches::Failure;
 use token::Tokens;
 
-/// Its name in switches and on the command line.
+/// The provider's name in switches and on the command line.
 pub const NAME: &str = "fcm";
 /// The only project.
 pub const PROJECT_ID: &str = "bosingak-fakes";
-/// Bytes of notification and data, as published.
+/// The documented size limit of notification and data together.
 const PAYLOAD_BYTES_MAX: usize = 4_096;
-/// Devices that can be gone at a time.
+/// The maximum number of unregistered devices.
 const UNREGISTERED_MAX: usize = 100_000;
 
-/// FCM, in memory. Clones are the same provider.
+/// The fake FCM. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Fcm(Arc<Inner>);
 
@@ -76,12 +76,12 @@ impl Fcm {
     }
 
     fn books(&self) -> MutexGuard<'_, Books> {
-        // A panic in between would be a bug of the fake, and the next answer shows it.
+        // A poisoned lock means a bug in the fake, which the next response will show.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The file of the service account, for a token end at this address (`http://host:port/token`).
+/// Returns the service account file for a token endpoint at `token_uri` (`http://host:port/token`).
 pub fn service_account_file(token_uri: &str) -> String {
     format!("{:#}\n", token::service_account(token_uri))
 }
@@ -94,7 +94,7 @@ fn failure(failure: &Failure) -> Response {
     failure.response(Json(error_body(failure.status, &failure.code, &failure.message)))
 }
 
-/// As Google words an error of FCM: a status of its own for the call, and in the details what FCM means.
+/// Builds an error in Google's format: a general status, with FCM's own error code in the details.
 fn error_body(status: u16, code: &str, message: &str) -> Value {
     let word = match status {
         400 => "INVALID_ARGUMENT",
@@ -167,7 +167,7 @@ async fn send(
     Json(json!({ "name": name })).into_response()
 }
 
-/// The device, and what appears on it.
+/// Validates a message. Returns the registration token and the notification that the device shows.
 fn read(message: &Value) -> Result<(String, Message), String> {
     let token = message["token"].as_str().filter(|token| !token.is_empty());
     let token = token.ok_or("message.token: the registration token is not a valid FCM registration token")?;
@@ -203,7 +203,7 @@ fn read(message: &Value) -> Result<(String, Message), String> {
         title: Some(title.to_owned()),
         body: body.to_owned(),
         links: link.into_iter().collect(),
-        // By this a notification takes the place of the one before.
+        // A notification replaces an earlier one with the same tag.
         tag: message["android"]["notification"]["tag"].as_str().map(str::to_owned),
         at: Timestamp::UNIX_EPOCH,
     };

@@ -1,4 +1,4 @@
-//! The token end: an assertion signed by the account's key, for a token.
+//! The token endpoint, which exchanges an assertion signed with the account's key for an access token.
 
 use std::collections::VecDeque;
 
@@ -10,24 +10,24 @@ use serde_json::{Value, json};
 
 use super::PROJECT_ID;
 
-/// The account's key. It is in the repository because it opens nothing: only this fake believes it.
+/// The account's private key. It is safe to keep in the repository, because only this fake trusts it.
 const KEY_FILE: &str = include_str!("service-account.pem");
 const KEY_ID: &str = "fakes-1";
 const CLIENT_EMAIL: &str = "sender@bosingak-fakes.iam.gserviceaccount.com";
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
-/// Seconds a token is good for.
+/// The lifetime of a token, in seconds.
 const LIFE: i64 = 3_600;
-/// Tokens that are remembered.
+/// The maximum number of remembered tokens.
 const TOKENS_MAX: usize = 10_000;
 
-/// The tokens that were given, with their ends.
+/// The issued tokens, with their expiry times.
 #[derive(Default)]
 pub(super) struct Tokens {
     given: VecDeque<(String, Timestamp)>,
     count: u64,
 }
 
-/// The file without the line above the key.
+/// Returns the key file without its first line, which is a note for readers.
 fn pem() -> &'static str {
     KEY_FILE.split_once('\n').map_or(KEY_FILE, |(_, pem)| pem)
 }
@@ -50,7 +50,7 @@ fn key() -> Result<RsaKeyPair, String> {
 }
 
 impl Tokens {
-    /// Answers a form with an assertion.
+    /// Checks the assertion in a form body, and issues a token.
     pub(super) fn grant(&mut self, form: &[u8], now: Timestamp) -> Result<Value, String> {
         let form = std::str::from_utf8(form).map_err(|_| "a form expected")?;
         let field = |name: &str| form.split('&').filter_map(|pair| pair.split_once('=')).find(|(key, _)| *key == name);
@@ -77,7 +77,7 @@ impl Tokens {
     }
 }
 
-/// Signature and claims of an assertion.
+/// Checks the signature and claims of an assertion.
 fn check(assertion: &str, now: Timestamp) -> Result<(), String> {
     let (signed, signature) = assertion.rsplit_once('.').ok_or("Invalid JWT: three parts expected")?;
     let (header, claims) = signed.split_once('.').ok_or("Invalid JWT: three parts expected")?;

@@ -1,13 +1,13 @@
-//! What arrived, as the one it was for would see it on a phone, and as JSON for tests.
+//! The delivered messages, as a web page that looks like the recipient's phone, and as JSON for tests.
 //!
 //! | route | |
 //! |---|---|
-//! | `GET /inbox` | every address that got something |
-//! | `GET /inbox/{address}` | what arrived there; a phone number as dialled, an e-mail address, a registration token, or `operators` |
-//! | `GET /fake/messages?to=&channel=&tag=&limit=` | the same as JSON, oldest first, the newest `limit` (1,000 unless said) |
+//! | `GET /inbox` | all addresses that have received a message |
+//! | `GET /inbox/{address}` | the messages to a phone number, e-mail address, registration token, or `operators` |
+//! | `GET /fake/messages?to=&channel=&tag=&limit=` | the newest `limit` messages (default 1,000) as JSON, oldest first |
 //!
-//! The newest [`MESSAGES_MAX`] are kept; who wants to know of all of them [listens](Inbox::listen). The page shows a notification or an e-mail that came twice once, as devices and mail boxes
-//! do; JSON tells both.
+//! Only the newest [`MESSAGES_MAX`] messages are kept; use [`Inbox::listen`] to see all. The page shows a duplicate
+//! push notification or e-mail once, as devices and mailboxes do. The JSON contains both copies.
 
 mod page;
 
@@ -25,48 +25,45 @@ use serde_json::{Value, json};
 
 use crate::clock::Clock;
 
-/// Messages that are kept; older ones are dropped and counted.
+/// The maximum number of kept messages. Older ones are dropped and counted.
 pub const MESSAGES_MAX: usize = 100_000;
-/// Where lines for the operators arrive.
+/// The address that receives alerts for operators.
 pub const OPERATORS: &str = "operators";
-/// Messages on a page and, unless said otherwise, in one answer of JSON.
+/// The maximum number of messages on a page, and the default limit of the JSON route.
 const SHOWN_MAX: usize = 1_000;
 
-/// Something that arrived.
+/// A delivered message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Message {
-    /// Which provider brought it, by its name in switches.
+    /// The name of the provider that delivered it.
     pub provider: &'static str,
     /// `kakao`, `sms`, `email`, `push` or `operator`.
     pub channel: &'static str,
-    /// The provider's name for it.
+    /// The provider's id of the message.
     pub provider_id: String,
-    /// Where it arrived, as [`normal`] writes it.
+    /// The recipient's address, normalized by [`normal`].
     pub to: String,
-    /// Who it is from, as shown.
+    /// The sender, as the recipient sees it.
     pub from: String,
-    /// Subject or first line, if it has one.
+    /// The subject or headline.
     pub title: Option<String>,
-    /// The text.
     pub body: String,
     /// Buttons and links below the text.
     pub links: Vec<Link>,
-    /// What the sender marked it with, by which one that was sent twice is recognized.
+    /// The sender's tag, which identifies duplicates.
     pub tag: Option<String>,
-    /// When it was accepted.
+    /// The time at which the provider accepted it.
     pub at: Timestamp,
 }
 
 /// A button or link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Link {
-    /// Its text.
     pub label: String,
-    /// Where it leads.
     pub url: String,
 }
 
-/// Everything that arrived. Clones are the same inbox.
+/// All delivered messages. Clones share them.
 #[derive(Clone, Default)]
 pub struct Inbox(Arc<Inner>, Clock);
 
@@ -84,7 +81,8 @@ struct Kept {
     dropped: u64,
 }
 
-/// An address as it is kept: a phone number as dialled in Korea without hyphens, everything else in lower case but registration tokens.
+/// Normalizes an address. A phone number is written as it is dialled in Korea, in digits only. An e-mail address is
+/// lower-cased. Anything else, such as a registration token, is only trimmed.
 pub fn normal(address: &str) -> String {
     let address = address.trim();
     if address.contains('@') {
@@ -102,13 +100,13 @@ pub fn normal(address: &str) -> String {
 }
 
 impl Inbox {
-    /// What arrived at an address, oldest first.
+    /// Returns the messages to an address, oldest first.
     pub fn at(&self, address: &str) -> Vec<Message> {
         let address = normal(address);
         self.kept().messages.iter().filter(|message| message.to == address).cloned().collect()
     }
 
-    /// Everything that is kept, oldest first.
+    /// Returns all kept messages, oldest first.
     pub fn all(&self) -> Vec<Message> {
         self.kept().messages.iter().cloned().collect()
     }
@@ -117,8 +115,8 @@ impl Inbox {
         &self.1
     }
 
-    /// Tells `listener` of every message from now on, before the provider answers, however many are kept. There is one listener: a
-    /// second one is not taken, and the answer is false.
+    /// Calls `listener` for every further message, before the provider responds. Returns false, and does nothing, if
+    /// there is a listener already.
     pub fn listen(&self, listener: impl Fn(&Message) + Send + Sync + 'static) -> bool {
         self.0.listener.set(Box::new(listener)).is_ok()
     }
@@ -144,7 +142,7 @@ impl Inbox {
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
-        // Nothing between lock and unlock leaves it half done.
+        // No code leaves the data inconsistent while it holds the lock.
         self.0.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -187,7 +185,7 @@ async fn phone(State(inbox): State<Inbox>, Path(address): Path<String>) -> Respo
     show(page::phone(&address, &messages))
 }
 
-/// One that came twice with the same tag replaces the one before, where the receiving end does so.
+/// Replaces a push notification or e-mail by a later one with the same tag, as devices and mailboxes do.
 fn once(messages: Vec<Message>) -> Vec<Message> {
     let mut shown: Vec<Message> = Vec::with_capacity(messages.len());
     let mut places: BTreeMap<(&str, String), usize> = BTreeMap::new();
@@ -209,7 +207,7 @@ fn once(messages: Vec<Message>) -> Vec<Message> {
 fn show(page: String) -> Response {
     let headers = [
         (header::CACHE_CONTROL, "no-store"),
-        // Nothing is loaded and nothing runs; the style is in the page.
+        // The page loads nothing and runs no script. Its style is inline.
         (header::CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'"),
         (header::REFERRER_POLICY, "no-referrer"),
     ];

@@ -1,4 +1,4 @@
-//! The inbox as a page: no script, nothing loaded, the newest at the bottom as on a phone.
+//! Renders the inbox as self-contained HTML without scripts. The newest message is at the bottom, as on a phone.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -46,7 +46,7 @@ li a { display: flex; justify-content: space-between; gap: 1rem; background: var
 .list { display: block; }
 "#;
 
-/// Every address with how many messages it got.
+/// Renders the list of addresses with their message counts.
 pub(super) fn index(counts: &BTreeMap<String, usize>) -> String {
     let mut list = String::new();
     for (address, count) in counts {
@@ -62,13 +62,13 @@ pub(super) fn index(counts: &BTreeMap<String, usize>) -> String {
     frame("받은 메시지", &format!("{} addresses", counts.len()), &content)
 }
 
-/// What arrived at one address.
+/// Renders the messages to one address.
 pub(super) fn phone(address: &str, messages: &[Message]) -> String {
     let mut content = String::from("<main>\n");
     if messages.is_empty() {
         content.push_str("<p class=\"empty\">아직 도착한 메시지가 없습니다<br>Nothing has arrived yet</p>\n");
     }
-    // The newest first in the text, at the bottom on the screen: so it opens there.
+    // The newest comes first in the HTML and the style reverses the order, so the page opens scrolled to the bottom.
     for message in messages.iter().rev() {
         content.push_str(&article(message));
     }
@@ -115,7 +115,7 @@ fn frame(title: &str, line: &str, content: &str) -> String {
     )
 }
 
-/// A text in which addresses of pages can be followed.
+/// Escapes a text, and turns its URLs into links.
 fn linked(text: &str) -> String {
     let mut html = String::new();
     let mut rest = text;

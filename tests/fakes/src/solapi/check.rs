@@ -1,4 +1,4 @@
-//! Which messages SOLAPI takes.
+//! Validates messages as SOLAPI does.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::{KOREA, PF_ID, SENDER};
 use crate::inbox::Link;
 
-/// An approved text with gaps.
+/// An approved text with placeholders.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Template {
@@ -17,7 +17,7 @@ pub(super) struct Template {
     pub(super) title: Option<String>,
 }
 
-/// A message as it is asked for. Texts that are empty count as absent.
+/// A message in a request. Empty strings count as absent.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Message {
@@ -50,12 +50,12 @@ struct Button {
     link_mo: String,
 }
 
-/// A message that is taken, as the recipient will read it.
+/// An accepted message, as the recipient will read it.
 #[derive(Debug)]
 pub(super) struct Accepted {
-    /// As it is dialled in its country.
+    /// The number as it is dialled in its own country.
     pub(super) to: String,
-    /// The calling code, `82` unless said.
+    /// The country calling code. Default: `82`.
     pub(super) country: String,
     /// `ATA`, `SMS` or `LMS`.
     pub(super) kind: &'static str,
@@ -63,16 +63,16 @@ pub(super) struct Accepted {
     pub(super) text: String,
     pub(super) links: Vec<Link>,
     pub(super) custom_fields: BTreeMap<String, String>,
-    /// The text message that goes out when this one fails.
+    /// The text message that is sent if this one fails.
     pub(super) replacement: Option<Box<Accepted>>,
 }
 
-/// Why one is not.
+/// The reason why a message is rejected.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Refusal {
-    /// The request is not as published.
+    /// The request does not follow the documented format.
     Invalid(String),
-    /// A published status code and its text.
+    /// A documented status code and its text.
     Code(&'static str, &'static str),
 }
 
@@ -80,8 +80,8 @@ fn code<T>(code: &'static str, text: &'static str) -> Result<T, Refusal> {
     Err(Refusal::Code(code, text))
 }
 
-/// Whether EUC-KR has all of it, as published: the "completed" syllables of KS X 1001, and not those Microsoft added (CP949). The
-/// bytes of the former are 0xA1 and higher, both of them.
+/// Returns whether the text uses only EUC-KR, as SOLAPI requires. That allows the precomposed syllables of KS X 1001,
+/// whose two bytes are both 0xA1 or higher, but not those that Microsoft added in CP949.
 fn is_carried(text: &str) -> bool {
     let (encoded, _, has_errors) = EUC_KR.encode(text);
     let mut bytes = encoded.iter();
@@ -93,7 +93,7 @@ fn is_carried(text: &str) -> bool {
     !has_errors
 }
 
-/// Bytes in EUC-KR.
+/// Returns the length in EUC-KR.
 fn bytes(text: &str) -> usize {
     text.chars().map(|c| if c.is_ascii() { 1 } else { 2 }).sum()
 }
@@ -132,7 +132,7 @@ pub(super) fn check(message: &Message, templates: &BTreeMap<String, Template>) -
         replacement: None,
     };
     match message.kind.as_deref() {
-        // Abroad there are short messages and nothing else.
+        // Only SMS can be sent abroad.
         Some("ATA" | "LMS") if !is_korean => code("1058", "전송경로 없음"),
         Some("ATA") => {
             let (title, text, links) = alimtalk(message.kakao_options.as_ref(), templates)?;
@@ -164,7 +164,8 @@ pub(super) fn check(message: &Message, templates: &BTreeMap<String, Template>) -
     }
 }
 
-/// What goes out when an AlimTalk fails: the message that was given for it, or else its own text, with the links of its buttons.
+/// Returns the text message to send if an AlimTalk fails: the given replacement, or else the AlimTalk's own text with
+/// the links of its buttons.
 fn replacement_of(
     alimtalk: &Accepted,
     message: &Message,
@@ -221,12 +222,12 @@ fn alimtalk(options: Option<&KakaoOptions>, templates: &BTreeMap<String, Templat
         links.push(Link { label: button_name.clone(), url: link_mo.clone() });
     }
     let Some(template) = templates.get(&options.template_id) else {
-        // Not one of ours to know: what goes into it is all there is to show.
+        // The template is unknown, so only the variables can be shown.
         let list: Vec<_> =
             variables.iter().map(|(name, value)| format!("{}: {value}", &name[2..name.len() - 1])).collect();
         return Ok((Some(options.template_id.clone()), list.join("\n"), links));
     };
-    // In one pass, so that a value which looks like a gap stays as it is.
+    // Substitute in one pass, so that a value that looks like a placeholder stays unchanged.
     let (mut text, mut rest) = (String::new(), template.content.as_str());
     while let Some((before, from)) = rest.split_once("#{") {
         let Some((name, after)) = from.split_once('}') else { break };

@@ -15,22 +15,17 @@ use crate::control::{parse, refusal};
 use crate::inbox;
 
 impl Solapi {
-    /// Approves a text: `#{name}` in it is a gap.
-    ///
-    /// # Errors
-    ///
-    /// When there are too many: how many there may be.
+    /// Registers an approved template, in which `#{name}` is a placeholder. Fails if there are 1,000 already.
     pub fn approve(&self, template_id: &str, title: Option<&str>, content: &str) -> Result<(), String> {
         let (title, content) = (title.map(str::to_owned), content.to_owned());
         self.keep_template(Template { template_id: template_id.to_owned(), content, title })
     }
 
-    /// Says how messages of a type (`ATA`, `SMS`, `LMS`; empty: all) to this number end from now on: with a status code of four
-    /// digits, in the list or, `at_once`, in the answer already. A code of 1xxx in the answer refuses the message.
+    /// Sets the four-digit status code with which further messages to this number end. `kind` is `ATA`, `SMS`, `LMS`,
+    /// or empty for all types.
     ///
-    /// # Errors
-    ///
-    /// What is wrong with it, and what was expected.
+    /// The code appears in the message list, and with `at_once` also in the response to the send. A 1xxx code in the
+    /// response rejects the message.
     pub fn end_with(&self, to: &str, kind: &str, status_code: &str, at_once: bool) -> Result<(), String> {
         self.keep_result(NumberResult {
             to: to.to_owned(),

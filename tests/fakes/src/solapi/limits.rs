@@ -15,9 +15,9 @@ pub struct Limits {
     pub quota: Option<usize>,
     /// The response to such a call does not show the failure yet. Only a read of the group does.
     pub fails_later: bool,
-    /// Calls that send, within five seconds. Further ones get 429.
+    /// The maximum number of send calls within five seconds. Further ones get 429.
     pub send_calls: Option<usize>,
-    /// Calls that read, within five seconds.
+    /// The maximum number of read calls within five seconds.
     pub read_calls: Option<usize>,
 }
 

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::store::Stored;
 use super::{Solapi, error};
 
-/// Messages in one answer of the list.
+/// The maximum number of messages in one page.
 const LIMIT_MAX: usize = 500;
 
 #[derive(Deserialize)]
@@ -46,7 +46,7 @@ pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQ
             && (ids.is_empty() || ids.contains(stored.id.as_str()))
             && query.start_date.is_none_or(|start| stored.created >= start)
             && query.end_date.is_none_or(|end| stored.created < end)
-            // Ids grow, and the newest come first.
+            // Ids increase, and the list starts with the newest message.
             && query.start_key.as_ref().is_none_or(|key| stored.id <= *key)
     };
     let mut found = books.messages.iter().filter(fits);

@@ -1,31 +1,33 @@
-//! SOLAPI as published at <https://docs.solapi.com>, as far as a sender of messages sees it: signatures, AlimTalk, SMS
-//! and LMS, one or many in a call, the list, and reports.
+//! A fake of SOLAPI, following <https://docs.solapi.com>. It covers what a sender needs: signatures, AlimTalk, SMS and
+//! LMS, single and batch sends, the message list, and delivery reports.
 //!
 //! | route | |
 //! |---|---|
-//! | `POST /messages/v4/send` | `{message: {to, country, from, type, text, subject, kakaoOptions, replacements, customFields}}` |
-//! | `POST /messages/v4/send-many/detail` | `{messages: [...], allowDuplicates, showMessageList}`: 1 to 10,000 of them |
+//! | `POST /messages/v4/send` | `{message: {to, country, from, type, text, subject, kakaoOptions, …}}` |
+//! | `POST /messages/v4/send-many/detail` | `{messages: [...], allowDuplicates, showMessageList}`: 1 to 10,000 |
 //! | `GET /messages/v4/list?to=&messageId=&messageIds=["…"]&startDate=&limit=&startKey=` | newest first |
 //! | `GET /messages/v4/groups/{id}` | the status and the log of the group that a call created |
 //! | `POST /fake/solapi/limits` | `{quota?, failsLater?, sendCalls?, readCalls?}`: see [`Limits`] |
-//! | `POST /fake/solapi/templates` | `{templateId, content, title?}`: an approved text; `#{name}` in it is a gap |
-//! | `POST /fake/solapi/results` | `{to, type?, statusCode, atOnce?}`: how messages to this number end from now on; 4000 unless said |
-//! | `POST /fake/solapi/reports` | `{url, copies}`: where reports are posted, each this many times (1..=10); `{url: null}` ends that |
+//! | `POST /fake/solapi/templates` | `{templateId, content, title?}`: see [`Solapi::approve`] |
+//! | `POST /fake/solapi/results` | `{to, type?, statusCode, atOnce?}`: see [`Solapi::end_with`] |
+//! | `POST /fake/solapi/reports` | `{url, copies}`: posts each report 1 to 10 times; `{url: null}` stops that |
 //!
-//! A template that was not given is taken too and shown as a list of what goes into it, so that a demo needs no console; of one that
-//! was given, every gap has to be filled (1043). Calls in switches are `send`, of one or many, and `list`, for every read.
-//! Messages arrive at once, and not at all
-//! where a result other than 4000 was asked for.
+//! Switches can select the calls `send` (single or batch) and `list` (every read). A message is delivered at once with
+//! status 4000, unless a test has configured another result. Then it is not delivered.
 //!
-//! An AlimTalk that fails after it was taken is replaced by a text message at once, unless `disableSms` forbids it: by the first of
-//! `replacements`, or else its own text. That is a message of its own, with its own result, in the list (`replacement: true`) and the
-//! inbox. It is not published how the list shows one; nobody should need more of it than type, status and `customFields`.
+//! An unknown template is accepted and shown as a list of its variables, so that demos need no setup. For a registered
+//! template, every placeholder must have a value (status 1043).
 //!
-//! How SOLAPI itself answers to what fails after the request was understood is not published for single messages; here it is
-//! 200 with the `statusCode`, as in its list. A result is seen in the list alone, or, with `atOnce`, in the answer too. With a status of
-//! 1xxx in the answer the message was never taken: it is not listed, and nothing replaces it.
+//! If an accepted AlimTalk fails, a text message replaces it at once, unless `disableSms` is set. The text is the first
+//! of `replacements`, or else the AlimTalk's own. The replacement is a separate message with its own result, in the
+//! list (`replacement: true`) and in the inbox.
 //!
-//! The list takes both ends of a time or neither: what one end alone means is not published, so nobody may rely on it.
+//! Where SOLAPI's documentation is silent, the fake behaves as follows:
+//!
+//! - Callers should rely only on the type, status and `customFields` of a listed replacement.
+//! - A well-formed single message that fails gets HTTP 200 with a `statusCode`. If that is 1xxx, the message was not
+//!   accepted: it is neither listed nor replaced.
+//! - The list requires both `startDate` and `endDate`, or neither.
 
 mod check;
 mod control;
@@ -56,21 +58,21 @@ use store::Books;
 
 pub use limits::Limits;
 
-/// Its name in switches and on the command line.
+/// The provider's name in switches and on the command line.
 pub const NAME: &str = "solapi";
-/// The API key it knows.
+/// The only valid API key.
 pub const API_KEY: &str = "FAKEAPIKEY";
-/// The API secret that belongs to it.
+/// The secret of [`API_KEY`].
 pub const API_SECRET: &str = "secret_of_the_fakes";
-/// The only number that is registered to send from.
+/// The only registered sender number.
 pub const SENDER: &str = "0212345678";
 /// The only Kakao channel.
 pub const PF_ID: &str = "KA01PF_fakes";
 
-/// The calling code of Korea, where a message goes unless it says otherwise.
+/// Korea's calling code, which is the default country of a message.
 const KOREA: &str = "82";
 
-/// SOLAPI, its messages in memory. Clones are the same provider.
+/// The fake SOLAPI. Clones share their state.
 #[derive(Clone)]
 pub struct Solapi(Arc<Inner>);
 
@@ -81,7 +83,7 @@ struct Inner {
 }
 
 impl Solapi {
-    /// Reports are posted by a task of the current runtime, which ends with the last clone.
+    /// Creates the fake, and spawns the task that posts reports. The task ends when the last clone is dropped.
     pub(crate) fn new(inbox: Inbox) -> Self {
         Solapi(Arc::new(Inner { state: Mutex::default(), inbox, reporter: Reporter::start() }))
     }
@@ -99,7 +101,7 @@ impl Solapi {
     }
 
     fn books(&self) -> MutexGuard<'_, Books> {
-        // A panic in between would be a bug of the fake, and the next answer shows it.
+        // A poisoned lock means a bug in the fake, which the next response will show.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -108,7 +110,7 @@ fn call_of(method: &Method, _: &str) -> &'static str {
     if method == Method::GET { "list" } else { "send" }
 }
 
-/// The wait is in the header X-Retry-After.
+/// Builds an error response. SOLAPI puts the retry delay in the header `X-Retry-After`.
 fn failure(failure: &Failure) -> Response {
     let mut response = failure.response(Json(json!({ "errorCode": failure.code, "errorMessage": failure.message })));
     if let Some(wait) = response.headers_mut().remove("retry-after") {

@@ -1,4 +1,4 @@
-//! Reports of what became of messages, posted to whoever asked, as often as they asked for: providers repeat themselves.
+//! Posts delivery reports to a webhook. Each can be posted several times, because real providers send duplicates.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-/// Reports that wait to be posted; more are dropped, with a warning.
+/// The maximum number of queued reports. Further ones are dropped with a warning.
 const WAITING_MAX: usize = 10_000;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -26,7 +26,7 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    /// Posts from a task of the current runtime, one report after the other, until this is dropped.
+    /// Spawns a task that posts the reports in order, until the reporter is dropped.
     pub(super) fn start() -> Self {
         let (queue, mut reports) = mpsc::channel::<(Receiver, Value)>(WAITING_MAX);
         tokio::spawn(async move {
@@ -35,7 +35,7 @@ impl Reporter {
                 for _ in 0..receiver.copies {
                     let posted = tokio::time::timeout(TIMEOUT, post(&receiver.uri, body.clone())).await;
                     if !matches!(posted, Ok(Ok(()))) {
-                        tracing::warn!(uri = %receiver.uri, ?posted, "a report was not taken");
+                        tracing::warn!(uri = %receiver.uri, ?posted, "the webhook did not accept a report");
                     }
                 }
             }
@@ -63,12 +63,12 @@ impl Reporter {
         Ok(())
     }
 
-    /// `message` is made only for somebody who asked.
+    /// Queues a report. `message` is called only if a webhook is set.
     pub(super) fn report(&self, message: impl FnOnce() -> Value) {
         let receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let Some(receiver) = receiver else { return };
         if self.queue.try_send((receiver, message())).is_err() {
-            tracing::warn!("a report was dropped: {WAITING_MAX} wait already");
+            tracing::warn!("a report was dropped: {WAITING_MAX} are queued already");
         }
     }
 }

@@ -14,7 +14,7 @@ use super::check::{self, Message};
 use super::store::{Group, Stored, address};
 use super::{KOREA, Solapi, error};
 
-/// Messages in one call.
+/// The maximum number of messages in one call.
 const TOGETHER_MAX: usize = 10_000;
 
 #[derive(Deserialize)]
@@ -95,7 +95,7 @@ struct Count {
     registered_failed: usize,
 }
 
-/// What the answer to a call with many says of one that was taken.
+/// An accepted message in the response of `send-many`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Listed<'a> {
@@ -105,17 +105,17 @@ struct Listed<'a> {
     custom_fields: &'a BTreeMap<String, String>,
 }
 
-/// What is said of one message of a call.
+/// The result for one message of a call.
 struct Answer<'a> {
     message: &'a Message,
     status_code: String,
     text: &'static str,
-    /// Absent when it was refused.
+    /// `None` if the message was rejected.
     taken: Option<Arc<Stored>>,
 }
 
 impl Answer<'_> {
-    /// All of it.
+    /// Returns the full result, as the response to a single send or a failed message shows it.
     fn json(&self) -> Value {
         let (id, group, country) = match &self.taken {
             Some(stored) => (stored.id.as_str(), stored.group.id.as_str(), stored.message.country.as_str()),
@@ -148,8 +148,8 @@ impl Answer<'_> {
 }
 
 impl Solapi {
-    /// Takes the messages of one call, a group, or refuses each by itself; all of them when one is not as published.
-    /// Also returns the group as the response shows it.
+    /// Accepts or rejects each message of one call. Returns their group as the response shows it, and a result for
+    /// each. The whole call fails if any message is malformed.
     fn send<'a>(&self, messages: &'a [Message], allow_duplicates: bool) -> Result<(Group, Vec<Answer<'a>>), String> {
         let now = self.0.inbox.clock().now();
         let mut books = self.books();

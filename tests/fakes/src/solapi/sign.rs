@@ -1,4 +1,4 @@
-//! Signatures of requests, as SOLAPI checks them: good once, and for a quarter of an hour.
+//! Checks request signatures as SOLAPI does: each is valid once, and for 15 minutes.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,12 +7,12 @@ use ring::hmac;
 
 use super::{API_KEY, API_SECRET};
 
-/// How far a date may be from now.
+/// The maximum difference between a request's date and the current time.
 const SKEW_MAX: SignedDuration = SignedDuration::from_mins(15);
-/// Signatures that are remembered; at more requests than this in half an hour the oldest could be used again.
+/// The maximum number of remembered signatures. With more requests in half an hour, the oldest could be reused.
 const SEEN_MAX: usize = 1_000_000;
 
-/// Those that were used.
+/// The signatures that have been used.
 #[derive(Default)]
 pub(super) struct Signatures {
     seen: BTreeSet<[u8; 32]>,

@@ -12,7 +12,7 @@ use super::sign::Signatures;
 use super::{KOREA, NAME, SENDER};
 use crate::inbox;
 
-/// Messages that are listed; older ones are forgotten.
+/// The maximum number of listed messages. Older ones are dropped.
 const LISTED_MAX: usize = 100_000;
 
 #[derive(Default)]
@@ -23,15 +23,15 @@ pub(super) struct Books {
     pub(super) groups: u64,
     pub(super) usage: Usage,
     pub(super) templates: BTreeMap<String, Template>,
-    /// By number and type; the empty type is all of them.
+    /// The configured results, by number and message type. The empty type matches all types.
     pub(super) results: BTreeMap<(String, String), Ending>,
 }
 
-/// How a message ends.
+/// The final status of a message.
 #[derive(Clone, Debug)]
 pub(super) struct Ending {
     pub(super) status_code: String,
-    /// The answer says so.
+    /// Whether the response to the send shows this status already.
     pub(super) at_once: bool,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct Ending {
 #[derive(Clone)]
 pub(super) struct Group {
     pub(super) id: String,
-    /// The daily quota was too small for it.
+    /// Whether the group exceeded the daily quota.
     pub(super) has_failed: bool,
 }
 
@@ -52,7 +52,7 @@ impl Group {
     }
 }
 
-/// A message that was taken, as the list and the reports tell of it.
+/// An accepted message, as the list and the delivery reports show it.
 pub(super) struct Stored {
     pub(super) id: String,
     pub(super) group: Group,
@@ -63,21 +63,21 @@ pub(super) struct Stored {
 }
 
 impl Ending {
-    /// Whether it reached nobody, and never will.
+    /// Returns whether the message has failed for good.
     fn is_failure(&self) -> bool {
         !matches!(self.status_code.as_str(), "2000" | "3000" | "4000")
     }
 }
 
 impl Books {
-    /// How this message ends: arrived, unless something else was asked for.
+    /// Returns the final status of a message: delivered, unless a test has configured another.
     pub(super) fn ending(&self, accepted: &Accepted) -> Ending {
         let to = address(accepted);
         let asked = [accepted.kind, ""].iter().find_map(|kind| self.results.get(&(to.clone(), (*kind).to_owned())));
         asked.cloned().unwrap_or_else(|| Ending { status_code: "4000".to_owned(), at_once: false })
     }
 
-    /// Lists a message and, when it fails, the one that replaces it.
+    /// Stores a message and, if it fails, its replacement.
     pub(super) fn take(&mut self, mut accepted: Accepted, group: &Group, now: Timestamp) -> Vec<Arc<Stored>> {
         let replacement =
             accepted.replacement.take().filter(|_| !group.has_failed && self.ending(&accepted).is_failure());
@@ -99,13 +99,13 @@ impl Books {
     }
 }
 
-/// Where a message arrives, as the inbox calls it.
+/// Returns the recipient's address in the inbox.
 pub(super) fn address(accepted: &Accepted) -> String {
     if accepted.country == KOREA { accepted.to.clone() } else { format!("{}{}", accepted.country, accepted.to) }
 }
 
 impl Stored {
-    /// Made when it is asked for: most messages are never looked for.
+    /// Builds the list entry. This is done on demand, because most messages are never looked up.
     pub(super) fn json(&self) -> Value {
         let (message, date) = (&self.message, format!("{:.3}", self.created));
         json!({
@@ -129,7 +129,7 @@ impl Stored {
         })
     }
 
-    /// As it arrives on a phone.
+    /// Returns the message as it appears on a phone.
     pub(super) fn arrived(&self) -> inbox::Message {
         let message = &self.message;
         let is_kakao = message.kind == "ATA";

@@ -1,4 +1,4 @@
-//! The books: payments and what became of them. A calculation over moments it is given.
+//! The payments and their state changes. The current time is always an argument.
 
 mod transactions;
 
@@ -11,22 +11,22 @@ use serde_json::{Value, json};
 use super::ledger::{Entry, Ledger, NewPayment, PAYMENTS_MAX, PayError};
 pub(super) use transactions::Page;
 
-/// How long a customer has to authenticate a payment, as published.
+/// The documented time that a customer has to authenticate a payment.
 const TO_AUTHENTICATE: SignedDuration = SignedDuration::from_mins(30);
-/// How long the merchant then has to confirm it, as published.
+/// The documented time that the merchant then has to confirm it.
 const TO_CONFIRM: SignedDuration = SignedDuration::from_mins(10);
-/// Between two refunds of one payment; an earlier one is refused.
+/// The minimum interval between two refunds of one payment.
 const REFUNDS_APART: SignedDuration = SignedDuration::from_secs(1);
-/// How long a transfer can be given back, as published. A phone bill: in the month it was paid.
+/// The documented refund period of a bank transfer. A payment by phone bill is refundable only in the same month.
 const TRANSFER_REFUNDABLE: SignedDuration = SignedDuration::from_hours(180 * 24);
-/// The customer is given an account, and pays into it later or never.
+/// The payment method in which the customer gets an account number, and pays into it later or never.
 const VIRTUAL_ACCOUNT: &str = "가상계좌";
-/// Characters of a reason, as published.
+/// The documented maximum length of a refund's reason.
 const REASON_CHARS_MAX: usize = 200;
-/// What a card has to pay at least, as published.
+/// The documented minimum amount of a card payment.
 const AMOUNT_WON_MIN: u64 = 100;
 
-/// An answer of the provider.
+/// A response of the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) status: u16,
@@ -47,12 +47,12 @@ impl Answer {
     }
 }
 
-/// What a refund says about money.
+/// The amounts in a refund request, in won.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Amounts {
-    /// How much; all that is left when absent.
+    /// The amount to refund. Default: the whole balance.
     pub(super) refund: Option<u64>,
-    /// What the merchant thinks is left; nothing is given back when that is wrong.
+    /// The balance that the merchant expects. The refund is rejected if the actual balance differs.
     pub(super) balance: Option<u64>,
     /// The tax-free part of the refund.
     pub(super) tax_free: u64,
@@ -97,7 +97,7 @@ struct Payment {
     key: String,
     new: NewPayment,
     status: Status,
-    /// Since when it is READY or IN_PROGRESS.
+    /// The time at which it became READY or IN_PROGRESS.
     since: Timestamp,
     captured: Option<(u64, Timestamp)>,
     refunds: Vec<Refund>,
@@ -113,7 +113,7 @@ impl Payment {
         self.refunds.iter().map(|refund| refund.amount).sum()
     }
 
-    /// Of an account that was closed before anything was paid in, nothing.
+    /// Returns the refunded amount. It is zero for a virtual account that was closed before any deposit.
     fn refunded_won(&self) -> u64 {
         self.cancelled_won().min(self.captured_won())
     }
@@ -134,7 +134,7 @@ impl Payment {
         self.new.method.as_deref() == Some(method)
     }
 
-    /// Whether it is too late to give it back.
+    /// Returns whether the refund period has ended.
     fn is_past_refund(&self, now: Timestamp) -> bool {
         let Some((_, captured)) = self.captured else { return false };
         let month = |at: Timestamp| at.to_zoned(korea()).strftime("%Y-%m").to_string();
@@ -159,7 +159,7 @@ impl Payment {
         }
     }
 
-    /// The published object, as far as it says something here.
+    /// Builds the documented `Payment` object, with the fields that matter here.
     fn object(&self) -> Value {
         let total = self.captured.map_or(self.new.amount, |(won, _)| won);
         let balance = total.saturating_sub(self.cancelled_won());
@@ -199,7 +199,7 @@ impl Payment {
         })
     }
 
-    /// Before anything was paid in, an account is closed as a whole.
+    /// Cancels a virtual account before any deposit. It cannot be cancelled in part.
     fn close_account(&mut self, reason: &str, amounts: Amounts, now: Timestamp) -> Answer {
         if amounts.refund.is_some() {
             let message = "입금 대기중인 결제는 부분 환불이 불가합니다.";
@@ -227,7 +227,7 @@ impl Payment {
     }
 }
 
-/// Moments are given in Korean time, to the second.
+/// Formats a timestamp in Korean time, to the second.
 fn korean(moment: Timestamp) -> String {
     moment.to_zoned(korea()).strftime("%Y-%m-%dT%H:%M:%S%:z").to_string()
 }
@@ -314,7 +314,7 @@ impl Book {
         Answer { status: 200, body }
     }
 
-    /// The customer pays into the account of this order. Whether there is one that waits for it.
+    /// Simulates the customer's deposit into an order's virtual account. Returns false if none waits for a deposit.
     pub(super) fn deposit(&mut self, order_id: &str, now: Timestamp) -> bool {
         let Some(index) = self.by_order.get(order_id) else { return false };
         let payment = &mut self.payments[*index];
@@ -353,7 +353,7 @@ impl Book {
             return Answer::error(403, "FORBIDDEN_CONSECUTIVE_REQUEST", message);
         }
         let balance = payment.balance_won();
-        // Of a payment that was refunded bit by bit, the amount is what it finds wrong.
+        // After partial refunds of the whole amount, Toss reports a wrong amount, not a cancelled payment.
         if balance == 0 {
             return not_cancelable_amount();
         }
@@ -361,7 +361,7 @@ impl Book {
             return Answer::error(403, "EXCEED_MAX_REFUND_DUE", "환불 가능한 기간이 지났습니다.");
         }
         if payment.is_by(VIRTUAL_ACCOUNT) {
-            // Nobody here says where the money is to go.
+            // The fake does not support naming the bank account that such a refund needs.
             return Answer::error(400, "INVALID_REFUND_ACCOUNT_INFO", "환불 계좌 정보를 확인해주세요.");
         }
         if payment.new.whole_refund_only && amounts.refund.is_some() {
@@ -381,7 +381,7 @@ impl Book {
         }
         let is_whole = payment.refunds.is_empty() && amount == balance;
         payment.refunds.push(Refund { amount, tax_free, reason: reason.to_owned(), at: now, left: balance - amount });
-        // What was refunded in parts stays that, also when nothing is left.
+        // A payment that was refunded in parts stays PARTIAL_CANCELED, even with a balance of zero.
         payment.status = if is_whole { Status::Canceled } else { Status::PartialCanceled };
         let body = payment.object();
         self.totals.refunds += 1;
@@ -411,7 +411,7 @@ impl Book {
         }
     }
 
-    /// A payment, expired first if it is.
+    /// Returns a payment, after marking it as expired if its time is up.
     fn payment(&mut self, key: &str, now: Timestamp) -> Option<&mut Payment> {
         let payment = &mut self.payments[*self.by_key.get(key)?];
         let limit = match payment.status {

@@ -1,32 +1,33 @@
-//! What tests and people put into the books, and what they see of them.
+//! The types with which tests create payments and inspect them.
 
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 
-/// Payments that are kept; a further one is refused.
+/// The maximum number of payments. Further ones are rejected.
 pub(super) const PAYMENTS_MAX: usize = 1_000_000;
 
-/// What a customer does in the browser, and what is unusual about it.
+/// A payment that a customer makes in the browser, with options for unusual cases.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct NewPayment {
-    /// 6..=64 letters, digits, `-` and `_`; once only.
+    /// A unique id of 6 to 64 letters, digits, `-`, `_` and `=`.
     pub order_id: String,
-    /// Won.
+    /// The amount in won.
     pub amount: u64,
-    /// As Toss Payments words it. Default: 카드. With 가상계좌 the customer is given an account and pays later; 휴대폰 is refunded in the month it was
-    /// paid only, 계좌이체 for 180 days.
+    /// The method, by its name at Toss Payments. Default: 카드 (card). With 가상계좌 (virtual account) the
+    /// customer pays later. 휴대폰 (phone bill) is refundable only in the same month, and 계좌이체 (bank
+    /// transfer) for 180 days.
     pub method: Option<String>,
     /// `READY` (the customer has not authenticated it), or `IN_PROGRESS`, the default.
     pub status: Option<String>,
     /// The card company declines with this error code, such as `REJECT_CARD_PAYMENT`.
     pub decline: Option<String>,
-    /// The provider captures this amount whatever it is asked to: a mistake of theirs, to be noticed by the merchant.
+    /// Makes the provider capture this amount instead of the requested one: a mistake that the merchant must detect.
     pub captures: Option<u64>,
-    /// The session ended before anybody confirmed.
+    /// Whether the session has expired before the confirmation.
     #[serde(default)]
     pub expired: bool,
-    /// Nothing but the whole of it is given back: whoever names an amount is refused.
+    /// Whether only a full refund is allowed. A request that states an amount is rejected.
     #[serde(default)]
     pub whole_refund_only: bool,
     /// The tax-free part of the amount, in won.
@@ -38,7 +39,7 @@ pub struct NewPayment {
 }
 
 impl NewPayment {
-    /// A payment with nothing unusual about it.
+    /// Creates an ordinary card payment.
     pub fn new(order_id: &str, amount_won: u64) -> Self {
         NewPayment {
             order_id: order_id.to_owned(),
@@ -55,23 +56,23 @@ impl NewPayment {
     }
 }
 
-/// Why a payment was not made.
+/// The reason why a payment was not created.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PayError {
-    /// The order id is none.
+    /// The order id is malformed.
     #[error("6..=64 letters, digits, '-', '_' and '=' expected, not {0:?}")]
     OrderId(String),
-    /// There is a payment for this order.
+    /// This order has a payment already.
     #[error("there is a payment for order {0:?} already")]
     Used(String),
-    /// Too little for a card.
+    /// The amount is below the minimum for cards.
     #[error("at least 100 won expected, not {0}")]
     Amount(u64),
-    /// A payment does not begin there.
+    /// A payment cannot start in this status.
     #[error("READY or IN_PROGRESS expected, not {0:?}")]
     Status(String),
-    /// The books are full.
-    #[error("the books are full: {PAYMENTS_MAX} payments")]
+    /// The fake holds the maximum number of payments.
+    #[error("the limit of {PAYMENTS_MAX} payments is reached")]
     Full,
 }
 
@@ -94,19 +95,18 @@ impl PayError {
     }
 }
 
-/// Sums over all payments, and some of them.
+/// The totals of all payments, and the newest payments.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Ledger {
-    /// Payments that were captured, refunded ones included.
+    /// The number of captured payments, including refunded ones.
     pub captures: u64,
-    /// Won that were captured, refunded ones included.
+    /// The captured amount, including refunded payments.
     pub captured_won: u64,
-    /// Refunds, whole and partial.
+    /// The number of full and partial refunds.
     pub refunds: u64,
-    /// Won that were refunded.
     pub refunded_won: u64,
-    /// Payments in all.
+    /// The number of all payments.
     pub payments_total: u64,
     /// The newest first.
     pub payments: Vec<Entry>,
@@ -116,15 +116,14 @@ pub struct Ledger {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Entry {
-    /// Given by the provider.
+    /// The provider's id of the payment.
     pub payment_key: String,
-    /// Given by the merchant.
+    /// The merchant's id of the payment.
     pub order_id: String,
-    /// As published: `IN_PROGRESS`, `DONE`, `PARTIAL_CANCELED`, `CANCELED`, …
+    /// A documented status: `IN_PROGRESS`, `DONE`, `PARTIAL_CANCELED`, `CANCELED`, …
     pub status: String,
-    /// Won; 0 before it is captured.
+    /// Zero until the payment is captured.
     pub captured_won: u64,
-    /// Won.
     pub refunded_won: u64,
     /// The tax-free part of the refunds, in won.
     pub refunded_tax_free_won: u64,

@@ -1,5 +1,6 @@
-//! Toss Payments as published at <https://docs.tosspayments.com/reference> (version 2022-11-16), as far as a merchant's server
-//! sees it: confirm, query by payment key and by order, cancel; Basic authentication, idempotency keys, error codes.
+//! A fake of Toss Payments, following <https://docs.tosspayments.com/reference> (version 2022-11-16). It covers what a
+//! merchant's server needs: confirm, query by payment key or order, cancel, Basic authentication, idempotency keys and
+//! error codes.
 //!
 //! | route | |
 //! |---|---|
@@ -7,12 +8,12 @@
 //! | `GET /v1/payments/{paymentKey}`, `GET /v1/payments/orders/{orderId}` | |
 //! | `POST /v1/payments/{paymentKey}/cancel` | `{cancelReason, cancelAmount?, taxFreeAmount?, refundableAmount?}` |
 //! | `GET /v1/transactions` | `startDate`, `endDate`, `startingAfter?`, `limit?` |
-//! | `POST /fake/toss/payments` | [`NewPayment`]: what the customer does in the browser; answers `{paymentKey}` |
-//! | `GET /fake/toss/ledger?limit=` | [`Ledger`], with the newest `limit` payments (1,000 unless said) |
+//! | `POST /fake/toss/payments` | [`NewPayment`]: a customer pays in the browser; returns `{paymentKey}` |
+//! | `GET /fake/toss/ledger?limit=` | [`Ledger`], with the newest `limit` payments (default 1,000) |
 //!
-//! Calls in switches are `confirm`, `query`, `cancel` and `transactions`.
-//! Errors of a switch come from a gateway in front of the provider: they are not stored for the idempotency key. With
-//! `slow`, a key counts as in flight until its first response has been sent.
+//! Switches can select the calls `confirm`, `query`, `cancel` and `transactions`. An injected error acts like one from
+//! a gateway in front of the provider: it is not stored for the idempotency key. With `slow`, a key counts as in flight
+//! until its first response has been sent.
 
 mod book;
 mod ledger;
@@ -43,16 +44,16 @@ use crate::switches::{Failure, Pause};
 use book::{Amounts, Answer, Book, Page};
 use replies::{KEPT_FOR, Replies};
 
-/// Its name in switches and on the command line.
+/// The provider's name in switches and on the command line.
 pub const NAME: &str = "toss";
-/// The key it knows its merchant by unless told another.
+/// The merchant's default secret key.
 pub const SECRET_KEY: &str = "test_sk_of_the_fakes";
-/// Characters of an idempotency key, as published.
+/// The documented maximum length of an idempotency key.
 const IDEMPOTENCY_KEY_CHARS_MAX: usize = 300;
-/// Payments in one answer of the ledger unless said otherwise.
+/// The default number of payments in a response of the ledger route.
 const LEDGER_LIMIT: usize = 1_000;
 
-/// Toss Payments, its books in memory. Clones are the same provider.
+/// The fake Toss Payments. Clones share their state.
 #[derive(Clone)]
 pub struct Toss(Arc<Inner>);
 
@@ -79,25 +80,18 @@ impl Toss {
         Toss(Arc::new(Inner { authorization, clock: Clock::default(), state: Mutex::default() }))
     }
 
-    /// A customer pays in the browser: the payment waits for the merchant to confirm it. Returns its key.
-    ///
-    /// # Errors
-    ///
-    /// When the order id is not one of 6..=64 letters, digits, `-` and `_`, has been used, or the books are full.
+    /// Simulates a customer who pays in the browser, and returns the payment key. The payment then waits for the
+    /// merchant to confirm it.
     pub fn pay(&self, order_id: &str, amount_won: u64) -> Result<String, PayError> {
         self.pay_as(NewPayment::new(order_id, amount_won))
     }
 
-    /// The same with whatever is unusual about the payment.
-    ///
-    /// # Errors
-    ///
-    /// As [`Toss::pay`].
+    /// Like [`Toss::pay`], with options for unusual cases.
     pub fn pay_as(&self, new: NewPayment) -> Result<String, PayError> {
         self.books().book.pay(new, self.now())
     }
 
-    /// The customer pays into the account that was given for this order. Returns whether one waited for that.
+    /// Simulates the customer's deposit into an order's virtual account. Returns false if none waits for a deposit.
     pub fn deposit(&self, order_id: &str) -> bool {
         self.books().book.deposit(order_id, self.now())
     }
@@ -118,12 +112,12 @@ impl Toss {
         }
     }
 
-    /// Its time, which is not that of the message providers: sessions, refunds and their deadlines go by it.
+    /// Returns the clock for sessions, refunds and their deadlines. It is separate from that of the message providers.
     pub fn clock(&self) -> &Clock {
         &self.0.clock
     }
 
-    /// What was captured and refunded, with the newest payments, at most `limit`.
+    /// Returns the totals, with the newest `limit` payments.
     pub fn ledger(&self, limit: usize) -> Ledger {
         self.books().book.ledger(limit)
     }
@@ -149,11 +143,11 @@ impl Toss {
     }
 
     fn books(&self) -> MutexGuard<'_, Books> {
-        // A panic in between would be a bug of the fake, and the next answer shows it.
+        // A poisoned lock means a bug in the fake, which the next response will show.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Answers a POST: the first of an idempotency key by `act`, every later one like the first.
+    /// Handles a POST. The first request with an idempotency key runs `act`, and later ones get the same response.
     fn once(
         &self,
         path: &str,

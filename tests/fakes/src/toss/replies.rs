@@ -1,33 +1,33 @@
-//! What the first request of an idempotency key was answered with.
+//! Stores the first response for each idempotency key.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use super::book::Answer;
 
-/// How long a key is known, as published: 15 days.
+/// The documented lifetime of a key: 15 days.
 pub(super) const KEPT_FOR: Duration = Duration::from_secs(15 * 24 * 3_600);
-/// Keys that are known at a time; beyond it the oldest is forgotten.
+/// The maximum number of keys. Beyond it, the oldest is dropped.
 const KEYS_MAX: usize = 2_000_000;
 
-/// Answers by call (path and key).
+/// The responses, by path and key.
 #[derive(Default)]
 pub(super) struct Replies {
     first: HashMap<String, Reply>,
-    /// In the order in which they came.
+    /// The calls in order of arrival.
     calls: VecDeque<(Instant, String)>,
 }
 
 struct Reply {
     status: u16,
-    /// As text: of the hundreds of thousands of a load run, a fifth of what they take as values.
+    /// The JSON as text, which needs a fifth of the memory of a parsed value. A load test stores hundreds of thousands.
     body: Box<str>,
-    /// Until then the first request is under way.
+    /// The time until which the first request is in flight.
     ready: Instant,
 }
 
 impl Replies {
-    /// What a repeated call is answered with. `None`: it is the first.
+    /// Returns the response to a duplicate call, or `None` if the call is the first.
     pub(super) fn of(&mut self, call: &str, now: Instant) -> Option<Answer> {
         while self.calls.front().is_some_and(|(kept, _)| now.duration_since(*kept) > KEPT_FOR) {
             self.forget_oldest();
@@ -37,11 +37,11 @@ impl Replies {
             let message = "이전 멱등 요청이 처리중입니다.";
             return Some(Answer::error(409, "IDEMPOTENT_REQUEST_PROCESSING", message));
         }
-        // What was written from a value reads as one.
+        // The text was serialized from a value, so it parses.
         Some(Answer { status: reply.status, body: serde_json::from_str(&reply.body).unwrap_or_default() })
     }
 
-    /// Keeps the answer to a first call, which leaves at `ready`.
+    /// Stores the response to a first call, which will be sent at `ready`.
     pub(super) fn keep(&mut self, call: String, answer: &Answer, now: Instant, ready: Instant) {
         if self.calls.len() >= KEYS_MAX {
             self.forget_oldest();
