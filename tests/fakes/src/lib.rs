@@ -45,9 +45,9 @@
 
 mod clock;
 mod control;
-mod door;
 pub mod fcm;
 pub mod inbox;
+mod port;
 mod provider;
 pub mod slack;
 pub mod smtp;
@@ -62,9 +62,9 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 pub use clock::Clock;
-use door::{Door, Service};
 use fcm::Fcm;
 use inbox::Inbox;
+use port::{Port, Service};
 pub use provider::Provider;
 use smtp::Smtp;
 use solapi::Solapi;
@@ -134,10 +134,10 @@ impl Fakes {
             let api = provider.switched(&switches);
             let listener = listen(SocketAddr::new(options.host, port_of(index))).await?;
             let address = local(&listener)?;
-            let hatch = switches.hatch(provider.name);
+            let port_control = switches.port_control(provider.name);
             let service = Service::Http(api.clone().fallback(control::unknown));
-            let door = Door::new(listener, address, service, stop.clone());
-            serving.spawn(door.serve(hatch));
+            let port = Port::new(listener, address, service, stop.clone());
+            serving.spawn(port.serve(port_control));
             addresses.push((provider.name, address));
             everything = everything.merge(api).merge(provider.control);
         }
@@ -145,14 +145,15 @@ impl Fakes {
         let listener = listen(SocketAddr::new(options.host, port_of(addresses.len()))).await?;
         let address = local(&listener)?;
         everything = everything.merge(relay.control());
-        serving
-            .spawn(Door::new(listener, address, Service::Smtp(relay), stop.clone()).serve(switches.hatch(smtp::NAME)));
+        serving.spawn(
+            Port::new(listener, address, Service::Smtp(relay), stop.clone()).serve(switches.port_control(smtp::NAME)),
+        );
         addresses.push((smtp::NAME, address));
         let listener = listen(SocketAddr::new(options.host, options.port)).await?;
         let addr = local(&listener)?;
         let service = Service::Http(everything.fallback(control::unknown));
-        let door = Door::new(listener, addr, service, stop.clone());
-        serving.spawn(door.serve(switches::Hatch::always_open()));
+        let port = Port::new(listener, addr, service, stop.clone());
+        serving.spawn(port.serve(switches::PortControl::always_open()));
         Ok(Fakes { addr, providers: addresses, switches, toss, solapi, inbox, stop, serving })
     }
 

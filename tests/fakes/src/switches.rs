@@ -320,26 +320,26 @@ impl Switches {
     }
 
     /// Returns the channels through which a provider's own port follows its switch.
-    pub(crate) fn hatch(&self, provider: &str) -> Hatch {
+    pub(crate) fn port_control(&self, provider: &str) -> PortControl {
         match self.0.get(provider) {
-            Some(one) => Hatch { wanted: one.wanted.subscribe(), actual: one.actual.clone() },
-            None => Hatch::always_open(),
+            Some(one) => PortControl { wanted: one.wanted.subscribe(), actual: one.actual.clone() },
+            None => PortControl::always_open(),
         }
     }
 }
 
 /// The channels between a switch and a port.
-pub(crate) struct Hatch {
+pub(crate) struct PortControl {
     /// Whether the port should be open.
     pub(crate) wanted: watch::Receiver<bool>,
     /// Reports whether it is open.
     pub(crate) actual: watch::Sender<bool>,
 }
 
-impl Hatch {
+impl PortControl {
     /// Returns the channels of a port that has no switch.
     pub(crate) fn always_open() -> Self {
-        Hatch { wanted: watch::Sender::new(true).subscribe(), actual: watch::Sender::new(true) }
+        PortControl { wanted: watch::Sender::new(true).subscribe(), actual: watch::Sender::new(true) }
     }
 }
 

@@ -46,12 +46,12 @@ const UNREGISTERED_MAX: usize = 100_000;
 pub(crate) struct Fcm(Arc<Inner>);
 
 struct Inner {
-    state: Mutex<Books>,
+    state: Mutex<Store>,
     inbox: Inbox,
 }
 
 #[derive(Default)]
-struct Books {
+struct Store {
     tokens: Tokens,
     unregistered: BTreeSet<String>,
     count: u64,
@@ -75,7 +75,7 @@ impl Fcm {
         Provider { name: NAME, api, control, call_of, failure }
     }
 
-    fn books(&self) -> MutexGuard<'_, Books> {
+    fn store(&self) -> MutexGuard<'_, Store> {
         // A poisoned lock means a bug in the fake, which the next response will show.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -119,7 +119,7 @@ fn error(status: StatusCode, code: &str, message: &str) -> Response {
 
 async fn grant(State(fcm): State<Fcm>, body: Bytes) -> Response {
     let now = Timestamp::now();
-    let granted = fcm.books().tokens.grant(&body, now);
+    let granted = fcm.store().tokens.grant(&body, now);
     match granted {
         Ok(answer) => Json(answer).into_response(),
         Err(description) => {
@@ -140,8 +140,8 @@ async fn send(
     }
     let bearer = headers.get("authorization").and_then(|value| value.to_str().ok()).unwrap_or_default();
     let now = Timestamp::now();
-    let mut books = fcm.books();
-    if !books.tokens.is_good(bearer.strip_prefix("Bearer ").unwrap_or_default(), now) {
+    let mut store = fcm.store();
+    if !store.tokens.is_good(bearer.strip_prefix("Bearer ").unwrap_or_default(), now) {
         let body = json!({ "error": {
             "code": 401, "status": "UNAUTHENTICATED",
             "message": "Request had invalid authentication credentials. Expected OAuth 2 access token.",
@@ -157,11 +157,11 @@ async fn send(
         Ok(read) => read,
         Err(message) => return error(StatusCode::BAD_REQUEST, "INVALID_ARGUMENT", &message),
     };
-    if books.unregistered.contains(&token) {
+    if store.unregistered.contains(&token) {
         return error(StatusCode::NOT_FOUND, "UNREGISTERED", "Requested entity was not found.");
     }
-    books.count += 1;
-    let name = format!("projects/{PROJECT_ID}/messages/{}", books.count);
+    store.count += 1;
+    let name = format!("projects/{PROJECT_ID}/messages/{}", store.count);
     let at = fcm.0.inbox.clock().now();
     fcm.0.inbox.deliver(Message { provider_id: name.clone(), to: token, at, ..shown });
     Json(json!({ "name": name })).into_response()
@@ -226,16 +226,16 @@ async fn unregister(State(fcm): State<Fcm>, body: Bytes) -> Response {
         Ok(gone) => gone,
         Err(response) => return *response,
     };
-    let mut books = fcm.books();
-    if books.unregistered.len() == UNREGISTERED_MAX {
+    let mut store = fcm.store();
+    if store.unregistered.len() == UNREGISTERED_MAX {
         return refusal(StatusCode::BAD_REQUEST, "token", "at most 100000 tokens expected");
     }
-    books.unregistered.insert(token);
+    store.unregistered.insert(token);
     StatusCode::NO_CONTENT.into_response()
 }
 
 async fn revoke(State(fcm): State<Fcm>) -> StatusCode {
-    fcm.books().tokens.revoke();
+    fcm.store().tokens.revoke();
     StatusCode::NO_CONTENT
 }
 

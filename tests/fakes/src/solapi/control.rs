@@ -38,20 +38,20 @@ impl Solapi {
 
     /// Replaces the limits of the account.
     pub fn limit(&self, limits: Limits) {
-        self.books().usage.limits = limits;
+        self.store().usage.limits = limits;
     }
 
     /// Returns the number of calls that exceeded the limits.
     pub fn throttled(&self) -> u64 {
-        self.books().usage.throttled
+        self.store().usage.throttled
     }
 
     fn keep_template(&self, template: Template) -> Result<(), String> {
-        let mut books = self.books();
-        if books.templates.len() >= 1_000 {
+        let mut store = self.store();
+        if store.templates.len() >= 1_000 {
             return Err("at most 1000 templates expected".to_owned());
         }
-        books.templates.insert(template.template_id.clone(), template);
+        store.templates.insert(template.template_id.clone(), template);
         Ok(())
     }
 
@@ -60,11 +60,11 @@ impl Solapi {
         if status_code.len() != 4 || !status_code.bytes().all(|b| b.is_ascii_digit()) {
             return Err(("statusCode", "four digits expected"));
         }
-        let mut books = self.books();
-        if books.results.len() >= 100_000 {
+        let mut store = self.store();
+        if store.results.len() >= 100_000 {
             return Err(("to", "at most 100000 numbers expected"));
         }
-        books.results.insert((inbox::normal(&to), kind), Ending { status_code, at_once });
+        store.results.insert((inbox::normal(&to), kind), Ending { status_code, at_once });
         Ok(())
     }
 }

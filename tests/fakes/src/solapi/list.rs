@@ -39,7 +39,7 @@ pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQ
         return error(400, "ValidationError", "messageIds: a JSON array of strings expected");
     };
     let limit = query.limit.unwrap_or(20).clamp(1, LIMIT_MAX);
-    let books = solapi.books();
+    let store = solapi.store();
     let fits = |stored: &&Arc<Stored>| {
         query.to.as_ref().is_none_or(|to| stored.message.to == *to)
             && query.message_id.as_ref().is_none_or(|id| stored.id == *id)
@@ -49,7 +49,7 @@ pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQ
             // Ids increase, and the list starts with the newest message.
             && query.start_key.as_ref().is_none_or(|key| stored.id <= *key)
     };
-    let mut found = books.messages.iter().filter(fits);
+    let mut found = store.messages.iter().filter(fits);
     let page: serde_json::Map<_, _> =
         found.by_ref().take(limit).map(|stored| (stored.id.clone(), stored.json())).collect();
     let next = found.next().map(|stored| stored.id.clone());
@@ -57,7 +57,7 @@ pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQ
 }
 
 pub(super) async fn group(State(solapi): State<Solapi>, Path(id): Path<String>) -> Response {
-    match solapi.books().messages.iter().find(|stored| stored.group.id == id) {
+    match solapi.store().messages.iter().find(|stored| stored.group.id == id) {
         Some(stored) => Json(stored.group.json()).into_response(),
         None => error(404, "ResourceNotFound", "no such group"),
     }

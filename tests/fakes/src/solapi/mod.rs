@@ -54,7 +54,7 @@ use crate::inbox::Inbox;
 use crate::provider::Provider;
 use crate::switches::Failure;
 use report::Reporter;
-use store::Books;
+use store::Store;
 
 pub use limits::Limits;
 
@@ -77,7 +77,7 @@ const KOREA: &str = "82";
 pub struct Solapi(Arc<Inner>);
 
 struct Inner {
-    state: Mutex<Books>,
+    state: Mutex<Store>,
     inbox: Inbox,
     reporter: Reporter,
 }
@@ -100,7 +100,7 @@ impl Solapi {
         Provider { name: NAME, api, control: control::router(self.clone()), call_of, failure }
     }
 
-    fn books(&self) -> MutexGuard<'_, Books> {
+    fn store(&self) -> MutexGuard<'_, Store> {
         // A poisoned lock means a bug in the fake, which the next response will show.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -120,7 +120,7 @@ fn failure(failure: &Failure) -> Response {
 }
 
 async fn limited(State(solapi): State<Solapi>, request: Request, next: Next) -> Response {
-    let admitted = solapi.books().usage.admit(request.method() == Method::GET, Instant::now());
+    let admitted = solapi.store().usage.admit(request.method() == Method::GET, Instant::now());
     match admitted {
         Ok(()) => next.run(request).await,
         Err(seconds) => failure(&Failure::new(429, "TooManyRequests").retry_after(seconds)),
@@ -134,7 +134,7 @@ fn error(status: u16, code: &str, message: &str) -> Response {
 
 async fn signed(State(solapi): State<Solapi>, request: Request, next: Next) -> Response {
     let header = request.headers().get("authorization").and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let checked = solapi.books().signatures.check(header, Timestamp::now());
+    let checked = solapi.store().signatures.check(header, Timestamp::now());
     match checked {
         Ok(()) => next.run(request).await,
         Err((code, message)) => error(403, code, message),

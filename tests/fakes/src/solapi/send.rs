@@ -152,19 +152,19 @@ impl Solapi {
     /// each. The whole call fails if any message is malformed.
     fn send<'a>(&self, messages: &'a [Message], allow_duplicates: bool) -> Result<(Group, Vec<Answer<'a>>), String> {
         let now = self.0.inbox.clock().now();
-        let mut books = self.books();
+        let mut store = self.store();
         let checked: Vec<_> = messages
             .iter()
-            .map(|message| match check::check(message, &books.templates) {
+            .map(|message| match check::check(message, &store.templates) {
                 Ok(accepted) => Ok((message, Ok(accepted))),
                 Err(check::Refusal::Code(code, text)) => Ok((message, Err((code.to_owned(), text)))),
                 Err(check::Refusal::Invalid(error)) => Err(error),
             })
             .collect::<Result<_, _>>()?;
-        books.groups += 1;
-        let has_failed = !books.usage.spend(messages.len());
-        let group = Group { id: format!("G4V{:029}", books.groups), has_failed };
-        let shown = Group { has_failed: has_failed && !books.usage.limits.fails_later, ..group.clone() };
+        store.groups += 1;
+        let has_failed = !store.usage.spend(messages.len());
+        let group = Group { id: format!("G4V{:029}", store.groups), has_failed };
+        let shown = Group { has_failed: has_failed && !store.usage.limits.fails_later, ..group.clone() };
         let mut seen = BTreeSet::new();
         let (mut answers, mut all_taken) = (Vec::with_capacity(checked.len()), Vec::new());
         for (message, accepted) in checked {
@@ -173,7 +173,7 @@ impl Solapi {
                 if is_new || allow_duplicates { Ok(accepted) } else { Err(("1026".to_owned(), "중복 수신번호")) }
             });
             let answer = accepted.and_then(|accepted| {
-                let ending = books.ending(&accepted);
+                let ending = store.ending(&accepted);
                 if ending.at_once && ending.status_code.starts_with('1') {
                     return Err((ending.status_code, "접수 실패"));
                 }
@@ -182,7 +182,7 @@ impl Solapi {
                 } else {
                     ("2000".to_owned(), "정상 접수(이통사로 접수 예정) ")
                 };
-                let taken = books.take(accepted, &group, now);
+                let taken = store.take(accepted, &group, now);
                 let answer = Answer { message, status_code, text, taken: taken.first().cloned() };
                 all_taken.extend(taken);
                 Ok(answer)
@@ -190,7 +190,7 @@ impl Solapi {
             let refused = |(status_code, text)| Answer { message, status_code, text, taken: None };
             answers.push(answer.unwrap_or_else(refused));
         }
-        drop(books);
+        drop(store);
         for stored in all_taken {
             self.0.reporter.report(|| stored.json());
             if stored.status_code == "4000" {

@@ -16,7 +16,7 @@ use crate::inbox;
 const LISTED_MAX: usize = 100_000;
 
 #[derive(Default)]
-pub(super) struct Books {
+pub(super) struct Store {
     pub(super) signatures: Signatures,
     pub(super) messages: VecDeque<Arc<Stored>>,
     count: u64,
@@ -69,7 +69,7 @@ impl Ending {
     }
 }
 
-impl Books {
+impl Store {
     /// Returns the final status of a message: delivered, unless a test has configured another.
     pub(super) fn ending(&self, accepted: &Accepted) -> Ending {
         let to = address(accepted);

@@ -60,11 +60,11 @@ pub struct Toss(Arc<Inner>);
 struct Inner {
     authorization: String,
     clock: Clock,
-    state: Mutex<Books>,
+    state: Mutex<Store>,
 }
 
 #[derive(Default)]
-struct Books {
+struct Store {
     book: Book,
     replies: Replies,
     is_next_stalled: bool,
@@ -88,27 +88,27 @@ impl Toss {
 
     /// Like [`Toss::pay`], with options for unusual cases.
     pub fn pay_as(&self, new: NewPayment) -> Result<String, PayError> {
-        self.books().book.pay(new, self.now())
+        self.store().book.pay(new, self.now())
     }
 
     /// Simulates the customer's deposit into an order's virtual account. Returns false if none waits for a deposit.
     pub fn deposit(&self, order_id: &str) -> bool {
-        self.books().book.deposit(order_id, self.now())
+        self.store().book.deposit(order_id, self.now())
     }
 
     /// Keeps the next POST with a new idempotency key in flight, without any effect, until [`Toss::finish_stalled`].
     /// The caller gets a gateway timeout.
     pub fn stall_next(&self) {
-        self.books().is_next_stalled = true;
+        self.store().is_next_stalled = true;
     }
 
     /// Carries out the stalled requests, and stores their responses.
     pub fn finish_stalled(&self) {
-        let mut books = self.books();
-        let stalled = std::mem::take(&mut books.stalled);
+        let mut store = self.store();
+        let stalled = std::mem::take(&mut store.stalled);
         for (call, act) in stalled {
-            let answer = act(&mut books.book, self.now());
-            books.replies.finish(&call, &answer, Instant::now());
+            let answer = act(&mut store.book, self.now());
+            store.replies.finish(&call, &answer, Instant::now());
         }
     }
 
@@ -119,7 +119,7 @@ impl Toss {
 
     /// Returns the totals, with the newest `limit` payments.
     pub fn ledger(&self, limit: usize) -> Ledger {
-        self.books().book.ledger(limit)
+        self.store().book.ledger(limit)
     }
 
     pub(crate) fn provider(&self) -> Provider {
@@ -142,7 +142,7 @@ impl Toss {
         self.0.clock.now()
     }
 
-    fn books(&self) -> MutexGuard<'_, Books> {
+    fn store(&self) -> MutexGuard<'_, Store> {
         // A poisoned lock means a bug in the fake, which the next response will show.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -155,27 +155,27 @@ impl Toss {
         pause: Option<Extension<Pause>>,
         act: impl FnOnce(&mut Book, Timestamp) -> Answer + Send + 'static,
     ) -> Response {
-        let mut books = self.books();
+        let mut store = self.store();
         let Some(key) = headers.get("idempotency-key") else {
-            return respond(act(&mut books.book, self.now()));
+            return respond(act(&mut store.book, self.now()));
         };
         let key = String::from_utf8_lossy(key.as_bytes());
         if key.chars().count() > IDEMPOTENCY_KEY_CHARS_MAX {
             return respond(Answer::error(400, "INVALID_IDEMPOTENCY_KEY", "멱등키는 300자 이하여야 합니다."));
         }
         let (now, call) = (Instant::now(), format!("{path} {key}"));
-        if let Some(answer) = books.replies.of(&call, now) {
+        if let Some(answer) = store.replies.of(&call, now) {
             return respond(answer);
         }
-        if std::mem::take(&mut books.is_next_stalled) {
+        if std::mem::take(&mut store.is_next_stalled) {
             let timeout = Answer { status: 504, body: Value::Null };
-            books.replies.keep(call.clone(), &timeout, now, now + KEPT_FOR);
-            books.stalled.push((call, Box::new(act)));
+            store.replies.keep(call.clone(), &timeout, now, now + KEPT_FOR);
+            store.stalled.push((call, Box::new(act)));
             return respond(timeout);
         }
-        let answer = act(&mut books.book, self.now());
+        let answer = act(&mut store.book, self.now());
         let pause = pause.map_or(Duration::ZERO, |Extension(Pause(pause))| pause);
-        books.replies.keep(call, &answer, now, now + pause);
+        store.replies.keep(call, &answer, now, now + pause);
         respond(answer)
     }
 }
@@ -267,15 +267,15 @@ async fn cancel(
 }
 
 async fn by_key(State(toss): State<Toss>, Path(payment_key): Path<String>) -> Response {
-    respond(toss.books().book.by_key(&payment_key, toss.now()))
+    respond(toss.store().book.by_key(&payment_key, toss.now()))
 }
 
 async fn by_order(State(toss): State<Toss>, Path(order_id): Path<String>) -> Response {
-    respond(toss.books().book.by_order(&order_id, toss.now()))
+    respond(toss.store().book.by_order(&order_id, toss.now()))
 }
 
 async fn transactions(State(toss): State<Toss>, Query(page): Query<Page>) -> Response {
-    respond(toss.books().book.transactions(&page))
+    respond(toss.store().book.transactions(&page))
 }
 
 async fn pay(State(toss): State<Toss>, body: Bytes) -> Response {

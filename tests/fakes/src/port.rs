@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use crate::smtp::Smtp;
-use crate::switches::{HangUp, Hatch};
+use crate::switches::{HangUp, PortControl};
 
 /// The maximum number of open connections per port. Further ones wait to be accepted.
 const CONNECTIONS_MAX: usize = 4_096;
@@ -49,7 +49,7 @@ impl Service {
     }
 }
 
-pub(crate) struct Door {
+pub(crate) struct Port {
     listener: Option<TcpListener>,
     address: SocketAddr,
     service: Service,
@@ -60,9 +60,9 @@ pub(crate) struct Door {
     closing: CancellationToken,
 }
 
-impl Door {
+impl Port {
     pub(crate) fn new(listener: TcpListener, address: SocketAddr, service: Service, stop: CancellationToken) -> Self {
-        Door {
+        Port {
             listener: Some(listener),
             address,
             service,
@@ -74,14 +74,14 @@ impl Door {
     }
 
     /// Serves until `stop` is cancelled, then drops all connections.
-    pub(crate) async fn serve(mut self, mut hatch: Hatch) {
+    pub(crate) async fn serve(mut self, mut control: PortControl) {
         let stop = self.stop.clone();
-        stop.run_until_cancelled(self.serve_on(&mut hatch)).await;
+        stop.run_until_cancelled(self.serve_on(&mut control)).await;
     }
 
-    async fn serve_on(&mut self, hatch: &mut Hatch) {
+    async fn serve_on(&mut self, control: &mut PortControl) {
         loop {
-            let open = *hatch.wanted.borrow_and_update();
+            let open = *control.wanted.borrow_and_update();
             match (open, self.listener.take()) {
                 (true, None) => match TcpListener::bind(self.address).await {
                     Ok(listener) => self.listener = Some(listener),
@@ -98,19 +98,19 @@ impl Door {
                     self.closing = self.stop.child_token();
                 }
             }
-            hatch.actual.send_replace(open);
+            control.actual.send_replace(open);
             match self.listener.take() {
                 Some(listener) => {
-                    self.accept(&listener, hatch).await;
+                    self.accept(&listener, control).await;
                     self.listener = Some(listener);
                 }
-                None => changed(hatch).await,
+                None => changed(control).await,
             }
         }
     }
 
     /// Accepts connections until the switch changes.
-    async fn accept(&mut self, listener: &TcpListener, hatch: &mut Hatch) {
+    async fn accept(&mut self, listener: &TcpListener, control: &mut PortControl) {
         loop {
             while self.connections.try_join_next().is_some() {}
             let next = async {
@@ -118,7 +118,7 @@ impl Door {
                 (listener.accept().await, place)
             };
             let (accepted, place) = tokio::select! {
-                () = changed(hatch) => return,
+                () = changed(control) => return,
                 next = next => next,
             };
             match accepted {
@@ -140,8 +140,8 @@ impl Door {
 }
 
 /// Waits for the switch to change. Never returns for a port without a switch, whose sender has been dropped.
-async fn changed(hatch: &mut Hatch) {
-    if hatch.wanted.changed().await.is_err() {
+async fn changed(control: &mut PortControl) {
+    if control.wanted.changed().await.is_err() {
         std::future::pending::<()>().await;
     }
 }
