@@ -1,17 +1,13 @@
-//! Finds our binaries: beside the running one, as Cargo leaves them.
+//! Finds the project's binaries in the directory of the running one, where Cargo puts them.
 
 use std::path::{Path, PathBuf};
 
 use crate::{Error, Result};
 
-/// Directory to look in first, for binaries built elsewhere.
+/// The environment variable that names a directory to search first, for binaries that were built elsewhere.
 pub const BINARIES: &str = "BOSINGAK_BIN_DIR";
 
-/// Path of the binary `name`.
-///
-/// # Errors
-///
-/// When it is not there; the error says how to build it.
+/// Returns the path of the binary `name`. If it is missing, the error explains how to build it.
 pub fn find(name: &str) -> Result<PathBuf> {
     let places = places()?;
     for place in &places {
@@ -25,11 +21,7 @@ pub fn find(name: &str) -> Result<PathBuf> {
     Err(Error(format!("{name} is not in {}; build it with `./dev build {name}{release}`", looked.join(" nor "))))
 }
 
-/// The directory of the running binary; test binaries live one level below.
-///
-/// # Errors
-///
-/// When the system does not say where the running binary is.
+/// Returns the directory of the running binary, or its parent for a test binary in `deps`.
 pub fn directory() -> Result<PathBuf> {
     let running = std::env::current_exe()?;
     let parent = running.parent().unwrap_or(Path::new("."));

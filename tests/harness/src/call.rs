@@ -1,4 +1,5 @@
-//! Errors of calls, taken apart: reason, fields, when to retry, the receipt, and whether anything can have happened.
+//! Decodes the error of a call: its reason, invalid fields, retry delay and receipt, and whether the call may have had
+//! an effect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,26 +9,24 @@ use proto::v1;
 use tonic::Code;
 use tonic_types::pb;
 
-/// A call or an item of a batch that did not succeed.
+/// A failed call, or a failed item of a batch.
 #[derive(Clone, Debug)]
 pub struct Problem {
-    /// gRPC code.
     pub code: Code,
     /// `ErrorInfo.reason`; empty when the error came from the transport.
     pub reason: String,
-    /// For people.
     pub message: String,
     /// `ErrorInfo.domain`.
     pub domain: String,
     /// `ErrorInfo.metadata`.
     pub metadata: BTreeMap<String, String>,
-    /// `BadRequest`: paths of wrong fields.
+    /// `BadRequest`: the paths of invalid fields.
     pub fields: Vec<String>,
     /// `RetryInfo`.
     pub retry_after: Option<Duration>,
-    /// The receipt of the trigger it is about.
+    /// The receipt of the affected trigger.
     pub receipt: Option<v1::Receipt>,
-    /// Certainly nothing has happened. False when nobody knows.
+    /// True if the call certainly had no effect, and false if its outcome is unknown.
     pub certain: bool,
 }
 
@@ -72,7 +71,7 @@ impl Problem {
         }
     }
 
-    /// The same request, with the same ids, may succeed later.
+    /// Returns whether the same request, with the same ids, may succeed later.
     #[must_use]
     pub fn may_retry(&self) -> bool {
         match self.reason.as_str() {
@@ -86,7 +85,7 @@ impl Problem {
         }
     }
 
-    /// What a report counts it under.
+    /// Returns the label under which reports count this error.
     #[must_use]
     pub fn label(&self) -> String {
         if self.reason.is_empty() { format!("{:?}", self.code) } else { self.reason.clone() }
@@ -108,7 +107,7 @@ mod tests {
         prost_types::Any { type_url: format!("type.googleapis.com/{name}"), value: message.encode_to_vec() }
     }
 
-    /// Red when an unknown outcome is taken for a refusal.
+    /// Fails if an unknown outcome is mistaken for a rejection.
     #[test]
     fn errors_are_taken_apart() {
         let info = |reason: &str| pb::ErrorInfo {

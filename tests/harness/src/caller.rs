@@ -1,4 +1,4 @@
-//! A caller that keeps trying: another node when one does not answer, the same request with the same ids.
+//! A minimal client that retries a request with the same ids, and moves to another node if one does not respond.
 
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,17 +22,14 @@ const MESSAGE_BYTES_MAX: usize = 80 << 20;
 pub struct Caller {
     channels: Vec<(String, Channel)>,
     at: AtomicUsize,
-    /// How long one attempt may take.
+    /// The timeout of one attempt.
     pub attempt_within: Duration,
-    /// How long all attempts of a call may take.
+    /// The time limit for all attempts of a call.
     pub call_within: Duration,
 }
 
-/// A channel to one node that notices when the node is gone or stopped.
-///
-/// # Errors
-///
-/// When the endpoint is no URL.
+/// Creates a channel to one node, with keep-alives that detect a dead or stopped node. Fails if the endpoint is not a
+/// URL.
 pub fn channel(endpoint: &str) -> Result<Channel> {
     let endpoint = if endpoint.contains("://") { endpoint.to_owned() } else { format!("http://{endpoint}") };
     let endpoint = Endpoint::from_shared(endpoint.clone())
@@ -47,11 +44,7 @@ pub fn channel(endpoint: &str) -> Result<Channel> {
 }
 
 impl Caller {
-    /// For these endpoints; connects when first used.
-    ///
-    /// # Errors
-    ///
-    /// When one of them is no URL, or there is none.
+    /// Creates a caller that connects on first use. Fails if there is no endpoint, or one is not a URL.
     pub fn new(endpoints: &[String]) -> Result<Self> {
         if endpoints.is_empty() {
             return Err(Error::new("no endpoint"));
@@ -66,17 +59,14 @@ impl Caller {
         })
     }
 
-    /// The node that answered last.
+    /// Returns the channel that the next attempt will use.
     #[must_use]
     pub fn current(&self) -> Channel {
         self.channels[self.at.load(Ordering::Relaxed) % self.channels.len()].1.clone()
     }
 
-    /// Tries until something definite is said or time is up.
-    ///
-    /// # Errors
-    ///
-    /// The refusal; or the last problem, marked uncertain if any attempt may have had an effect.
+    /// Retries a call until it succeeds, is rejected for good, or runs out of time. In the last case it returns the
+    /// last error, marked as uncertain if any attempt may have had an effect.
     pub async fn call<T, F>(&self, attempt: impl Fn(Channel) -> F) -> Result<T, Problem>
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
@@ -104,9 +94,9 @@ impl Caller {
         }
     }
 
-    /// To the node a problem points at, or the next one.
+    /// Moves to the leader that the error names, or else to the next node.
     fn turn(&self, problem: &Problem) {
-        // Overload is no reason to burden another node: every node takes the call to the same leader.
+        // Another node would not help with these errors: every node forwards the call to the same leader.
         if matches!(problem.reason.as_str(), "OVERLOADED" | "DISK_LOW" | "CLOCK_HELD" | "MEMBERSHIP_BUSY") {
             return;
         }
@@ -125,7 +115,6 @@ fn strip(endpoint: &str) -> &str {
     endpoint.rsplit("://").next().unwrap_or(endpoint)
 }
 
-/// The scheduler service of a node.
 #[must_use]
 pub fn scheduler(channel: Channel) -> SchedulerServiceClient<Channel> {
     SchedulerServiceClient::new(channel)
@@ -133,7 +122,6 @@ pub fn scheduler(channel: Channel) -> SchedulerServiceClient<Channel> {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// The executor service of a node.
 #[must_use]
 pub fn executor(channel: Channel) -> ExecutorServiceClient<Channel> {
     ExecutorServiceClient::new(channel)
@@ -141,19 +129,16 @@ pub fn executor(channel: Channel) -> ExecutorServiceClient<Channel> {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// The topic service of a node.
 #[must_use]
 pub fn topics(channel: Channel) -> TopicServiceClient<Channel> {
     TopicServiceClient::new(channel)
 }
 
-/// The dead letters of a node.
 #[must_use]
 pub fn dead_letters(channel: Channel) -> DeadLetterServiceClient<Channel> {
     DeadLetterServiceClient::new(channel)
 }
 
-/// The cluster service of a node.
 #[must_use]
 pub fn cluster(channel: Channel) -> ClusterServiceClient<Channel> {
     ClusterServiceClient::new(channel)

@@ -1,20 +1,20 @@
-//! The one clock of a run: that of the machine, shared by every process on it.
+//! The machine's clock, which all processes of a run share, and conversions to the protocol's time types.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Microseconds since the Unix epoch.
+/// Returns the microseconds since the Unix epoch.
 #[must_use]
 pub fn now_us() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| i64::try_from(since.as_micros()).unwrap_or(i64::MAX))
 }
 
-/// Milliseconds since the Unix epoch.
+/// Returns the milliseconds since the Unix epoch.
 #[must_use]
 pub fn now_ms() -> i64 {
     now_us() / 1_000
 }
 
-/// As the protocol writes a moment.
+/// Converts milliseconds since the Unix epoch to the protocol's type.
 #[must_use]
 pub fn timestamp(ms: i64) -> prost_types::Timestamp {
     prost_types::Timestamp {
@@ -23,7 +23,7 @@ pub fn timestamp(ms: i64) -> prost_types::Timestamp {
     }
 }
 
-/// As the protocol writes a length of time.
+/// Converts a duration to the protocol's type.
 #[must_use]
 pub fn duration(length: std::time::Duration) -> prost_types::Duration {
     prost_types::Duration {

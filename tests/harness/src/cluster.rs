@@ -1,4 +1,5 @@
-//! A cluster of real `bosingakd` processes, on loopback or on hosts of their own, to be killed, stopped, continued and started again.
+//! A cluster of real `bosingakd` processes that a test can kill, pause, resume and restart. Nodes run on loopback, or
+//! each on its own [`Host`].
 
 mod node;
 mod signals;
@@ -17,7 +18,7 @@ use crate::proc_stat::Usage;
 use crate::process::{Process, Program};
 use crate::{Error, Result, binary};
 
-/// How long anything may take that a healthy cluster does at once.
+/// The timeout for anything that a healthy cluster does at once.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A cluster. Dropping it kills every process and removes the directory.
@@ -27,16 +28,13 @@ pub struct Cluster {
     options: Options,
     members: String,
     ports: Ports,
-    // Last: processes must be gone before their directory.
+    // Declared last, so that the processes are dropped before their directory.
     root: tempfile::TempDir,
 }
 
 impl Cluster {
-    /// Starts all nodes and waits until every partition has a leader all nodes agree on.
-    ///
-    /// # Errors
-    ///
-    /// When the binary is missing, a node exits, or the cluster is not ready within [`PATIENCE`].
+    /// Starts all nodes, and waits until they agree on a leader for every partition. Fails if the binary is missing, a
+    /// node exits, or this takes longer than [`PATIENCE`].
     pub async fn start(options: Options) -> Result<Self> {
         let mut cluster = Self::prepare(options)?;
         for id in cluster.ids() {
@@ -46,11 +44,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Everything but the processes.
-    ///
-    /// # Errors
-    ///
-    /// When there is no port or no place for the directory.
+    /// Reserves ports and creates directories, but starts no process.
     pub fn prepare(options: Options) -> Result<Self> {
         let mut builder = tempfile::Builder::new();
         builder.prefix("bosingak-");
@@ -81,11 +75,7 @@ impl Cluster {
         Ok(id)
     }
 
-    /// Starts one more node, empty and waiting to be added; returns its number.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be started or does not answer.
+    /// Starts one more node, which is empty and waits to be added to the cluster. Returns its id once it responds.
     pub async fn start_joiner(&mut self) -> Result<u64> {
         let id = self.place()?;
         self.spawn_as(id, "join = true")?;
@@ -94,10 +84,6 @@ impl Cluster {
     }
 
     /// Like [`Self::start_joiner`], with another build of the server.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be started or does not answer.
     pub async fn start_joiner_build(&mut self, server: &str) -> Result<u64> {
         let kept = std::mem::replace(&mut self.options.server, server.to_owned());
         let started = self.start_joiner().await;
@@ -105,22 +91,14 @@ impl Cluster {
         started
     }
 
-    /// Starts the process of a node, and does not wait.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be started.
+    /// Starts the process of a node, without waiting for it.
     pub fn spawn(&mut self, id: u64) -> Result<()> {
-        // Members are read only while the directory is empty; whoever joined has its own from then on.
+        // A node reads these settings only while its data directory is empty. Later it uses the stored membership.
         let membership = if id <= self.options.nodes { self.members.clone() } else { "join = true".into() };
         self.spawn_as(id, &membership)
     }
 
-    /// Like [`Self::spawn`], with further settings of this start of this node.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be started.
+    /// Like [`Self::spawn`], with additional settings for this start only.
     pub fn spawn_set(&mut self, id: u64, settings: &[(&str, &str)]) -> Result<()> {
         let kept = self.options.settings.len();
         self.options.settings.extend(settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
@@ -129,11 +107,7 @@ impl Cluster {
         spawned
     }
 
-    /// Like [`Self::spawn`], with another build of the server: the binary of that name.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be started.
+    /// Like [`Self::spawn`], with another build of the server. `server` is the name of its binary.
     pub fn spawn_build(&mut self, id: u64, server: &str) -> Result<()> {
         let kept = std::mem::replace(&mut self.options.server, server.to_owned());
         let spawned = self.spawn(id);
@@ -148,11 +122,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a node with another configuration file, and returns the process to whoever asks what comes of it.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be started.
+    /// Starts a node with another configuration file. The caller owns the process, and can check how it exits.
     pub fn spawn_with(&self, id: u64, config: &str) -> Result<Process> {
         Process::start(self.program(id, config)?)
     }
@@ -176,7 +146,7 @@ impl Cluster {
         })
     }
 
-    /// The configuration file of a node.
+    /// Returns the text of a node's configuration file.
     #[must_use]
     pub fn config(&self, id: u64, membership: &str) -> String {
         let node = self.node(id);
@@ -189,7 +159,7 @@ impl Cluster {
         set("listen", format!("client = \"{}\"", node.client));
         set("listen", format!("peers = \"{}\"", node.peers));
         set("listen", format!("admin = \"{}\"", node.admin));
-        // Beyond loopback a new cluster has to say that it is open on purpose.
+        // A new cluster that listens beyond loopback must turn off TLS and authentication explicitly.
         let has = |prefix| self.options.settings.iter().any(|(key, _)| key.starts_with(prefix));
         if !node.client.ip().is_loopback() {
             if !has("tls.") {
@@ -210,50 +180,40 @@ impl Cluster {
         text
     }
 
-    /// The `members = […]` line all first members share.
+    /// Returns the `members = […]` line of the initial members.
     #[must_use]
     pub fn members(&self) -> &str {
         &self.members
     }
 
-    /// A caller to all nodes.
-    ///
-    /// # Errors
-    ///
-    /// Never for our own addresses.
+    /// Returns a caller for all nodes.
     pub fn caller(&self) -> Result<Caller> {
         Caller::new(&self.endpoints())
     }
 
-    /// Client endpoints of all nodes, running or not.
+    /// Returns the client endpoints of all nodes, running or not.
     #[must_use]
     pub fn endpoints(&self) -> Vec<String> {
         self.nodes.iter().map(Node::endpoint).collect()
     }
 
-    /// All nodes.
     #[must_use]
     pub fn nodes(&self) -> &[Node] {
         &self.nodes
     }
 
-    /// Numbers of all nodes.
     #[must_use]
     pub fn ids(&self) -> Vec<u64> {
         self.nodes.iter().map(|node| node.id).collect()
     }
 
-    /// The directory that holds everything.
+    /// Returns the directory that holds the files of all nodes.
     #[must_use]
     pub fn root(&self) -> &Path {
         self.root.path()
     }
 
-    /// One node.
-    ///
-    /// # Panics
-    ///
-    /// If there is no such node.
+    /// Returns a node. Panics if the id is unknown.
     #[must_use]
     pub fn node(&self, id: u64) -> &Node {
         self.nodes.iter().find(|node| node.id == id).unwrap_or_else(|| panic!("no node {id}"))
@@ -267,7 +227,7 @@ impl Cluster {
         self.nodes.iter().filter(|node| node.process.is_some())
     }
 
-    /// What all processes have used: sums, and the largest resident set of one.
+    /// Returns the total CPU time of the running nodes, and the largest resident set of any one of them.
     #[must_use]
     pub fn usage(&self) -> Usage {
         self.running().map(Node::usage).fold(Usage::default(), |sum, one| Usage {
@@ -277,7 +237,7 @@ impl Cluster {
         })
     }
 
-    /// The ends of all logs.
+    /// Returns the last lines of every node's log.
     #[must_use]
     pub fn logs(&self, lines: usize) -> String {
         self.nodes
@@ -295,7 +255,7 @@ impl Drop for Cluster {
         if std::thread::panicking() {
             eprintln!("{}", self.logs(40));
         }
-        // All at once, then each waited for by its own drop.
+        // Signal all processes first. Dropping each one then waits for it.
         for id in self.ids() {
             drop(self.signal(id, if crate::process::is_profiled() { libc::SIGTERM } else { libc::SIGKILL }));
         }

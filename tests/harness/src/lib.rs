@@ -1,7 +1,19 @@
-//! Real processes for end-to-end tests and load runs.
+//! Starts and controls real processes for end-to-end tests, load tests and demos.
 //!
-//! Speaks the public protocol only, and not through our own client, so that a mistake there cannot hide one in the
-//! server. Nothing started here outlives the process that started it.
+//! # Invariants
+//!
+//! - The harness uses only the public protocol, and not the project's client library. A bug in that library therefore
+//!   cannot hide a bug in the server.
+//! - No process that is started here outlives its parent.
+//!
+//! # Modules, in reading order
+//!
+//! - [`cluster`]: a cluster of `bosingakd` processes. `secure` adds TLS to it.
+//! - [`process`], [`binary`], [`ports`]: child processes, their binaries and their ports.
+//! - [`caller`], [`call`]: calls with retries, and their errors.
+//! - [`worker`]: a scripted executor.
+//! - [`record`]: records calls and deliveries for the checkers.
+//! - [`wait`], [`clock`], [`route`], [`proc_stat`]: polling, time, the partition of an id, and resource usage.
 
 pub mod binary;
 pub mod call;
@@ -19,13 +31,12 @@ pub mod worker;
 
 pub use cluster::{Cluster, Node};
 
-/// What went wrong around a run: a process, a port, a deadline.
+/// A failure of the test setup, such as a process that does not start, a lack of ports, or a timeout.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(pub String);
 
 impl Error {
-    /// From a text.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
@@ -37,5 +48,4 @@ impl From<std::io::Error> for Error {
     }
 }
 
-/// Of everything here.
 pub type Result<T, E = Error> = std::result::Result<T, E>;

@@ -1,8 +1,8 @@
-//! Ports that stay ours across restarts of a node.
+//! Reserves ports that stay the same across restarts of a node.
 //!
-//! Members must know each other's addresses before they start, and keep them when they are killed; so a port cannot
-//! be left to the system. A block of ports belongs to whoever holds the lock of its file, below the range the system
-//! hands out to connections.
+//! Members must know each other's addresses before they start, and keep them when they are killed, so the system cannot
+//! choose the ports. A block of ports belongs to the process that holds the lock on its file. All blocks are below the
+//! range of ephemeral ports.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -12,7 +12,7 @@ use crate::{Error, Result};
 const FIRST: u16 = 12_000;
 const BLOCKS: u16 = 800;
 
-/// Ports of one block: enough for eight nodes.
+/// The number of ports in a block, which is enough for eight nodes.
 pub const BLOCK: u16 = 24;
 
 /// A locked block of loopback ports.
@@ -20,16 +20,12 @@ pub const BLOCK: u16 = 24;
 pub struct Ports {
     first: u16,
     used: u16,
-    // Unlocked when closed, by the system if need be.
+    // Closing the file releases the lock. The system does that if the process dies.
     _lock: File,
 }
 
 impl Ports {
-    /// Takes a block nobody uses.
-    ///
-    /// # Errors
-    ///
-    /// When there is none, or no directory for the locks.
+    /// Reserves an unused block.
     pub fn reserve() -> Result<Self> {
         let directory = std::env::temp_dir().join("bosingak-ports");
         fs::create_dir_all(&directory)?;
@@ -49,11 +45,7 @@ impl Ports {
         Err(Error::new("no block of free loopback ports"))
     }
 
-    /// The next port of the block, always the same for the same call.
-    ///
-    /// # Errors
-    ///
-    /// When the block is used up.
+    /// Returns the next port of the block. Fails if the block is used up.
     pub fn take(&mut self) -> Result<SocketAddr> {
         if self.used == BLOCK {
             return Err(Error::new("too many nodes for one block of ports"));
@@ -71,7 +63,6 @@ fn is_free(port: u16) -> bool {
 mod tests {
     use super::*;
 
-    /// Red when a locked block is handed out again.
     #[test]
     fn blocks_do_not_overlap() {
         let mut one = Ports::reserve().unwrap();

@@ -1,4 +1,4 @@
-//! What a process has used, as /proc says; and what its disk is.
+//! Reads the resource usage of processes from /proc, and measures disks.
 
 use std::collections::HashSet;
 use std::fs;
@@ -9,50 +9,46 @@ use std::time::{Duration, Instant};
 /// Resources of one process since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Usage {
-    /// Largest resident set so far.
+    /// The peak resident set size.
     pub rss_bytes_max: u64,
-    /// Resident set now.
+    /// The current resident set size.
     pub rss_bytes: u64,
-    /// Processor time in user and kernel.
+    /// User and system CPU time, in seconds.
     pub cpu_s: f64,
 }
 
-/// What `pid` has used; zeros when it is gone.
+/// Returns the usage of a process, or zeros if it no longer exists.
 #[must_use]
 pub fn usage(pid: u32) -> Usage {
     let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
     let status = read("status");
     let stat = read("stat");
-    // The name in brackets may hold spaces; times follow it.
+    // The process name in parentheses may contain spaces. The times come after it.
     let fields: Vec<&str> = stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace().collect();
     let ticks = |at: usize| fields.get(at).and_then(|field| field.parse::<f64>().ok()).unwrap_or(0.0);
     Usage {
         rss_bytes_max: number(&status, "VmHWM:") * 1_024,
         rss_bytes: number(&status, "VmRSS:") * 1_024,
-        // USER_HZ is 100 on every Linux we run on.
+        // USER_HZ is 100 on all supported Linux systems.
         cpu_s: (ticks(11) + ticks(12)) / 100.0,
     }
 }
 
-/// Processor time of everybody on the machine since it started, in user and kernel; zero when the system does not say.
+/// Returns the CPU time of the whole machine since boot, or zero if it is not available.
 #[must_use]
 pub fn machine_cpu_s() -> f64 {
     let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
     let fields = stat.lines().next().unwrap_or_default().split_whitespace().skip(1);
-    // user, nice, system, idle, iowait, irq, softirq; what guests take is counted in the first.
+    // The fields are user, nice, system, idle, iowait, irq and softirq. Guest time is included in user.
     let ticks = fields.take(7).enumerate().filter(|(at, _)| !matches!(at, 3 | 4));
     ticks.filter_map(|(_, ticks)| ticks.parse::<f64>().ok()).sum::<f64>() / 100.0
 }
 
-/// Whether every thread of `pid` stands still, as after SIGSTOP.
-///
-/// # Errors
-///
-/// When there is no such process.
+/// Returns whether every thread of a process is stopped, as after SIGSTOP. Fails if there is no such process.
 pub fn stands_still(pid: u32) -> crate::Result<bool> {
     let threads = fs::read_dir(format!("/proc/{pid}/task"))?;
     let state = |stat: &str| stat.rsplit_once(')').and_then(|(_, rest)| rest.trim_start().chars().next());
-    // A thread that has ended since runs no more.
+    // Ignore threads that have exited in the meantime.
     let stats = threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("stat")).ok());
     Ok(stats.into_iter().all(|stat| state(&stat) == Some('T')))
 }
@@ -65,26 +61,26 @@ fn number(text: &str, label: &str) -> u64 {
         .unwrap_or(0)
 }
 
-/// Bytes the disk below a directory has written since the machine started, by whoever; 0 when the system does not say.
+/// Returns the bytes that all processes have written to a directory's disk since boot, or 0 if that is not available.
 ///
-/// What /proc counts per process will not do: it takes a whole folio of the page cache, up to megabytes, for every small
-/// append to one.
+/// The per-process counter in /proc is not usable: for every small append it counts a whole folio of the page cache,
+/// which can be megabytes.
 #[must_use]
 pub fn disk_written_bytes(directory: &Path) -> u64 {
     let Ok(metadata) = fs::metadata(directory) else { return 0 };
     let device = metadata.dev();
     let place = format!("/sys/dev/block/{}:{}/stat", libc::major(device), libc::minor(device));
     let stat = fs::read_to_string(place).unwrap_or_default();
-    // Sectors of 512 bytes, whatever the disk's own are.
+    // The unit is always 512 bytes, whatever the disk's sector size is.
     stat.split_whitespace().nth(6).and_then(|sectors| sectors.parse::<u64>().ok()).unwrap_or(0) * 512
 }
 
-/// Bytes that the files below a directory take on its disk, each once however many names it has.
+/// Returns the disk space used by the files below a directory. Hard links count once.
 #[must_use]
 pub fn used_bytes(directory: &Path) -> u64 {
     let (mut bytes, mut seen, mut places) = (0, HashSet::new(), vec![directory.to_path_buf()]);
     while let Some(place) = places.pop() {
-        // Whatever is taken away while we look does not count.
+        // Ignore files that are removed during the walk.
         for entry in fs::read_dir(&place).into_iter().flatten().flatten() {
             let Ok(metadata) = entry.metadata() else { continue };
             if metadata.is_dir() {
@@ -97,7 +93,7 @@ pub fn used_bytes(directory: &Path) -> u64 {
     bytes
 }
 
-/// The file system a directory lies on, as /proc/mounts names it.
+/// Returns the type of a directory's file system, as /proc/mounts names it.
 #[must_use]
 pub fn file_system(directory: &Path) -> String {
     let directory = directory.canonicalize().unwrap_or_else(|_| directory.to_path_buf());
@@ -113,11 +109,7 @@ pub fn file_system(directory: &Path) -> String {
         .map_or_else(|| "unknown".to_owned(), |(_, kind)| kind.to_owned())
 }
 
-/// Median time of `fdatasync` after 4 KiB appended, over 100 of them.
-///
-/// # Errors
-///
-/// When the directory cannot be written.
+/// Returns the median duration of `fdatasync` over 100 appends of 4 KiB.
 pub fn sync_p50(directory: &Path) -> std::io::Result<Duration> {
     use std::io::Write;
     let mut file = tempfile::tempfile_in(directory)?;
@@ -136,7 +128,7 @@ pub fn sync_p50(directory: &Path) -> std::io::Result<Duration> {
 mod tests {
     use super::*;
 
-    /// Red when a column of /proc is taken for another.
+    /// Fails if the wrong column of /proc is read.
     #[test]
     fn we_use_memory_and_time() {
         let usage = usage(std::process::id());
@@ -151,7 +143,7 @@ mod tests {
         assert!(before == 0 || written >= 100 * 4_096, "{written}");
     }
 
-    /// Turns red when a file with two names counts twice, or one in a directory below does not count.
+    /// Fails if a hard link counts twice, or a file in a subdirectory does not count.
     #[test]
     fn files_take_their_bytes_once() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Child processes that die with us, whatever happens to us.
+//! Child processes that are killed when this process ends, however it ends.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -21,29 +21,23 @@ pub struct Process {
     exited: Option<ExitStatus>,
 }
 
-/// What to start.
+/// A program to start.
 #[derive(Clone, Debug)]
 pub struct Program {
-    /// For messages.
+    /// The name in error messages.
     pub name: String,
-    /// Path of the binary.
     pub binary: PathBuf,
-    /// Its arguments.
     pub arguments: Vec<OsString>,
-    /// Added to our own environment.
+    /// Additional environment variables.
     pub environment: Vec<(String, String)>,
-    /// Where standard error goes, and standard output unless piped; appended to.
+    /// The file to which standard error is appended, and standard output too unless it is piped.
     pub log: PathBuf,
-    /// Pipe standard input and output to us.
+    /// Whether to pipe standard input and output to this process.
     pub piped: bool,
 }
 
 impl Process {
-    /// Starts it.
-    ///
-    /// # Errors
-    ///
-    /// When the binary cannot be started or the log not opened.
+    /// Starts a program.
     pub fn start(program: Program) -> Result<Self> {
         let log = File::options().create(true).append(true).open(&program.log)?;
         let mut command = Command::new(&program.binary);
@@ -61,22 +55,17 @@ impl Process {
         Ok(Self { child, name: program.name, log: program.log, exited: None })
     }
 
-    /// Process id.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// The pipes of a piped program, once.
+    /// Takes the pipes of a piped program. Later calls return `None`.
     pub fn pipes(&mut self) -> Option<(ChildStdin, ChildStdout)> {
         Some((self.child.stdin.take()?, self.child.stdout.take()?))
     }
 
-    /// Whether and how it has exited.
-    ///
-    /// # Errors
-    ///
-    /// When the system does not say.
+    /// Returns the exit status, or `None` if the process is still running.
     pub fn exited(&mut self) -> Result<Option<ExitStatus>> {
         if self.exited.is_none() {
             self.exited = self.child.try_wait()?;
@@ -87,11 +76,7 @@ impl Process {
         Ok(self.exited)
     }
 
-    /// Sends a signal; to a process that has exited, nothing is sent.
-    ///
-    /// # Errors
-    ///
-    /// When the system refuses.
+    /// Sends a signal, unless the process has exited.
     pub fn signal(&mut self, signal: i32) -> Result<()> {
         if self.exited()?.is_some() {
             return Ok(());
@@ -108,14 +93,10 @@ impl Process {
         Err(Error(format!("signal {signal} to {}: {}", self.name, std::io::Error::last_os_error())))
     }
 
-    /// SIGKILL, and waits until it is gone.
-    ///
-    /// # Errors
-    ///
-    /// When the system does not let us wait.
+    /// Sends SIGKILL, and waits until the process has exited.
     pub fn kill(&mut self) -> Result<()> {
         if self.exited.is_none() {
-            // Also ends a stopped process.
+            // This also kills a stopped process.
             drop(self.child.kill());
             self.exited = Some(self.child.wait()?);
             started().remove(&self.child.id());
@@ -123,11 +104,7 @@ impl Process {
         Ok(())
     }
 
-    /// SIGTERM, and waits until it is gone; SIGKILL after `within`.
-    ///
-    /// # Errors
-    ///
-    /// When it had to be killed.
+    /// Sends SIGTERM, and waits until the process has exited. After `within`, kills it and fails.
     pub fn terminate(&mut self, within: Duration) -> Result<ExitStatus> {
         self.signal(libc::SIGTERM)?;
         let deadline = Instant::now() + within;
@@ -143,7 +120,7 @@ impl Process {
         }
     }
 
-    /// The last lines it logged.
+    /// Returns the last lines of its log.
     #[must_use]
     pub fn log_tail(&self, lines: usize) -> String {
         tail(&self.log, lines)
@@ -159,12 +136,13 @@ impl Drop for Process {
     }
 }
 
-/// Whether the programs were built for a profile, or for coverage. Those write their counters only when they exit, so they are not killed.
+/// Returns whether the programs were built for profiling or coverage. Such builds write their counters on exit, so they
+/// must not be killed.
 pub(crate) fn is_profiled() -> bool {
     std::env::var_os("LLVM_PROFILE_FILE").is_some()
 }
 
-/// Names of the processes that were started here and are not known to have ended, in the order of their ids.
+/// Returns the names of the children that are not known to have exited, in order of process id.
 #[must_use]
 pub fn running() -> Vec<String> {
     started().values().cloned().collect()
@@ -175,7 +153,7 @@ fn started() -> MutexGuard<'static, BTreeMap<u32, String>> {
     STARTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The last lines of a file; empty when it cannot be read.
+/// Returns the last lines of a file, or an empty string if it cannot be read.
 #[must_use]
 pub fn tail(file: &Path, lines: usize) -> String {
     let text = std::fs::read(file).unwrap_or_default();
@@ -186,10 +164,10 @@ pub fn tail(file: &Path, lines: usize) -> String {
 
 type Job = (Command, mpsc::Sender<std::io::Result<Child>>);
 
-/// Starts a command whose process is killed by the system when we die.
+/// Starts a command whose process the kernel kills when this process dies.
 ///
-/// The death signal is sent when the *thread* that started the child ends, so all children come from one thread that
-/// never does.
+/// The death signal is sent when the *thread* that started the child ends. All children are therefore started from one
+/// thread that never ends.
 fn spawn(mut command: Command) -> std::io::Result<Child> {
     static SPAWNER: OnceLock<mpsc::Sender<Job>> = OnceLock::new();
     let parent = std::process::id();
@@ -244,7 +222,7 @@ mod tests {
         Path::new(&format!("/proc/{pid}")).exists()
     }
 
-    /// Red when dropping does not kill, or does not wait.
+    /// Fails if dropping does not kill the process, or does not wait for it.
     #[test]
     fn nothing_is_left_after_a_drop_or_a_panic() {
         let directory = tempfile::tempdir().unwrap();
@@ -264,7 +242,6 @@ mod tests {
         assert!(!is_there(pid));
     }
 
-    /// Red when a stopped process cannot be killed.
     #[test]
     fn a_stopped_process_is_killed() {
         let directory = tempfile::tempdir().unwrap();
@@ -272,7 +249,7 @@ mod tests {
         process.signal(libc::SIGSTOP).unwrap();
         process.kill().unwrap();
         assert!(!is_there(process.pid()));
-        // To nobody.
+        // Signalling a process that has exited does nothing.
         process.signal(libc::SIGCONT).unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! Calls that are recorded with their times and outcomes, for the checkers.
+//! Records calls with their times and outcomes, for the checkers.
 
 use std::sync::{Arc, Mutex};
 
@@ -22,13 +22,13 @@ impl Recorder {
         self.lock().push(event);
     }
 
-    /// The history so far.
+    /// Returns a copy of the history so far.
     #[must_use]
     pub fn history(&self) -> History {
         self.lock().clone()
     }
 
-    /// Looks at the history so far.
+    /// Calls `look` with the history so far, without copying it.
     pub fn look<T>(&self, look: impl FnOnce(&History) -> T) -> T {
         look(&self.lock())
     }
@@ -58,23 +58,17 @@ impl Sink for Recorder {
     }
 }
 
-/// One sequential caller.
+/// A client that makes one call at a time, and records each. Its methods fail as [`Caller::call`] does.
 #[derive(Debug)]
 pub struct Session<'a> {
-    /// How calls are made.
     pub caller: &'a Caller,
-    /// Where they are recorded.
     pub recorder: &'a Recorder,
-    /// Number of the caller.
+    /// The client's id in the history.
     pub client: u64,
 }
 
 impl Session<'_> {
-    /// Schedules.
-    ///
-    /// # Errors
-    ///
-    /// As [`Caller::call`].
+    /// Schedules a trigger.
     pub async fn schedule(&self, request: v1::ScheduleRequest) -> Result<v1::ScheduleResponse, Problem> {
         let due_ms = match request.when.as_ref().and_then(|when| when.when.as_ref()) {
             Some(v1::when::When::At(at)) => Some(convert::millis(Some(at))),
@@ -100,11 +94,7 @@ impl Session<'_> {
         answer
     }
 
-    /// Cancels whatever generation there is.
-    ///
-    /// # Errors
-    ///
-    /// As [`Caller::call`].
+    /// Cancels a trigger, whatever its generation is.
     pub async fn cancel(&self, namespace: &str, id: &str) -> Result<v1::CancelResponse, Problem> {
         let request = v1::CancelRequest {
             namespace: namespace.to_owned(),
@@ -128,11 +118,7 @@ impl Session<'_> {
         answer
     }
 
-    /// Moves to another due time.
-    ///
-    /// # Errors
-    ///
-    /// As [`Caller::call`].
+    /// Changes a trigger's due time.
     pub async fn reschedule(
         &self,
         namespace: &str,
@@ -165,11 +151,7 @@ impl Session<'_> {
         answer
     }
 
-    /// Reads.
-    ///
-    /// # Errors
-    ///
-    /// As [`Caller::call`].
+    /// Reads a trigger.
     pub async fn get(&self, namespace: &str, id: &str) -> Result<v1::Trigger, Problem> {
         let invoked_us = clock::now_us();
         let answer = get(self.caller, namespace, id).await;
@@ -198,13 +180,14 @@ impl Session<'_> {
     }
 }
 
-/// A moment, as a request names it.
+/// Converts an absolute due time to the protocol's type.
 #[must_use]
 pub fn at(due_ms: i64) -> v1::When {
     v1::When { when: Some(v1::when::When::At(clock::timestamp(due_ms))) }
 }
 
-/// A plain request for the default namespace. Payload and labels follow from the id, so that those of another trigger are noticed.
+/// Builds a simple request for the default namespace. Payload and labels contain the id, so that a mix-up with another
+/// trigger is detected.
 #[must_use]
 pub fn request(id: impl Into<String>, topic: &str, due_ms: i64) -> v1::ScheduleRequest {
     let id = id.into();
@@ -219,11 +202,7 @@ pub fn request(id: impl Into<String>, topic: &str, due_ms: i64) -> v1::ScheduleR
     }
 }
 
-/// Reads a trigger, not recorded.
-///
-/// # Errors
-///
-/// As [`Caller::call`].
+/// Reads a trigger without recording the call.
 pub async fn get(caller: &Caller, namespace: &str, id: &str) -> Result<v1::Trigger, Problem> {
     let request = v1::GetRequest { namespace: namespace.to_owned(), id: id.to_owned() };
     let answer = caller
@@ -235,11 +214,7 @@ pub async fn get(caller: &Caller, namespace: &str, id: &str) -> Result<v1::Trigg
     Ok(answer.trigger.unwrap_or_default())
 }
 
-/// Reads every trigger the history knows of, and records what is there.
-///
-/// # Errors
-///
-/// The first read that got no answer.
+/// Reads every trigger in the history, and records its final state. Stops at the first read that fails.
 pub async fn final_reads(caller: &Caller, recorder: &Recorder) -> Result<(), Problem> {
     let keys: std::collections::BTreeSet<Key> =
         recorder.look(|history| history.operations.iter().map(|operation| operation.trigger.clone()).collect());
@@ -258,7 +233,7 @@ pub async fn final_reads(caller: &Caller, recorder: &Recorder) -> Result<(), Pro
     Ok(())
 }
 
-/// Whether every trigger whose schedule was acknowledged has ended, by what executors were told.
+/// Counts the acknowledged schedule calls for whose trigger no executor has received a receipt of completion.
 #[must_use]
 pub fn unfinished(history: &History) -> usize {
     let done: std::collections::BTreeSet<&Key> = history

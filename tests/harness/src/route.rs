@@ -1,8 +1,9 @@
-//! Which partition an id lives in, written from the protocol once more: the tests compare it with receipts.
+//! Computes the partition of an id. This is an independent implementation of the protocol's rule, which tests compare
+//! with receipts.
 
 use sha2::{Digest, Sha256};
 
-/// The partition of an id among `partitions`.
+/// Returns the partition of an id in a cluster with this many partitions.
 #[must_use]
 pub fn partition(namespace: &str, id: &str, partitions: u32) -> u32 {
     let tag = id

@@ -1,4 +1,4 @@
-//! TLS for load runs, which have one cluster in a process.
+//! TLS for load tests, which use one cluster per process.
 
 use std::io;
 use std::sync::OnceLock;
@@ -16,11 +16,8 @@ use crate::{Error, Result};
 static CONNECTOR: OnceLock<Connector> = OnceLock::new();
 
 impl Cluster {
-    /// Like [`Self::start`], with nodes that accept only TLS. From now on every channel of this process uses TLS and trusts their CA.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::start`], and when this process has started such a cluster before.
+    /// Like [`Self::start`], with nodes that accept only TLS. From now on, every channel of this process uses TLS and
+    /// trusts their CA. A second call in the same process fails.
     pub async fn start_with_tls(options: Options) -> Result<Self> {
         let settings = TLS_FILES.into_iter().chain([("tls.mode", "on")]);
         let mut cluster =
@@ -34,7 +31,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Puts certificates beside the configuration of each node.
+    /// Writes certificates next to the configuration of each node.
     fn certify(&self) -> Result<Connector, tls::Error> {
         let mut folder = Folder::open(self.root(), SystemTime::now())?;
         for node in self.nodes() {

@@ -1,4 +1,4 @@
-//! Waiting for conditions, never for time.
+//! Waits for a condition, so that tests need no fixed sleeps.
 
 use std::fmt::Debug;
 use std::future::Future;
@@ -6,14 +6,11 @@ use std::time::{Duration, Instant};
 
 use crate::{Error, Result};
 
-/// Between two looks.
+/// The polling interval.
 const PAUSE: Duration = Duration::from_millis(15);
 
-/// Looks until `condition` has an answer.
-///
-/// # Errors
-///
-/// When it has none after `within`; the error says what was waited for and what was seen last.
+/// Polls `condition` until it returns `Ok`. After `within`, fails with an error that contains `what` and the last
+/// `Err`.
 pub async fn until<T, S, F>(what: &str, within: Duration, mut condition: impl FnMut() -> F) -> Result<T>
 where
     S: Debug,

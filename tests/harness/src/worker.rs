@@ -1,7 +1,7 @@
-//! An executor that does as a script says, and tells a sink what it saw.
+//! An executor that follows a script, and reports what it sees to a sink.
 //!
-//! It follows the leaders, keeps what it holds across streams, and repeats reports until they are answered. A stream
-//! it has left for a newer leader's is read on to its end, so that whatever an old leader still sends is seen.
+//! It follows leader changes, keeps its leases across streams, and retries reports until they are answered. After it
+//! moves to a new leader, it keeps reading the old stream, so that anything the old leader still sends is recorded.
 
 mod session;
 
@@ -18,71 +18,61 @@ use tonic::transport::Channel;
 use crate::caller::{self, Caller};
 use crate::{Result, wait};
 
-/// What to do with a delivery.
+/// The action for a delivery.
 #[derive(Clone, Debug)]
 pub enum Act {
     /// Report success at once.
     Succeed,
-    /// Report a failure that may be retried, after this long if given.
+    /// Report a retryable failure, with an optional retry delay.
     Retry(Option<Duration>),
-    /// Report a failure for good.
+    /// Report a permanent failure.
     Fail,
     /// Keep it, and report nothing until [`Worker::finish`].
     Hold,
 }
 
-/// Decides about every delivery.
+/// A function that chooses the action for each delivery.
 pub type Script = Arc<dyn Fn(&v1::Delivery) -> Act + Send + Sync>;
 
-/// A report as it was made.
+/// A reported outcome, with the identity of its trigger and delivery.
 #[derive(Clone, Debug)]
 pub struct Reported {
-    /// Of the trigger.
     pub namespace: String,
-    /// Of the trigger.
     pub id: String,
-    /// Of the delivery.
     pub generation: u64,
-    /// Of the delivery.
     pub token: Option<v1::FencingToken>,
-    /// Of the delivery.
     pub attempt: u32,
-    /// Of the delivery.
     pub partition: u32,
-    /// What was said.
     pub report: Report,
-    /// Term of the leader whose stream brought the answer.
+    /// The term of the leader whose stream carried the response.
     pub stream_term: u64,
 }
 
-/// Is told what an executor sees.
+/// An observer of an executor.
 pub trait Sink: Send + Sync {
-    /// A delivery was read.
+    /// Called when a delivery is received.
     fn delivered(&self, executor: &str, delivery: &v1::Delivery, received_us: i64);
-    /// A report was answered, or is to be repeated (verdict ERROR).
+    /// Called when a report gets its verdict. After the verdict ERROR, the report is retried.
     fn answered(&self, executor: &str, reported: &Reported, result: &v1::OutcomeResult, answered_us: i64);
-    /// A hello with `held` leases was welcomed, `adopted` of them were adopted.
+    /// Called when a leader accepts a stream. The executor presented `held` leases, and the leader adopted `adopted` of
+    /// them.
     fn welcomed(&self, executor: &str, partition: u32, held: usize, adopted: usize) {
         let _ = (executor, partition, held, adopted);
     }
 }
 
-/// Who it is and what it asks for.
+/// The configuration of a [`Worker`].
 #[derive(Clone)]
 pub struct Setup {
-    /// Stable name.
+    /// The executor's name, which stays the same across streams.
     pub name: String,
-    /// Tenant.
     pub namespace: String,
-    /// Topics it works on.
     pub topics: Vec<String>,
-    /// Deliveries it may hold at once, per partition.
+    /// The maximum number of deliveries in flight, per partition.
     pub max_in_flight: u32,
     /// Client endpoints of the cluster.
     pub endpoints: Vec<String>,
-    /// What to do with deliveries.
     pub script: Script,
-    /// Who is told.
     pub sink: Arc<dyn Sink>,
 }
 
@@ -92,7 +82,7 @@ impl std::fmt::Debug for Setup {
     }
 }
 
-/// Who leads a partition, as far as anybody said.
+/// The latest known leader of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Leader {
     pub(crate) term: u64,
@@ -106,7 +96,7 @@ pub(crate) enum Order {
     Drain,
 }
 
-/// A running executor. Dropping it is its death: connections break, leases are left to run out.
+/// A running executor. Dropping it simulates a crash: its connections break, and its leases are left to expire.
 #[derive(Debug)]
 pub struct Worker {
     orders: Vec<mpsc::UnboundedSender<Order>>,
@@ -115,22 +105,14 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Starts it, and waits until it has a stream at every partition's leader.
-    ///
-    /// # Errors
-    ///
-    /// When that takes longer than 20 s.
+    /// Starts the executor, and waits up to 20 s until it has a stream to every partition's leader.
     pub async fn start(setup: Setup) -> Result<Self> {
         let worker = Self::begin(setup).await?;
         worker.connected(Duration::from_secs(20)).await?;
         Ok(worker)
     }
 
-    /// Starts it, and waits only until somebody says which partitions there are.
-    ///
-    /// # Errors
-    ///
-    /// When nobody does within 20 s.
+    /// Starts the executor, and waits only until a node has listed the partitions, for up to 20 s.
     pub async fn begin(setup: Setup) -> Result<Self> {
         let setup = Arc::new(setup);
         let caller = Caller::new(&setup.endpoints)?;
@@ -167,11 +149,7 @@ impl Worker {
         Ok(Self { orders, connected, tasks })
     }
 
-    /// Waits until it has a stream at every partition's leader.
-    ///
-    /// # Errors
-    ///
-    /// When that takes longer than `within`.
+    /// Waits until the executor has a stream to every partition's leader.
     pub async fn connected(&self, within: Duration) -> Result<()> {
         wait::until("stream at every leader", within, || async {
             let missing: Vec<usize> = (0..self.connected.len()).filter(|at| !*self.connected[*at].borrow()).collect();
@@ -180,14 +158,14 @@ impl Worker {
         .await
     }
 
-    /// Ends what is held under this id.
+    /// Reports an outcome for the held deliveries of this trigger.
     pub fn finish(&self, id: &str, act: Act) {
         for order in &self.orders {
             drop(order.send(Order::Finish { id: id.to_owned(), act: act.clone() }));
         }
     }
 
-    /// Asks for no more deliveries.
+    /// Asks the leaders to stop sending deliveries.
     pub fn drain(&self) {
         for order in &self.orders {
             drop(order.send(Order::Drain));
@@ -218,7 +196,7 @@ async fn ask(channel: Channel) -> Result<Leaders, String> {
         .collect())
 }
 
-/// Asks all nodes who leads, now and then, at once when kicked; the highest term is right.
+/// Polls all nodes for the leaders, periodically and whenever `kick` is notified. The highest term wins.
 async fn follow(endpoints: Vec<String>, publish: watch::Sender<Leaders>, kick: Arc<Notify>) {
     let channels: Vec<Channel> = endpoints.iter().filter_map(|endpoint| caller::channel(endpoint).ok()).collect();
     loop {
@@ -234,7 +212,7 @@ async fn follow(endpoints: Vec<String>, publish: watch::Sender<Leaders>, kick: A
             }
             changed
         });
-        // A kick means that somebody has no stream: soon, but not in a busy loop.
+        // A kick means that a partition has no stream. Poll again soon, but not in a busy loop.
         drop(tokio::time::timeout(Duration::from_millis(250), kick.notified()).await);
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

@@ -1,4 +1,4 @@
-//! One node: what it is to be, where it lives, and its process.
+//! The options of a cluster, and the addresses, directories and process of one node.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
@@ -7,22 +7,20 @@ use std::path::PathBuf;
 use crate::proc_stat::{self, Usage};
 use crate::process::Process;
 
-/// What to start.
+/// The options of a cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How many nodes.
     pub nodes: u64,
-    /// How many partitions.
     pub partitions: u32,
     /// Further options of the configuration file, as `("section.key", toml value)`.
     pub settings: Vec<(String, String)>,
-    /// Where to make the directory that holds everything; the system's temporary directory when unset.
+    /// The parent of the cluster's directory. Default: the system's temporary directory.
     pub within: Option<PathBuf>,
     /// Name of the binary the nodes run.
     pub server: String,
-    /// Where nodes live, in the order of their numbers; those beyond the list live on loopback.
+    /// The hosts of the nodes, in order of their ids. Nodes beyond this list run on loopback.
     pub hosts: Vec<Host>,
-    /// Threads on which a node answers calls; as many as the machine has cores when unset.
+    /// The number of worker threads per node. Default: the number of cores.
     pub threads: Option<usize>,
 }
 
@@ -40,28 +38,29 @@ impl Default for Options {
     }
 }
 
-/// A place for one node that has a network and a disk to itself.
+/// An environment in which one node has its own network and disk.
 #[derive(Clone, Debug)]
 pub struct Host {
-    /// Its address; the ports are those of the documentation.
+    /// The IP address. The node uses the default ports, 7300 to 7302.
     pub address: IpAddr,
-    /// What is put before the command that starts the node, such as `ip netns exec NAME`.
+    /// The prefix of the command that starts the node, such as `ip netns exec NAME`.
     pub prefix: Vec<OsString>,
-    /// Directory of log and state.
+    /// The data directory, which holds the Raft log and the state.
     pub data: PathBuf,
-    /// Added to the environment.
+    /// Additional environment variables.
     pub environment: Vec<(String, String)>,
 }
 
 impl Options {
-    /// With one more setting; `value` is written as TOML writes it.
+    /// Adds a setting. `value` is in TOML syntax.
     #[must_use]
     pub fn with(mut self, key: &str, value: &str) -> Self {
         self.settings.push((key.to_owned(), value.to_owned()));
         self
     }
 
-    /// With threads for a node's share of the machine: more of them than cores, and nodes wake threads that only wait for each other.
+    /// Divides the machine's cores among the nodes. With more threads than cores, nodes wake threads that only wait for
+    /// each other.
     #[must_use]
     pub fn sharing_cores(mut self) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -71,16 +70,15 @@ impl Options {
     }
 }
 
-/// One node: its addresses and directory stay, its process comes and goes.
+/// One node. Its addresses and directory stay the same across restarts.
 #[derive(Debug)]
 pub struct Node {
-    /// Number in the cluster.
     pub id: u64,
-    /// Where clients call.
+    /// The address for clients.
     pub client: SocketAddr,
-    /// Where peers call.
+    /// The address for other nodes.
     pub peers: SocketAddr,
-    /// Where metrics are.
+    /// The address for metrics.
     pub admin: SocketAddr,
     /// Its directory, with `config.toml`, `log` and, unless it has a host of its own, `data`.
     pub directory: PathBuf,
@@ -89,25 +87,25 @@ pub struct Node {
 }
 
 impl Node {
-    /// URL for clients.
+    /// Returns the URL for clients.
     #[must_use]
     pub fn endpoint(&self) -> String {
         format!("http://{}", self.client)
     }
 
-    /// Directory of log and state.
+    /// Returns the data directory, which holds the Raft log and the state.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.host.as_ref().map_or_else(|| self.directory.join("data"), |host| host.data.clone())
     }
 
-    /// Process id, while it runs.
+    /// Returns the process id, if the node is running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Process::pid)
     }
 
-    /// What its process has used.
+    /// Returns the resource usage of its process.
     #[must_use]
     pub fn usage(&self) -> Usage {
         self.pid().map(proc_stat::usage).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Processes that are killed, stopped and continued, and those that ended by themselves.
+//! Kills, pauses and resumes nodes, and detects nodes that have exited.
 
 use std::time::Duration;
 
@@ -6,11 +6,7 @@ use super::Cluster;
 use crate::{Error, Result, proc_stat};
 
 impl Cluster {
-    /// SIGKILL; returns when the process is gone.
-    ///
-    /// # Errors
-    ///
-    /// When the system does not let us wait.
+    /// Sends SIGKILL, and waits until the process has exited.
     pub fn kill(&mut self, id: u64) -> Result<()> {
         match self.node_mut(id).process.take() {
             Some(mut process) => process.kill(),
@@ -18,11 +14,7 @@ impl Cluster {
         }
     }
 
-    /// SIGKILL to all nodes at once.
-    ///
-    /// # Errors
-    ///
-    /// When the system does not let us wait.
+    /// Sends SIGKILL to all nodes at once, and waits until they have exited.
     pub fn kill_all(&mut self) -> Result<()> {
         for id in self.ids() {
             self.signal(id, libc::SIGKILL)?;
@@ -30,11 +22,7 @@ impl Cluster {
         self.ids().into_iter().try_for_each(|id| self.kill(id))
     }
 
-    /// SIGTERM; returns when the process has stopped by itself.
-    ///
-    /// # Errors
-    ///
-    /// When it has not within 20 s.
+    /// Sends SIGTERM, and waits until the process has exited. Fails if that takes more than 20 s.
     pub fn terminate(&mut self, id: u64) -> Result<()> {
         match self.node_mut(id).process.take() {
             Some(mut process) => process.terminate(Duration::from_secs(20)).map(|_| ()),
@@ -42,20 +30,12 @@ impl Cluster {
         }
     }
 
-    /// Stops the process where it stands, as a long pause would.
-    ///
-    /// # Errors
-    ///
-    /// When the system refuses.
+    /// Sends SIGSTOP, which simulates a long pause.
     pub fn pause(&mut self, id: u64) -> Result<()> {
         self.signal(id, libc::SIGSTOP)
     }
 
-    /// Lets a stopped process go on.
-    ///
-    /// # Errors
-    ///
-    /// When the system refuses.
+    /// Sends SIGCONT.
     pub fn resume(&mut self, id: u64) -> Result<()> {
         self.signal(id, libc::SIGCONT)
     }
@@ -67,11 +47,7 @@ impl Cluster {
         }
     }
 
-    /// Whether a node's process has ended by itself; it then counts as not running.
-    ///
-    /// # Errors
-    ///
-    /// When the system does not say.
+    /// Returns whether a node's process has exited by itself. If so, the node counts as not running from now on.
     pub fn has_ended(&mut self, id: u64) -> Result<bool> {
         let process = &mut self.node_mut(id).process;
         let ended = match process {
@@ -84,21 +60,13 @@ impl Cluster {
         Ok(ended)
     }
 
-    /// Whether every thread of a node's process stands still, as after SIGSTOP.
-    ///
-    /// # Errors
-    ///
-    /// When the node does not run.
+    /// Returns whether every thread of a node is stopped, as after SIGSTOP. Fails if the node is not running.
     pub fn stands_still(&self, id: u64) -> Result<bool> {
         let pid = self.node(id).pid().ok_or_else(|| Error(format!("node {id} does not run")))?;
         proc_stat::stands_still(pid)
     }
 
-    /// Refuses when a process we did not stop has exited.
-    ///
-    /// # Errors
-    ///
-    /// Which one, and the end of its log.
+    /// Fails if a node has exited unexpectedly. The error includes the end of its log.
     pub fn none_exited(&mut self) -> Result<()> {
         for node in &mut self.nodes {
             let Some(process) = &mut node.process else {

@@ -1,4 +1,4 @@
-//! What the nodes of a cluster say about it, and waiting until they agree.
+//! Reads the status of the nodes, and waits until they agree on the leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,20 +9,13 @@ use super::{Cluster, PATIENCE};
 use crate::{Error, Result, caller, wait};
 
 impl Cluster {
-    /// Waits until every running node knows a leader of every partition, and all name the same ones.
-    ///
-    /// # Errors
-    ///
-    /// When a node exits or [`PATIENCE`] is over.
+    /// Waits until all running nodes report the same leader for every partition. Fails if a node exits, or after
+    /// [`PATIENCE`].
     pub async fn ready(&mut self) -> Result<()> {
         self.ready_within(PATIENCE).await
     }
 
-    /// Like [`Self::ready`], with another deadline.
-    ///
-    /// # Errors
-    ///
-    /// When a node exits or the time is over.
+    /// Like [`Self::ready`], with another timeout.
     pub async fn ready_within(&mut self, within: Duration) -> Result<()> {
         let deadline = std::time::Instant::now() + within;
         loop {
@@ -38,11 +31,7 @@ impl Cluster {
         }
     }
 
-    /// Leaders by partition, if all running nodes agree on them.
-    ///
-    /// # Errors
-    ///
-    /// What is missing.
+    /// Returns the leader of each partition if all running nodes agree. Otherwise the error describes the difference.
     pub async fn agreed(&self) -> Result<BTreeMap<u32, u64>, String> {
         let mut agreed: Option<BTreeMap<u32, (u64, u64)>> = None;
         for node in self.running() {
@@ -70,21 +59,13 @@ impl Cluster {
         Ok(agreed.into_iter().map(|(partition, (leader, _))| (partition, leader)).collect())
     }
 
-    /// Leaders by partition, once all running nodes agree.
-    ///
-    /// # Errors
-    ///
-    /// When they do not within [`PATIENCE`].
+    /// Waits until all running nodes agree, and returns the leader of each partition.
     pub async fn leaders(&mut self) -> Result<BTreeMap<u32, u64>> {
         self.ready().await?;
         wait::until("agreement on leaders", PATIENCE, || self.agreed()).await
     }
 
-    /// The node that leads most partitions.
-    ///
-    /// # Errors
-    ///
-    /// When nodes do not agree.
+    /// Returns the node that leads the most partitions.
     pub async fn busiest_leader(&mut self) -> Result<u64> {
         let leaders = self.leaders().await?;
         let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
@@ -98,20 +79,12 @@ impl Cluster {
             .ok_or_else(|| Error::new("no partitions"))
     }
 
-    /// Waits until a node answers at all.
-    ///
-    /// # Errors
-    ///
-    /// When it does not within [`PATIENCE`].
+    /// Waits until a node responds to a status request, for at most [`PATIENCE`].
     pub async fn answering(&self, id: u64) -> Result<StatusResponse> {
         wait::until("answer to Status", PATIENCE, || self.status(id)).await
     }
 
-    /// What one node says about the cluster.
-    ///
-    /// # Errors
-    ///
-    /// When it does not answer.
+    /// Returns one node's view of the cluster.
     pub async fn status(&self, id: u64) -> Result<StatusResponse, tonic::Status> {
         let channel = caller::channel(&self.node(id).endpoint())
             .map_err(|error| tonic::Status::invalid_argument(error.to_string()))?;
@@ -122,11 +95,7 @@ impl Cluster {
             .map(tonic::Response::into_inner)
     }
 
-    /// Status of every partition, from its leader.
-    ///
-    /// # Errors
-    ///
-    /// When nodes do not agree or a leader does not answer.
+    /// Returns the status of every partition, as its leader reports it.
     pub async fn partitions(&mut self) -> Result<Vec<PartitionStatus>> {
         let leaders = self.leaders().await?;
         let mut all = Vec::new();

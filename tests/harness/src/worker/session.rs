@@ -1,4 +1,4 @@
-//! The streams of an executor at one partition, one after the other.
+//! The successive streams of an executor for one partition.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use tonic::Streaming;
 use super::{Act, Leader, Leaders, Order, Reported, Setup};
 use crate::{caller, clock};
 
-/// Something an executor was given and has not been relieved of.
+/// A delivery whose report has no final verdict yet.
 struct Held {
     reported: Reported,
     outcome: Option<v1::delivery_outcome::Outcome>,
-    /// The server did not know what became of the report.
+    /// Whether the report must be sent again, because the server did not know its outcome.
     repeat: bool,
 }
 
@@ -30,11 +30,11 @@ struct State {
 }
 
 enum Ended {
-    /// The stream broke or the server sent us away.
+    /// The stream broke, or the server sent `GoAway`.
     Gone,
-    /// Somebody else leads now.
+    /// Another node is the leader now.
     Moved,
-    /// Nobody gives orders any more.
+    /// The `Worker` was dropped.
     Stopped,
 }
 
@@ -61,7 +61,7 @@ pub(super) async fn run(
             }
         }
         kick.notify_one();
-        // Until somebody knows better, but not for ever: the leader may be back under the same name.
+        // Wait for a new leader, but only briefly: the same node may be the leader again.
         drop(tokio::time::timeout(Duration::from_millis(50), leaders.changed()).await);
     }
 }
@@ -135,7 +135,7 @@ impl State {
         }
     }
 
-    /// False when the server sends us away.
+    /// Handles a message from the server. Returns false for `GoAway`.
     fn take(
         &mut self,
         received: v1::work_response::Message,
@@ -153,7 +153,7 @@ impl State {
                         .iter()
                         .any(|lease| lease.id == held.reported.id && lease.generation == held.reported.generation)
                 };
-                // Work that is done is reported whoever leads; work that is not, and was not adopted, is lost.
+                // Finished work is reported to any leader. Unfinished work is dropped unless the leader adopted it.
                 self.held.retain(|_, held| held.outcome.is_some() || adopted(held));
                 self.report(|held| held.outcome.is_some(), to_server);
                 connected.send_replace(true);
@@ -224,7 +224,7 @@ impl State {
         self.report(|held| std::mem::take(&mut held.repeat), to_server);
     }
 
-    /// Reports whatever is decided and chosen.
+    /// Reports the held deliveries that have an outcome and that `chosen` selects.
     fn report(&mut self, mut chosen: impl FnMut(&mut Held) -> bool, to_server: &ToServer) {
         let mut outcomes = Vec::new();
         for (sequence, held) in &mut self.held {
@@ -235,7 +235,7 @@ impl State {
         send(outcomes, to_server);
     }
 
-    /// Leaves a stream to its end, but goes on recording what comes out of it.
+    /// Keeps reading an old stream in the background, and records its deliveries.
     fn read_on(&self, to_server: ToServer, mut from_server: Streaming<v1::WorkResponse>) {
         let setup = self.setup.clone();
         tokio::spawn(async move {
@@ -259,7 +259,7 @@ fn message(message: v1::work_request::Message) -> v1::WorkRequest {
 fn send(outcomes: Vec<v1::DeliveryOutcome>, to_server: &ToServer) {
     if !outcomes.is_empty() {
         let report = v1::OutcomeReport { outcomes };
-        // When the stream is gone, the next welcome repeats them.
+        // If the stream has ended, the outcomes are sent again after the next `Welcome`.
         drop(to_server.send(message(v1::work_request::Message::Outcomes(report))));
     }
 }
