@@ -3,7 +3,7 @@
 
 mod node;
 mod signals;
-mod told;
+mod status;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
