@@ -37,7 +37,7 @@
 //! - `provider`: the parts of an HTTP provider. To add one, write a function that returns a [`Provider`], and call it
 //!   in [`Fakes::start`].
 //! - [`switches`]: fault injection.
-//! - [`toss`]: payments.
+//! - [`toss`]: the payment provider.
 //! - [`solapi`], [`fcm`], [`slack`], [`smtp`]: message providers. They deliver to the [`inbox`].
 //! - `clock`: the providers' adjustable time.
 //! - `control`: the common control routes.

@@ -123,7 +123,7 @@ impl Switch {
 }
 
 /// A switch as JSON, for `POST /fake/switches`:
-/// `{"provider":"toss","mode":"fail","status":429,"code":"TOO_MANY_REQUESTS","retry_after":3,"call":"confirm","next":2}`.
+/// `{"provider":"toss","mode":"fail","status":429,"code":"TOO_MANY","retry_after":3,"call":"confirm","next":2}`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Setting {

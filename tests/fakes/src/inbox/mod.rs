@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `GET /inbox` | all addresses that have received a message |
 //! | `GET /inbox/{address}` | the messages to a phone number, e-mail address, registration token, or `operators` |
-//! | `GET /fake/messages?to=&channel=&tag=&limit=` | the newest `limit` messages (default 1,000) as JSON, oldest first |
+//! | `GET /fake/messages?to=&channel=&tag=&limit=` | JSON of the newest `limit` (default 1,000), oldest first |
 //!
 //! Only the newest [`MESSAGES_MAX`] messages are kept; use [`Inbox::listen`] to see all. The page shows a duplicate
 //! push notification or e-mail once, as devices and mailboxes do. The JSON contains both copies.
