@@ -389,9 +389,9 @@ async fn invalid_settings_are_rejected_with_their_limits() {
     let net = Net::with(&["a:1"]);
     let builder = || Executor::builder(net.client(&["a:1"])).handler("t", succeed);
     let error = builder().concurrency(0).build().err().expect("refused").to_string();
-    assert_eq!(error, "concurrency: 0 is not in 1..65536");
+    assert_eq!(error, "concurrency: 0 is not in the range 1 to 65536");
     let error = builder().max_in_flight(70_000).build().err().expect("refused").to_string();
-    assert_eq!(error, "max_in_flight: 70000 is not in 1..65536");
+    assert_eq!(error, "max_in_flight: 70000 is not in the range 1 to 65536");
     let error = Executor::builder(net.client(&["a:1"])).build().err().expect("refused").to_string();
     assert!(error.contains("at least one topic"), "{error}");
 }
