@@ -544,6 +544,25 @@ async fn a_kakao_message_that_fails_later_is_replaced_by_a_text() {
     assert_eq!(outside.fakes.inbox().at(&kakao.inbox).len(), 1);
 }
 
+/// Fails if the recipient's number reaches logs and records through an error text that repeats the query.
+#[tokio::test]
+async fn a_failed_search_for_a_replacement_does_not_reveal_the_number() {
+    let outside = Outside::start().await;
+    let kakao = &outside.cases(LONG_TIMEOUT)[0];
+    // 3104: not a KakaoTalk user.
+    outside.fakes.solapi().end_with("010-1234-5678", "ATA", "3104", false).expect("a result");
+    let SendOutcome::Accepted { provider_id } = kakao.adapter.send(&kakao.message("replaced")).await else {
+        panic!("the message was not accepted");
+    };
+    // Every second read fails: the lookup by id succeeds, and the search by number does not.
+    let failure = Failure { message: "cannot list to=01012345678".into(), ..Failure::new(400, "ValidationError") };
+    let switch = Switch::new(kakao.fake, Mode::Fail(failure)).call("list").reach(Reach::Millionths(500_000));
+    outside.fakes.switches().set(switch).await.expect("a switch");
+    let outcome = kakao.adapter.result(&provider_id).await;
+    let FindOutcome::CannotTell { reason } = outcome else { panic!("{outcome:?}") };
+    assert!(reason.contains("cannot list to=(address)") && !reason.contains("12345678"), "{reason}");
+}
+
 /// Fails if the adapter stops waiting for a slow relay: the message would be sent, but need manual review.
 #[tokio::test]
 async fn a_relay_has_ten_minutes_for_the_content() {

@@ -81,6 +81,12 @@ impl Address {
         Address(Kind::Operators)
     }
 
+    /// Wraps a phone number from a provider's response without validating it. Use it only for redaction: providers list
+    /// a number as it is dialled in its own country, so the country code is missing.
+    pub(crate) fn listed_phone(text: &str) -> Self {
+        Address(Kind::Phone(text.chars().filter(char::is_ascii_digit).collect()))
+    }
+
     /// Returns the digits of a phone number, starting with the country code and without `+`.
     pub fn as_phone(&self) -> Option<&str> {
         if let Kind::Phone(digits) = &self.0 { Some(digits) } else { None }

@@ -28,6 +28,7 @@ impl Solapi {
         let ids: serde_json::Value = lookups.iter().map(|lookup| lookup.item.as_str()).collect();
         let (ids, limit) = (ids.to_string(), lookups.len().to_string());
         let answer = self.read_now(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
+        // This query contains no phone number that an error text could repeat.
         let page = answer.and_then(|answer| list::read_page(&answer, &Address::operators()));
         let (mut replaced, mut queued) = (Vec::new(), BTreeMap::<&str, Vec<_>>::new());
         for Waiting { item, answer } in lookups {
@@ -74,7 +75,8 @@ impl Solapi {
     async fn replacement(&self, provider_id: String, to: &str, tag: &str, since: &str) -> FindOutcome {
         let (until, limit) = (rfc3339(SystemTime::now() + LISTED_AHEAD), PAGE.to_string());
         let query = [("to", to), ("dateType", "CREATED"), ("startDate", since), ("endDate", &until), ("limit", &limit)];
-        match self.page(&query).await {
+        let page = self.read(&["list"], &query).await;
+        match page.and_then(|answer| list::read_page(&answer, &Address::listed_phone(to))) {
             Ok(page) => {
                 let listed = page.with_tag(TAG_FIELD, tag, &["ATA", "SMS", "LMS"]).collect();
                 let progress = list::combined_status(listed).map(|(_, progress)| progress);
@@ -82,10 +84,5 @@ impl Solapi {
             }
             Err(reason) => FindOutcome::CannotTell { reason },
         }
-    }
-
-    async fn page(&self, query: &[(&str, &str)]) -> Result<list::Page, String> {
-        // There is no address to redact: the error text of a failed listing contains no phone number.
-        self.read(&["list"], query).await.and_then(|answer| list::read_page(&answer, &Address::operators()))
     }
 }
