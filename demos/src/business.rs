@@ -1,4 +1,4 @@
-//! What people do in such a business, as their apps and pages would.
+//! The actions of senders, recipients and shops, as their apps and pages would perform them.
 
 use std::time::Duration;
 
@@ -13,31 +13,31 @@ use proto::product::v1::{Product, PutProductRequest};
 
 use crate::world::World;
 
-/// How long anything may take that a healthy business does at once.
+/// The timeout for anything that a healthy system does at once.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Where the money is, as the cluster and the provider say.
+/// The ledgers of the cluster and of the payment provider.
 #[derive(Clone, Debug)]
 pub struct Books {
-    /// The cluster's, as of a moment after all that was asked about.
+    /// The cluster's ledger, as of a time after the call to [`World::books`].
     pub ours: ReconcileResponse,
-    /// Won that the provider has captured, and given back.
+    /// The amounts that the provider has captured and refunded, in won.
     pub theirs: (i64, i64),
 }
 
 impl Books {
-    /// What does not agree; empty when all does.
+    /// Describes each difference between the ledgers. The list is empty if they agree.
     pub fn differences(&self) -> Vec<String> {
         let total = self.ours.total.unwrap_or_default();
         let mut found = Vec::new();
         if self.ours.difference_won != 0 {
-            found.push(format!("the cluster's own books differ by {} won", self.ours.difference_won));
+            found.push(format!("the cluster's ledger is out of balance by {} won", self.ours.difference_won));
         }
         for (what, ours, theirs) in
             [("captured", total.captured_won, self.theirs.0), ("refunded", total.refunded_won, self.theirs.1)]
         {
             if ours != theirs {
-                found.push(format!("{what}: {ours} won in the cluster's books, {theirs} in the provider's"));
+                found.push(format!("{what}: {ours} won in the cluster's ledger, {theirs} in the provider's"));
             }
         }
         found
@@ -46,10 +46,6 @@ impl Books {
 
 impl World {
     /// Puts a product on sale.
-    ///
-    /// # Errors
-    ///
-    /// When it is refused.
     pub async fn put_on_sale(&self, id: &str, brand: &str, name: &str, price_won: u64) -> Result<Product> {
         let product = Product {
             id: id.into(),
@@ -63,22 +59,14 @@ impl World {
         self.client().put_product(request).await.with_context(|| format!("put {id} on sale"))
     }
 
-    /// Pays at the provider what a gift costs, in the payer's browser: the cluster has yet to capture it. `amount_won` is the price of
-    /// the product.
-    ///
-    /// # Errors
-    ///
-    /// When the provider does not take it.
+    /// Pays for a gift at the provider, as the sender does in the browser. The cluster still has to capture the
+    /// payment. `amount_won` is the price of the product.
     pub fn pay(&self, gift_id: &str, amount_won: u64) -> Result<gift::PaymentRequest> {
         let payment_key = self.fakes().toss().pay(gift_id, amount_won)?;
         Ok(gift::PaymentRequest { payment_key, amount_won, ..gift::PaymentRequest::default() })
     }
 
-    /// Reserves a gift and waits until its payment is settled.
-    ///
-    /// # Errors
-    ///
-    /// When it is refused, or the payment is not settled in time.
+    /// Reserves a gift, and waits until its payment is settled.
     pub async fn reserve(&self, request: gift::ReserveRequest) -> Result<gift::Gift> {
         let id = request.gift_id.clone();
         let answer = self.client().reserve_gift(request).await.with_context(|| format!("reserve {id}"))?;
@@ -89,20 +77,12 @@ impl World {
         self.until(&id, "to be settled", |gift| gift.state() != GiftState::PendingPayment).await
     }
 
-    /// A gift as it is.
-    ///
-    /// # Errors
-    ///
-    /// When there is none.
+    /// Reads a gift.
     pub async fn gift(&self, id: &str) -> Result<gift::Gift, Error> {
         self.client().get_gift(gift::GetGiftRequest { gift_id: id.into(), ..Default::default() }).await
     }
 
-    /// Waits until a gift is in a state.
-    ///
-    /// # Errors
-    ///
-    /// When it is not in time: the gift as it is, and the ends of the logs.
+    /// Waits until a gift is in a state. After a timeout, the error contains the gift and the ends of the logs.
     pub async fn until_state(&self, id: &str, state: GiftState) -> Result<gift::Gift> {
         self.until(id, &format!("to be {state:?}"), |gift| gift.state() == state).await
     }
@@ -117,11 +97,8 @@ impl World {
         .with_context(|| self.logs(20))
     }
 
-    /// The recipient opens the page of a link and takes the gift; answers with the code.
-    ///
-    /// # Errors
-    ///
-    /// When the link is not that of who has the gift, or it is over.
+    /// Opens a link and accepts the gift, as its recipient. Returns the code. Fails if the link is stale or the gift
+    /// has ended.
     pub async fn accept(&self, link: &str) -> Result<String> {
         let token = token(link)?;
         let nonce = self.open(link).await?.nonce;
@@ -129,51 +106,37 @@ impl World {
         Ok(self.client().accept_gift(request).await.context("accept")?.code)
     }
 
-    /// What the page of a link shows.
-    ///
-    /// # Errors
-    ///
-    /// When it leads nowhere.
+    /// Returns the content of a link's page.
     pub async fn open(&self, link: &str) -> Result<gift::OpenGiftResponse> {
         let request = gift::OpenGiftRequest { token: token(link)?, ..Default::default() };
         self.client().open_gift(request).await.context("open the link")
     }
 
-    /// The recipient passes the gift on.
-    ///
-    /// # Errors
-    ///
-    /// When the link is not that of who has the gift, or it cannot be passed on any more.
+    /// Transfers a gift to another person, as its recipient. Fails if the link is stale or the gift can no longer be
+    /// transferred.
     pub async fn transfer(&self, link: &str, to: gift::Party) -> Result<gift::Gift> {
         let nonce = self.open(link).await?.nonce;
         let request = gift::TransferGiftRequest { token: token(link)?, nonce, to: Some(to), ..Default::default() };
         self.client().transfer_gift(request).await.context("transfer")
     }
 
-    /// A shop takes a code.
-    ///
-    /// # Errors
-    ///
-    /// When the code is none, or is not good any more.
+    /// Redeems a code at a shop. Fails if the code is unknown or no longer valid.
     pub async fn redeem(&self, code: &str, shop: &str) -> Result<gift::Gift, Error> {
         let request = gift::RedeemGiftRequest { code: code.into(), shop: shop.into(), ..Default::default() };
         Ok(self.client().redeem_gift(request).await?.gift.unwrap_or_default())
     }
 
-    /// Links to gifts in what arrived at an address, in the order in which it arrived.
+    /// Returns the gift links in the messages to an address, oldest first.
     pub fn links(&self, address: &str) -> Vec<String> {
         self.fakes().inbox().at(address).iter().flat_map(links).collect()
     }
 
-    /// The books, as of a moment after now. On a virtual clock time is moved by seconds until every partition is there.
-    ///
-    /// # Errors
-    ///
-    /// When no such report can be had.
+    /// Returns both ledgers as of a time after this call. A virtual clock is advanced in steps of ten seconds until
+    /// every partition has reached that time.
     pub async fn books(&self) -> Result<Books> {
         let now = self.clock().now().await?;
-        let ours = wait::until("books of now", PATIENCE, || async move {
-            // A partition in which nothing is due moves on with its next entry.
+        let ours = wait::until("up-to-date ledger", PATIENCE, || async move {
+            // The time of an idle partition advances only with its next log entry.
             if self.is_virtual() {
                 self.clock().advance_by(SignedDuration::from_secs(10)).await.map_err(|error| format!("{error:#}"))?;
             }
@@ -189,7 +152,7 @@ impl World {
     }
 }
 
-/// Links to gifts in a message: its buttons, or in its text.
+/// Returns the gift links in a message's buttons and text.
 pub fn links(message: &fakes::inbox::Message) -> Vec<String> {
     let words = message.body.split_whitespace().map(str::to_owned);
     let buttons = message.links.iter().map(|link| link.url.clone());
@@ -199,6 +162,6 @@ pub fn links(message: &fakes::inbox::Message) -> Vec<String> {
 fn token(link: &str) -> Result<String> {
     match link.rsplit_once("/g/") {
         Some((_, token)) if !token.is_empty() => Ok(token.to_owned()),
-        _ => bail!("{link:?} is no link to a gift"),
+        _ => bail!("{link:?} is not a gift link"),
     }
 }

@@ -1,4 +1,4 @@
-//! The time of the cluster, and of the providers that have to keep up with it.
+//! The cluster's clock. The clock of the message providers follows it.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use client::retry::Policy;
 use jiff::{SignedDuration, Timestamp};
 use proto::admin::v1::{AdvanceClockRequest, advance_clock_request::Target};
 
-/// How long everything may take that falls due while time is moved.
+/// The time limit for processing everything that falls due during one advance.
 const ADVANCE_WITHIN: Duration = Duration::from_secs(300);
 
-/// Moves and reads the time of a cluster. Cheap to clone.
+/// Reads and advances the clock of a cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct ClusterClock {
     client: Client,
@@ -21,21 +21,17 @@ pub struct ClusterClock {
 
 impl ClusterClock {
     pub(crate) fn new(client: &Client, providers: fakes::Clock, is_virtual: bool) -> Self {
-        // A move that is not answered is not repeated, and it takes as long as what falls due on the way.
+        // An advance is not retried, and it takes as long as the work that falls due.
         let policy = Policy { total: ADVANCE_WITHIN, attempt: ADVANCE_WITHIN, ..client.policy() };
         ClusterClock { client: client.with_policy(policy), providers, is_virtual }
     }
 
-    /// Whether it can be moved.
+    /// Returns whether the clock can be advanced.
     pub fn is_virtual(&self) -> bool {
         self.is_virtual
     }
 
-    /// The present moment: of a virtual clock where it stands, else of this machine.
-    ///
-    /// # Errors
-    ///
-    /// When no node answers.
+    /// Returns the time of the virtual clock, or of this machine if the cluster uses real time.
     pub async fn now(&self) -> Result<Timestamp> {
         if !self.is_virtual {
             return Ok(Timestamp::now());
@@ -43,25 +39,20 @@ impl ClusterClock {
         self.moved(Target::By(prost_types::Duration::default())).await.context("read the cluster's clock")
     }
 
-    /// Moves a virtual clock to this moment. Whatever falls due on the way is done when it returns: fired at its own moment and
-    /// worked off by executors. Moments that have passed change nothing. The providers' clock goes along.
+    /// Advances a virtual clock, and the providers' clock with it. When this returns, everything that fell due has
+    /// fired at its own due time and has been handled by executors. A time in the past does not change the cluster's
+    /// clock.
     ///
-    /// # Errors
-    ///
-    /// The clock is real, or no node answers within five minutes.
+    /// Fails if the cluster uses real time, or if no node responds within five minutes.
     pub async fn advance_to(&self, to: Timestamp) -> Result<Timestamp> {
-        // Before: what is sent on the way must not be older at the provider than the turn it was sent in. It cannot be newer than
-        // the moment all this ends at.
+        // Set the providers' clock first. A message that is sent during the advance must not appear older at the
+        // provider than its send attempt, and no attempt is later than `to`.
         self.providers.set(to);
         let at = prost_types::Timestamp { seconds: to.as_second(), nanos: to.subsec_nanosecond() };
         self.moved(Target::To(at)).await.with_context(|| format!("move the cluster's clock to {to}"))
     }
 
-    /// The same, by so much.
-    ///
-    /// # Errors
-    ///
-    /// As [`ClusterClock::advance_to`].
+    /// Like [`ClusterClock::advance_to`], with a duration.
     pub async fn advance_by(&self, by: SignedDuration) -> Result<Timestamp> {
         self.advance_to(self.now().await? + by).await
     }

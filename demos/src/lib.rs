@@ -1,5 +1,5 @@
-//! A gift business on one machine: nodes and gift executors as processes of their own, and stand-ins for the payment and message
-//! providers on loopback. For end-to-end tests, load runs and the demo.
+//! A complete commerce system on one machine: nodes and executors as child processes, and fake payment and message
+//! providers on loopback. The gift and concert demos are built on it, and so are end-to-end and chaos tests.
 //!
 //! ```no_run
 //! # async fn example() -> anyhow::Result<()> {
@@ -8,7 +8,7 @@
 //! let world = World::start(Options::default()).await?;
 //! world.put_on_sale("coffee", "별다방", "아메리카노", 4_500).await?;
 //! let payment = world.pay("gift-1", 4_500)?;
-//! // … reserve it with world.reserve(…), or anything else with world.client() …
+//! // … reserve the gift with world.reserve(…), or make any other call with world.client() …
 //! world.clock().advance_by(jiff::SignedDuration::from_hours(24)).await?;
 //! println!("{}", world.gift("gift-1").await?.state().as_str_name());
 //! world.end().await?;
@@ -16,7 +16,15 @@
 //! # }
 //! ```
 //!
-//! Whatever was started here ends with the [`World`], also when it is dropped or its process is killed.
+//! Every process that a [`World`] starts ends with it, even if the `World` is dropped or its own process is killed.
+//!
+//! # Modules, in reading order
+//!
+//! - `world`: starts, kills and stops the parts.
+//! - `nodes`, `clock`: the cluster and its clock.
+//! - `settings`, `texts`: the executors' configuration and their AlimTalk templates.
+//! - `business`, `sales`: the actions of users with gifts and in sales.
+//! - `midnight`, `record`: many gifts that are due together, and their history for the checkers.
 
 mod business;
 mod clock;

@@ -1,4 +1,11 @@
-//! `bosingak-gift-demo`: the story of a few gifts, from the wish to the books, on a virtual clock.
+//! `bosingak-gift-demo`: follows eight gifts from reservation to the ledger, on a virtual clock.
+//!
+//! The demo checks its own result, and fails if a check does. The modules of `demo`, in reading order:
+//!
+//! - `cast`: the gifts and their expected final states.
+//! - `story`: the steps. `midnight` is the step that kills processes.
+//! - `timeline`: the output while the demo runs.
+//! - `ending`: the checks and the final report.
 
 mod demo;
 
@@ -9,18 +16,21 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use demo::Story;
 
-/// Starts three nodes on a virtual clock, executors and the providers' stand-ins, and tells the story of eight gifts: paid, changed,
-/// taken back, sent at midnight while an executor and every node are killed, accepted, passed on, used, forgotten, paid back.
+/// Follows eight gifts from payment to redemption or refund.
 ///
-/// Exits with 1 and a line that says so when the books differ, a code or a message was made twice, or a gift is not where the story
-/// says. Everything that was started ends with it.
+/// Starts three nodes on a virtual clock, two executors and fake providers. The gifts are paid, edited, cancelled,
+/// accepted, transferred, redeemed or left to expire. While they are being sent at midnight, an executor and all nodes
+/// are killed.
+///
+/// Exits with 1 and names the failed check if the ledgers differ, a code or message is duplicated, or a gift ends in
+/// the wrong state. All processes that it started end with it.
 #[derive(Parser)]
 #[command(name = "bosingak-gift-demo", version)]
 struct Args {
-    /// One JSON document instead of the story.
+    /// Print one JSON document instead of text.
     #[arg(long)]
     json: bool,
-    /// Leave everything running until Ctrl-C, with one more gift to open, and say where it is.
+    /// Send one more gift for you to open, print the addresses, and keep everything running until Ctrl-C.
     #[arg(long, conflicts_with = "json")]
     keep: bool,
 }
@@ -35,7 +45,7 @@ async fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    // Whatever a story has started ends when it is dropped, also half told.
+    // Dropping the story stops every process that it has started, even halfway through.
     let told = tokio::select! {
         told = tell(&args) => told,
         _ = interrupt.recv() => return ExitCode::from(130),
@@ -51,7 +61,7 @@ async fn main() -> ExitCode {
     }
 }
 
-/// Whether everything is as the story says.
+/// Runs the demo, and returns whether all checks passed.
 async fn tell(args: &Args) -> anyhow::Result<bool> {
     let story = Story::begin(!args.json).await?;
     let (ending, story) = story.tell().await?;

@@ -1,4 +1,4 @@
-//! Many gifts that are due together, each for a recipient of its own; what was answered about them is kept for the checkers.
+//! Many gifts that are due together, each for a different recipient. The responses are recorded for the checkers.
 
 use anyhow::{Context, Result};
 use checkers::Violation;
@@ -12,28 +12,24 @@ use proto::gift::v1::GiftState;
 use crate::record::Record;
 use crate::world::World;
 
-/// Price of everything, in won.
+/// The price of each gift.
 const WON: u64 = 4_500;
-/// Gifts that are reserved or read at a time.
+/// The number of concurrent reservations or reads.
 const AT_A_TIME: usize = 16;
 
-/// Gifts with the numbers 0 to `gifts`, exclusive.
+/// A set of gifts, numbered from 0.
 pub struct Midnight {
     gifts: usize,
     record: Record,
 }
 
-/// A gift, and where its recipient gets it.
+/// Returns a gift's id and its recipient's phone number.
 fn named(number: usize) -> (String, String) {
     (format!("midnight-{number:04}"), format!("010-7000-{number:04}"))
 }
 
 impl Midnight {
-    /// Reserves and pays so many gifts, each for its moment.
-    ///
-    /// # Errors
-    ///
-    /// When there are more than 10,000, or one is refused or not paid in time.
+    /// Pays for and reserves up to 10,000 gifts. `at` returns the send time for each number.
     pub async fn reserve(world: &World, gifts: usize, at: impl Fn(usize) -> Timestamp) -> Result<Midnight> {
         anyhow::ensure!(gifts <= 10_000, "expected at most 10000 gifts, got {gifts}");
         world.put_on_sale("coffee", "별다방", "아메리카노 Tall", WON).await?;
@@ -71,7 +67,7 @@ impl Midnight {
         Ok(())
     }
 
-    /// Its sender takes a gift back, whatever the answer is.
+    /// Tries to cancel a gift as its sender, and records the response.
     pub async fn cancel(&self, client: &Client, number: usize) {
         let (id, _) = named(number);
         let request = gift::CancelGiftRequest { gift_id: id.clone(), ..Default::default() };
@@ -80,30 +76,22 @@ impl Midnight {
         self.record.add(&id, Request::Cancel, answer);
     }
 
-    /// One of the gifts, as it is.
-    ///
-    /// # Errors
-    ///
-    /// When there is none, or nobody answers.
+    /// Reads one of the gifts.
     pub async fn gift(&self, world: &World, number: usize) -> Result<gift::Gift, Error> {
         world.gift(&named(number).0).await
     }
 
-    /// How many messages with one of the gifts have arrived.
+    /// Counts the delivered messages of one gift.
     pub fn arrived(&self, world: &World, number: usize) -> usize {
         world.fakes().inbox().at(&named(number).1).len()
     }
 
-    /// How many messages with gifts have arrived.
+    /// Counts the delivered messages of all gifts.
     pub fn all_arrived(&self, world: &World) -> usize {
         (0..self.gifts).map(|number| self.arrived(world, number)).sum()
     }
 
-    /// How many gifts have neither been sent nor paid back.
-    ///
-    /// # Errors
-    ///
-    /// When one cannot be read.
+    /// Counts the gifts that are neither sent nor refunded.
     pub async fn on_their_way(&self, world: &World) -> Result<usize> {
         let ended = |gift: gift::Gift| matches!(gift.state(), GiftState::Sent | GiftState::Refunded);
         futures::stream::iter((0..self.gifts).map(|number| self.gift(world, number)))
@@ -113,11 +101,8 @@ impl Midnight {
             .context("read a gift")
     }
 
-    /// What is broken. `clock_error_us`: how far the nodes' clocks may have been from the providers'.
-    ///
-    /// # Errors
-    ///
-    /// When something cannot be read.
+    /// Runs the checkers, and returns the violations. `clock_error_us` is the largest possible difference between the
+    /// clocks of the nodes and of the providers.
     pub async fn judge(&self, world: &World, clock_error_us: i64) -> Result<Vec<Violation>> {
         let recipients: Vec<(String, String)> = (0..self.gifts).map(named).collect();
         self.record.judge(world, &recipients, clock_error_us).await

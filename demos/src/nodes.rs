@@ -1,4 +1,5 @@
-//! The nodes: on a virtual clock all in one process, which is what can share one; on real time a process each.
+//! Starts and stops the nodes. On a virtual clock they run in one process, because they must share the clock. On real
+//! time each has its own process.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -12,23 +13,23 @@ use harness::{Cluster, binary, wait};
 
 use crate::world::{Options, Time};
 
-/// How long nodes may take to be ready.
+/// The time limit for nodes to become ready.
 const READY_WITHIN: Duration = Duration::from_secs(60);
-/// How long they may take to end when asked to.
+/// The time limit for a graceful shutdown.
 const END_WITHIN: Duration = Duration::from_secs(30);
 
-/// A virtual clock's nodes or real time's.
+/// The nodes of a cluster.
 pub enum Nodes {
     /// `bosingakd dev --clock virtual`.
     Together(Together),
     /// `bosingakd serve`, once per node.
     Apart(Box<Apart>),
-    /// Nodes that somebody else starts, kills and ends.
+    /// Nodes that the caller starts and stops.
     Elsewhere(Vec<SocketAddr>),
 }
 
-/// What is asked of nodes that are not ours.
-const NOT_OURS: &str = "these nodes were not started here: ask whoever did";
+/// The error for an attempt to control external nodes.
+const NOT_OURS: &str = "cannot control nodes that were started elsewhere";
 
 /// All nodes in one process.
 pub struct Together {
@@ -38,7 +39,7 @@ pub struct Together {
     first: SocketAddr,
     addresses: Vec<SocketAddr>,
     process: Option<Process>,
-    // Held as long as the ports are in use.
+    // Keeps the ports reserved.
     _ports: Ports,
 }
 
@@ -57,7 +58,7 @@ impl Nodes {
         }
     }
 
-    /// Where clients call.
+    /// Returns the client addresses.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         match self {
             Nodes::Together(nodes) => nodes.addresses.clone(),
@@ -66,7 +67,7 @@ impl Nodes {
         }
     }
 
-    /// The cluster of processes; none on a virtual clock.
+    /// Returns the harness's cluster, if the nodes were started here on real time.
     pub fn cluster(&mut self) -> Option<&mut Cluster> {
         match self {
             Nodes::Together(_) | Nodes::Elsewhere(_) => None,
@@ -74,7 +75,7 @@ impl Nodes {
         }
     }
 
-    /// SIGKILL to all of them.
+    /// Sends SIGKILL to all nodes.
     pub fn kill(&mut self) -> Result<()> {
         match self {
             Nodes::Together(nodes) => match nodes.process.take() {
@@ -86,7 +87,7 @@ impl Nodes {
         }
     }
 
-    /// Starts those that do not run, with what they have on disk, and waits until they serve.
+    /// Restarts the stopped nodes with their existing data, and waits until they are ready.
     pub async fn restart(&mut self) -> Result<()> {
         match self {
             Nodes::Together(nodes) if nodes.process.is_none() => nodes.spawn().await,
@@ -103,7 +104,7 @@ impl Nodes {
         }
     }
 
-    /// Starts one node of a cluster of processes again, and does not wait.
+    /// Restarts one node without waiting for it. Requires a process per node.
     pub fn spawn(&mut self, id: u64) -> Result<()> {
         match self {
             Nodes::Together(_) => bail!("nodes on a virtual clock are one process: start all of them"),
@@ -112,7 +113,7 @@ impl Nodes {
         }
     }
 
-    /// The ends of their logs.
+    /// Returns the last lines of their logs.
     pub fn logs(&self, lines: usize) -> String {
         match self {
             Nodes::Together(nodes) => harness::process::tail(&nodes.log(), lines),
@@ -121,7 +122,7 @@ impl Nodes {
         }
     }
 
-    /// Asks them to end, and waits.
+    /// Shuts the nodes down gracefully, and waits for them.
     pub fn end(mut self) -> Result<()> {
         match &mut self {
             Nodes::Together(nodes) => match nodes.process.take() {
@@ -141,8 +142,8 @@ impl Nodes {
 
 impl Together {
     async fn start(options: &Options, directory: &Path) -> Result<Self> {
-        // Chosen here and not by the system: what the nodes know of each other must be true after a restart. They take ports in steps
-        // of ten from the first one on, three each.
+        // The ports are reserved here and not chosen by the system, because they must be the same after a restart. Each
+        // node uses three ports, and the nodes are ten ports apart.
         let mut ports = Ports::reserve()?;
         let first = ports.take()?;
         anyhow::ensure!(options.nodes <= 3, "at most 3 nodes on a virtual clock expected, not {}", options.nodes);
@@ -171,7 +172,7 @@ impl Together {
     async fn spawn(&mut self) -> Result<()> {
         let ready = self.directory.join("ready");
         if ready.exists() {
-            std::fs::remove_file(&ready).context("of the start before")?;
+            std::fs::remove_file(&ready).context("remove the ready file of the previous start")?;
         }
         let mut arguments: Vec<OsString> = ["dev", "--clock", "virtual"].map(OsString::from).to_vec();
         arguments.extend(["--nodes".into(), self.nodes.to_string().into()]);
@@ -191,7 +192,7 @@ impl Together {
         })?;
         let process = self.process.insert(process);
         let log = self.directory.join("nodes.log");
-        let lines = wait::until("nodes that serve", READY_WITHIN, || {
+        let lines = wait::until("ready nodes", READY_WITHIN, || {
             let seen = match process.exited() {
                 Ok(None) => std::fs::read_to_string(&ready).map_err(|error| error.to_string()),
                 Ok(Some(status)) => Ok(format!("exited, {status}")),
@@ -213,11 +214,7 @@ impl Together {
     }
 }
 
-/// Writes a key for `gift.key_file`, which all nodes of a cluster have to share; returns where it is.
-///
-/// # Errors
-///
-/// When it cannot be written.
+/// Writes a random key for `gift.key_file`, which all nodes of a cluster must share. Returns the file's path.
 pub fn write_key(directory: &Path) -> Result<PathBuf> {
     let file = directory.join("gift.key");
     let key: String = rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect();

@@ -1,4 +1,5 @@
-//! A run with gifts, as the checkers of gifts take it: what callers were answered, what the providers saw, and what is there at the end.
+//! Builds the history that the gift checkers need: the responses to callers, what the providers saw, and the final
+//! state.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -20,17 +21,17 @@ use proto::payment::v1::GetPaymentRequest;
 use crate::business::links;
 use crate::world::World;
 
-/// Gifts that are read at a time.
+/// The number of concurrent reads.
 const READS: usize = 16;
 
-/// What callers were answered so far.
+/// The calls so far, with their results.
 #[derive(Default)]
 pub struct Record {
     calls: Mutex<Vec<Call>>,
 }
 
 impl Record {
-    /// A call was answered, or was not.
+    /// Records a call and its result.
     pub fn add(&self, id: &str, request: Request, answer: Result<(Option<gift::Gift>, u64, bool), Error>) {
         let outcome = match answer {
             Ok((gift, log_index, replayed)) => {
@@ -44,12 +45,10 @@ impl Record {
         self.calls.lock().unwrap_or_else(PoisonError::into_inner).push(call);
     }
 
-    /// What is broken, with gifts whose recipients have the given addresses. Every gift of the run has to be among them.
-    /// `clock_error_us`: how far the nodes' clocks may have been from the providers'.
+    /// Runs the checkers, and returns the violations.
     ///
-    /// # Errors
-    ///
-    /// When something cannot be read.
+    /// `recipients` must have the id and the recipient's address of every gift in the run. `clock_error_us` is the
+    /// largest possible difference between the clocks of the nodes and of the providers.
     pub async fn judge(
         &self,
         world: &World,
@@ -67,7 +66,7 @@ impl Record {
             let seen = world.fakes().inbox().at(address);
             seen.into_iter().map(|message| Message {
                 gift: key(id),
-                // Nobody accepts, passes on or is reminded in these runs: what a recipient gets is the gift.
+                // These runs have no acceptances, transfers or reminders, so every message to a recipient is the gift.
                 kind: Kind::Gift,
                 channel: message.channel.to_owned(),
                 link: links(&message).first().map(digest),
@@ -99,13 +98,13 @@ impl Record {
     }
 }
 
-/// Gifts that wait for a human.
+/// Returns the ids of the gifts that need manual review.
 async fn waiting(world: &World) -> Result<BTreeSet<String>> {
     let mut found = BTreeSet::new();
     let mut page_token = String::new();
     loop {
         let request = gift::ListAttentionRequest { page_size: 100, page_token, ..Default::default() };
-        let page = world.client().list_attention(request).await.context("list what waits for a human")?;
+        let page = world.client().list_attention(request).await.context("list the gifts that need manual review")?;
         found.extend(page.gifts.into_iter().map(|gift| gift.id));
         page_token = page.next_page_token;
         if page_token.is_empty() {
@@ -132,12 +131,12 @@ async fn last(world: &World, id: &str, attention: bool) -> Result<FinalGift> {
     })
 }
 
-/// The name of a gift in records.
+/// Returns the key of a gift in the history.
 fn key(id: &str) -> Key {
     Key::new("default", id)
 }
 
-/// Links are secrets: the record has what tells them apart.
+/// Hashes a link. Links are secrets, and the history only needs to distinguish them.
 fn digest(link: &String) -> u64 {
     let mut hasher = DefaultHasher::new();
     link.hash(&mut hasher);

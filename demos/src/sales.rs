@@ -1,4 +1,4 @@
-//! Sales in a running business: paying by card, and what the checkers say at the end.
+//! Helpers for sales: paying by card, and running the checkers.
 
 use std::time::Duration;
 
@@ -11,15 +11,12 @@ use proto::wallet::v1::{GetWalletRequest, MovementKind};
 
 use crate::world::World;
 
-/// How long refunds and replicas may take to catch up. A lease may have to run out.
+/// The time limit for refunds and replicas to catch up. A lease may have to expire first.
 const SETTLES_WITHIN: Duration = Duration::from_secs(90);
 
 impl World {
-    /// The user goes through the provider's widget. Answers the request with which the business then takes the money.
-    ///
-    /// # Errors
-    ///
-    /// The provider does not take the order.
+    /// Pays for an order in the provider's widget, as the user. Returns the request with which the business then
+    /// captures the payment.
     pub fn card(&self, order: &Order, is_declined: bool) -> Result<PayOrderRequest> {
         let decline = is_declined.then(|| "REJECT_CARD_PAYMENT".to_owned());
         let payment_key = self
@@ -30,13 +27,10 @@ impl World {
         Ok(PayOrderRequest { sale_id, order_id, payment_key, amount_won: order.price_won, ..Default::default() })
     }
 
-    /// Waits until a sale of at most 1,000 orders keeps every promise, by the books of the provider and of the wallets.
-    ///
-    /// # Errors
-    ///
-    /// What the checkers still find after a while.
+    /// Waits until a sale of at most 1,000 orders passes all checks, including those against the provider's ledger and
+    /// the wallets. After a timeout, the error lists the remaining violations.
     pub async fn sound_sale(&self, id: &str, seen: &Seen) -> Result<Snapshot> {
-        Ok(wait::until("a sound sale", SETTLES_WITHIN, || self.check_sale(id, seen.clone())).await?)
+        Ok(wait::until("consistent sale", SETTLES_WITHIN, || self.check_sale(id, seen.clone())).await?)
     }
 
     async fn check_sale(&self, id: &str, mut seen: Seen) -> Result<Snapshot> {

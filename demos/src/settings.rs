@@ -9,23 +9,23 @@ use fakes::Fakes;
 
 use crate::texts;
 
-/// Where the providers' stand-ins are.
+/// The addresses of the fake providers.
 #[derive(Clone, Debug)]
 pub struct Providers {
     /// Toss Payments.
     pub toss: SocketAddr,
     /// SOLAPI: KakaoTalk and text messages.
     pub solapi: SocketAddr,
-    /// Push.
+    /// Push notifications.
     pub fcm: SocketAddr,
-    /// The operators' room.
+    /// Alerts for operators.
     pub slack: SocketAddr,
     /// The mail relay.
     pub smtp: SocketAddr,
 }
 
 impl Providers {
-    /// Those of fakes in this process.
+    /// Returns the addresses of fakes in this process.
     pub fn of(fakes: &Fakes) -> Self {
         Providers {
             toss: fakes.addr_of(fakes::toss::NAME),
@@ -36,12 +36,8 @@ impl Providers {
         }
     }
 
-    /// Writes the file for `bosingak-executor --gift`, and the secrets it names beside it; returns where it is.
+    /// Writes the settings file for `bosingak-executor --gift` and the secret files that it names. Returns its path.
     /// [`Options::solapi_timeout`](crate::Options::solapi_timeout) explains the timeout.
-    ///
-    /// # Errors
-    ///
-    /// When a file cannot be written.
     pub fn write(&self, directory: &Path, solapi_timeout: Option<Duration>) -> Result<PathBuf> {
         let Providers { toss, solapi, fcm, slack, smtp } = self;
         let slack = format!("http://{slack}{}", fakes::slack::PATH);

@@ -1,22 +1,21 @@
-//! The texts that Kakao has approved for this business: it takes no others.
+//! The AlimTalk templates of the demo business. Kakao sends only templates that it has approved.
 
-/// One text in one language.
+/// One template in one language.
 pub struct Approved {
     subject: &'static str,
     language: &'static str,
-    /// As Kakao calls it.
+    /// The template's id at Kakao.
     pub id: &'static str,
-    /// Above the text.
     pub title: &'static str,
-    /// With gaps: `#{product}`.
+    /// The text, with placeholders such as `#{product}`.
     pub content: &'static str,
 }
 
-/// What may go into a gap, called the same here and in the executors' settings.
+/// The placeholders. They have the same names here and in the executors' settings.
 const GAPS: [&str; 8] = ["sender", "recipient", "product", "brand", "price", "message", "send_at", "expires_at"];
 
 impl Approved {
-    /// The section of the executors' settings that names it.
+    /// Returns the template's section of the executors' settings.
     pub fn setting(&self) -> String {
         let gaps = GAPS.iter().filter(|gap| self.content.contains(&format!("#{{{gap}}}")));
         let gaps: Vec<String> = gaps.map(|gap| format!("{gap} = \"{gap}\"")).collect();
@@ -33,7 +32,6 @@ const fn en(subject: &'static str, id: &'static str, title: &'static str, conten
     Approved { subject, language: "en", id, title, content }
 }
 
-/// All of them.
 pub const APPROVED: [Approved; 20] = [
     ko(
         "gift",

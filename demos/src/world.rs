@@ -1,4 +1,4 @@
-//! Everything that a gift business needs, running.
+//! Starts and controls the whole system: nodes, executors and fake providers.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,35 +17,35 @@ use crate::nodes::Nodes;
 use crate::settings::Providers;
 use crate::texts;
 
-/// How long executors may take to be at work.
+/// The time limit for executors to connect to all partitions.
 const AT_WORK_WITHIN: Duration = Duration::from_secs(30);
-/// How long they may take to end when asked to.
+/// The time limit for an executor's graceful shutdown.
 const END_WITHIN: Duration = Duration::from_secs(30);
 
-/// Which time the cluster lives in.
+/// The kind of clock that the cluster uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Time {
-    /// It stands still until [`ClusterClock::advance_to`] moves it. All nodes are one process.
+    /// Time stands still until [`ClusterClock::advance_to`] advances it. All nodes run in one process.
     #[default]
     Virtual,
-    /// That of the machine. A process per node.
+    /// The machine's clock. Each node has its own process.
     Real,
 }
 
-/// What to start.
+/// The options of a [`World`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How many nodes: 1 to 3 on a virtual clock. Default: 3.
+    /// The number of nodes; 1 to 3 on a virtual clock. Default: 3.
     pub nodes: u64,
-    /// How many partitions. Default: 4 with real time, what the server takes for its default on a virtual clock.
+    /// The number of partitions. Default: 4 on real time, and the server's default on a virtual clock.
     pub partitions: Option<u32>,
-    /// How many gift executors, called `executor-1` and so on. Default: 2.
+    /// The number of gift executors, named `executor-1` and so on. Default: 2.
     pub executors: usize,
-    /// Pieces of work each of them does at a time. Default: 16.
+    /// The number of concurrent handlers in each executor. Default: 16.
     pub concurrency: usize,
-    /// The time. Default: virtual.
+    /// The kind of clock. Default: virtual.
     pub time: Time,
-    /// Further options of every node: `("section.key", value)`, on real time with the value as TOML writes it.
+    /// Additional settings of every node, as `("section.key", value)`. On real time the value must be in TOML syntax.
     pub settings: Vec<(String, String)>,
     /// The access file of a cluster with TLS and keys, for [`World::around`].
     pub access: Option<PathBuf>,
@@ -80,9 +80,9 @@ struct Executor {
     process: Process,
 }
 
-/// A running business. Dropping it kills every process and removes what they had on disk.
+/// A running system. Dropping it kills every process and removes their data.
 pub struct World {
-    // In this order: nobody works on what is gone.
+    // Fields are dropped in this order, so that each part stops before those that it depends on.
     executors: Vec<Executor>,
     nodes: Nodes,
     client: Client,
@@ -97,24 +97,17 @@ pub struct World {
 }
 
 impl World {
-    /// Starts everything, and returns when executors are at work.
-    ///
-    /// # Errors
-    ///
-    /// When a binary is missing (it says how to build it), a port is not to be had, or something is not ready in time: the ends of
-    /// the logs.
+    /// Starts everything, and returns when the executors are connected. If a part is not ready in time, the error
+    /// contains the ends of the logs.
     pub async fn start(options: Options) -> Result<World> {
         let directory = tempfile::Builder::new().prefix("bosingak-gifts-").tempdir()?;
         let nodes = Nodes::start(&options, directory.path()).await?;
         World::on(nodes, directory, &options).await
     }
 
-    /// The same on nodes that run already, in real time, with a `gift.key_file` ([`write_key`](crate::write_key)). Whoever started
-    /// them looks after them; of the options only those about executors count.
-    ///
-    /// # Errors
-    ///
-    /// When executors cannot be started, or are not at work in time.
+    /// Like [`World::start`], for nodes that are already running. They must use real time and have a `gift.key_file`
+    /// (see [`write_key`](crate::write_key)). The caller stays responsible for them, and the options about nodes are
+    /// ignored.
     pub async fn around(addresses: Vec<SocketAddr>, options: &Options) -> Result<World> {
         let directory = tempfile::Builder::new().prefix("bosingak-gifts-").tempdir()?;
         World::on(Nodes::Elsewhere(addresses), directory, &Options { time: Time::Real, ..options.clone() }).await
@@ -153,26 +146,21 @@ impl World {
         Ok(world)
     }
 
-    /// The providers' stand-ins, in this process.
+    /// Returns the fake providers, which run in this process.
     pub fn fakes(&self) -> &Fakes {
         &self.fakes
     }
 
-    /// A client of the cluster.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// The time of the cluster.
     pub fn clock(&self) -> &ClusterClock {
         &self.clock
     }
 
-    /// Moves on the clock of each node. The nodes must have started with `clock.behind`.
-    ///
-    /// # Errors
-    ///
-    /// When a node does not answer, or its clock would pass the machine's.
+    /// Advances the clock of each node. The nodes must have started with `clock.behind`. Fails if a node's clock would
+    /// pass the machine's.
     pub async fn move_clocks(&self, by: Duration) -> Result<()> {
         let moved = endpoints(&self.nodes, &self.access).into_iter().map(async |endpoint| {
             let request = AdvanceClockRequest { target: Some(Target::By(harness::clock::duration(by))) };
@@ -182,31 +170,27 @@ impl World {
         futures::future::try_join_all(moved).await.map(drop)
     }
 
-    /// Whether time stands still until it is moved.
+    /// Returns whether the cluster runs on a virtual clock.
     pub fn is_virtual(&self) -> bool {
         self.clock.is_virtual()
     }
 
-    /// Where clients call the nodes, over gRPC and HTTP.
+    /// Returns the nodes' client addresses, for gRPC and HTTP.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.nodes.addresses()
     }
 
-    /// The executors' settings.
+    /// Returns the path of the executors' settings.
     pub fn gift_file(&self) -> &Path {
         &self.gift_file
     }
 
-    /// The cluster of processes; none on a virtual clock.
+    /// Returns the harness's cluster, if the nodes were started here on real time.
     pub fn cluster(&mut self) -> Option<&mut Cluster> {
         self.nodes.cluster()
     }
 
-    /// Starts one more executor, and does not wait for it.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be started.
+    /// Starts one more executor, without waiting for it.
     pub fn start_executor(&mut self, name: &str) -> Result<()> {
         let addresses = endpoints(&self.nodes, &self.access).join(",");
         let concurrency = self.concurrency.to_string();
@@ -229,36 +213,31 @@ impl World {
         Ok(())
     }
 
-    /// SIGKILL to an executor; returns when it is gone.
+    /// Sends SIGKILL to an executor, and waits until it has exited.
     ///
-    /// What it held stays its own until its leases run out, which on a virtual clock is when time has been moved so far.
-    ///
-    /// # Errors
-    ///
-    /// When there is none of this name.
+    /// Its deliveries stay assigned to it until their leases expire. On a virtual clock, that requires advancing the
+    /// time.
     pub fn kill_executor(&mut self, name: &str) -> Result<()> {
         let at = self.executors.iter().position(|executor| executor.name == name);
         let mut executor = self.executors.remove(at.with_context(|| format!("no executor {name}"))?);
         Ok(executor.process.kill()?)
     }
 
-    /// Waits until every executor that was started takes work of every partition.
-    ///
-    /// # Errors
-    ///
-    /// Who does not, and the ends of the logs.
+    /// Waits until every executor is connected to every partition.
     pub async fn at_work(&self) -> Result<()> {
-        wait::until("executors at work", AT_WORK_WITHIN, || self.absent()).await.with_context(|| self.logs(20))
+        wait::until("connection of all executors", AT_WORK_WITHIN, || self.absent())
+            .await
+            .with_context(|| self.logs(20))
     }
 
-    /// Fails with who does not take work of which partition.
+    /// Fails with the pairs of executor and partition that are not connected.
     async fn absent(&self) -> Result<(), String> {
         let mut there: BTreeSet<(String, u32)> = BTreeSet::new();
         let mut partitions = 0;
         for endpoint in endpoints(&self.nodes, &self.access) {
-            // Each knows of the partitions that it leads.
+            // A node knows only the executors of the partitions that it leads.
             let status = self.client.cluster_status_of(&endpoint).await;
-            // One that was killed on purpose leads none.
+            // A node that was killed on purpose leads no partition.
             let Ok(status) = status else { continue };
             partitions = partitions.max(status.partitions.len() as u32);
             there.extend(status.executors.into_iter().map(|one| (one.executor, one.partition)));
@@ -269,58 +248,38 @@ impl World {
         if partitions > 0 && absent.is_empty() {
             Ok(())
         } else {
-            Err(format!("of {partitions} partitions: {absent:?}"))
+            Err(format!("{partitions} partitions; not connected: {absent:?}"))
         }
     }
 
-    /// SIGKILL to all nodes at once.
-    ///
-    /// # Errors
-    ///
-    /// When the system does not let us wait for their end.
+    /// Sends SIGKILL to all nodes at once.
     pub fn kill_nodes(&mut self) -> Result<()> {
         self.nodes.kill()
     }
 
-    /// Starts the nodes that do not run, with what they have on disk; returns when the cluster serves.
-    ///
-    /// # Errors
-    ///
-    /// When it does not in time: the ends of the logs.
+    /// Restarts the stopped nodes with their existing data, and waits until the cluster is ready.
     pub async fn restart_nodes(&mut self) -> Result<()> {
         self.nodes.restart().await
     }
 
-    /// SIGKILL to one node.
-    ///
-    /// # Errors
-    ///
-    /// On a virtual clock, where all nodes are one process.
+    /// Sends SIGKILL to one node. Fails on a virtual clock, where all nodes share a process.
     pub fn kill_node(&mut self, id: u64) -> Result<()> {
         Ok(self.nodes.cluster().context("nodes on a virtual clock are one process")?.kill(id)?)
     }
 
-    /// Starts one node again, and does not wait.
-    ///
-    /// # Errors
-    ///
-    /// On a virtual clock, or when it cannot be started.
+    /// Restarts one node without waiting for it. Fails on a virtual clock.
     pub fn start_node(&mut self, id: u64) -> Result<()> {
         self.nodes.spawn(id)
     }
 
-    /// The ends of all logs.
+    /// Returns the last lines of all logs.
     pub fn logs(&self, lines: usize) -> String {
         let executors = self.executors.iter();
         let executors = executors.map(|one| format!("--- {} ---\n{}\n", one.name, one.process.log_tail(lines)));
         format!("{}\n{}", self.nodes.logs(lines), executors.collect::<String>())
     }
 
-    /// Asks everything to end, executors first, and waits.
-    ///
-    /// # Errors
-    ///
-    /// Who had to be killed.
+    /// Shuts everything down gracefully, executors first. Fails if a process had to be killed.
     pub async fn end(mut self) -> Result<()> {
         for executor in &mut self.executors {
             if executor.process.exited()?.is_none() {

@@ -1,4 +1,9 @@
-//! `bosingak-concert-demo`: a ticket sale from the waiting line to the books, on a virtual clock.
+//! `bosingak-concert-demo`: a ticket sale on a virtual clock, from the waiting line to the ledger.
+//!
+//! The demo checks the sale after every round, and fails if a check does. Its modules, in reading order:
+//!
+//! - `story`: the sale, the users and the injected faults.
+//! - `ending`: the final report.
 
 mod ending;
 mod story;
@@ -9,14 +14,16 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use story::Story;
 
-/// Starts three nodes on a virtual clock, executors and a stand-in for the payment provider. 2,000 users line up for 50 seats, the nodes
-/// are killed at the opening, some users let their seat go, some cards are declined, and the provider is down for five minutes.
+/// Sells 50 concert seats to 2,000 users while things go wrong.
 ///
-/// Exits with 1 when a promise is broken. Everything that was started ends with it.
+/// Starts three nodes on a virtual clock, two executors and a fake payment provider. All nodes are killed when the sale
+/// opens, some users never pay for their seat, some cards are declined, and the provider is down for five minutes.
+///
+/// Exits with 1 if a check fails. All processes that it started end with it.
 #[derive(Parser)]
 #[command(name = "bosingak-concert-demo", version)]
 struct Args {
-    /// Leave everything running until Ctrl-C, and say where it is.
+    /// Print the addresses at the end, and keep everything running until Ctrl-C.
     #[arg(long)]
     keep: bool,
 }
@@ -25,7 +32,7 @@ struct Args {
 async fn main() -> Result<()> {
     let args = Args::parse();
     let mut terminate = signal(SignalKind::terminate())?;
-    // Whatever a story has started ends when it is dropped.
+    // Dropping the story stops every process that it has started.
     tokio::select! {
         told = tell(&args) => told,
         _ = tokio::signal::ctrl_c() => bail!("interrupted"),
@@ -39,7 +46,7 @@ async fn tell(args: &Args) -> Result<()> {
     ending::tell(&story.world, &story.seen).await?;
     if args.keep {
         let (node, provider) = (story.world.addresses()[0], story.world.fakes().addr());
-        println!("\nIt runs until Ctrl-C. Time stands still until `bosingak clock advance` moves it.");
+        println!("\nRunning until Ctrl-C. The virtual clock stands still; move it with `bosingak clock advance`.");
         println!("  export BOSINGAK_ADDRESS={node} PROVIDER=http://{provider}\n  http://{node}/try");
         std::future::pending::<()>().await;
     }

@@ -1,4 +1,4 @@
-//! What happens between the announcement and the last seat.
+//! The course of the sale, from its announcement to the last seat.
 
 use std::collections::VecDeque;
 
@@ -20,19 +20,19 @@ const USERS: u32 = 2_000;
 pub const ROWS: u32 = 5;
 pub const SEATS_PER_ROW: u32 = 10;
 const INSIDE_MAX: u32 = 20;
-/// Far more than it takes.
+/// A limit far above the number of rounds that the sale needs.
 const ROUNDS_MAX: u32 = 40;
 
-/// The business, and what its users saw.
+/// The running system, and the responses that its users have seen.
 pub struct Story {
     pub world: World,
     pub seen: Seen,
     opens: Timestamp,
-    /// Users whose turn has not come, by their numbers in the line.
+    /// The users who are still waiting, sorted by their numbers in the line.
     waiting: VecDeque<(u64, String)>,
 }
 
-/// What a user does whose turn has come.
+/// The result of a user's turn.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Turn {
     Paid,
@@ -45,15 +45,17 @@ enum Turn {
 
 const TURNS: [(Turn, &str); 6] = [
     (Turn::Paid, "paid"),
-    (Turn::Declined, "declined"),
+    (Turn::Declined, "had a card declined"),
     (Turn::WalkedAway, "left a seat unpaid"),
-    (Turn::Absent, "did not come"),
+    (Turn::Absent, "missed their turn"),
     (Turn::NoSeat, "found no free seat"),
     (Turn::ProviderDown, "could not pay"),
 ];
 
 impl Story {
     pub async fn begin() -> Result<Story> {
+        println!("Starting three nodes on a virtual clock, two executors and a fake payment provider.");
+        println!("Times are minutes and seconds from the opening of the sale.\n");
         let world = World::start(Options::default()).await?;
         let opens = Timestamp::from_second(world.clock().now().await?.as_second() + 600)?;
         Ok(Story { world, seen: Seen::default(), opens, waiting: VecDeque::new() })
@@ -69,7 +71,11 @@ impl Story {
         self.world.at_work().await?;
         self.world.clock().advance_to(self.opens).await?;
         let last = self.last_place().await?;
-        self.say(&format!("they are back: the last user is at position {}", last.position)).await?;
+        self.say(&format!(
+            "the nodes have restarted and kept the line: the last user is at position {}",
+            last.position
+        ))
+        .await?;
         for round in 0..ROUNDS_MAX {
             let is_down = round == 1;
             if is_down {
@@ -88,7 +94,7 @@ impl Story {
             let seconds = if is_down || item.free == 0 { 300 } else { 15 };
             self.world.clock().advance_by(SignedDuration::from_secs(seconds)).await?;
         }
-        anyhow::bail!("the concert does not sell out")
+        anyhow::bail!("the concert did not sell out")
     }
 
     async fn say(&self, what: &str) -> Result<()> {
@@ -105,7 +111,7 @@ impl Story {
         let sale = Sale { id: SALE.into(), opens_at: at(0), closes_at: at(86_400), items, line, ..Sale::default() };
         self.world.client().send(PutSaleRequest { sale: Some(sale), ..Default::default() }).await?;
         self.say(&format!(
-            "{} seats at 55,000 won are announced; {INSIDE_MAX} users get in at a time",
+            "a sale of {} seats at 55,000 won each is created; it admits {INSIDE_MAX} users at a time",
             ROWS * SEATS_PER_ROW
         ))
         .await
@@ -123,18 +129,18 @@ impl Story {
         self.waiting.make_contiguous().sort();
         let last = self.last_place().await?;
         ensure!(last.position == USERS, "the last of {USERS} users is at {}", last.position);
-        self.say(&format!("{USERS} users are in the line")).await
+        self.say(&format!("{USERS} users have joined the waiting line")).await
     }
 
     async fn last_place(&mut self) -> Result<Place> {
-        let (_, user_id) = self.waiting.back().cloned().context("nobody waits")?;
+        let (_, user_id) = self.waiting.back().cloned().context("the line is empty")?;
         let request = GetPlaceRequest { sale_id: SALE.into(), user_id, ..Default::default() };
         let place = self.world.client().send(request).await?.place.unwrap_or_default();
         self.seen.position(&place.user_id, place.position);
         Ok(place)
     }
 
-    /// Those who have an offer take their turns. Answers the stock after that.
+    /// Lets all users who have an offer take their turns. Returns the stock after that.
     async fn round(&mut self, is_down: bool) -> Result<Item> {
         let before = self.world.sound_sale(SALE, &self.seen).await?;
         let is_live = |order: &&Order| matches!(order.state(), OrderState::Pending | OrderState::Completed);
@@ -142,7 +148,7 @@ impl Story {
         let seats = (1..=ROWS).flat_map(|row| (1..=SEATS_PER_ROW).map(move |seat| format!("A-{row}-{seat}")));
         let mut free = seats.filter(|seat| !taken.contains(&seat));
         let admitted = self.waiting.len() - self.last_place().await?.position as usize;
-        // Older offers have ended unused while time was moved.
+        // Older offers expired unused while the clock was advanced.
         let offered = before.sale.line.as_ref().map_or(0, |line| line.offered as usize);
         let users: Vec<_> = self.waiting.drain(..admitted).skip(admitted.saturating_sub(offered)).collect();
         let turns =
@@ -181,7 +187,7 @@ impl Story {
         }
         let pay = self.world.card(&order, number % 10 == 3)?;
         if is_down {
-            // The client would go on trying for ten seconds.
+            // By default the client would keep retrying for ten seconds.
             let brief = client.with_policy(Policy { total: std::time::Duration::from_secs(1), ..client.policy() });
             return Ok((Turn::ProviderDown, brief.send(pay).await.map_or(Some(order), |answer| answer.order)));
         }
@@ -193,7 +199,7 @@ impl Story {
     }
 }
 
-/// The seat plan, which may be a moment old.
+/// Returns the seat map, which may be slightly out of date.
 pub async fn plan(world: &World) -> Result<ListSeatsResponse> {
     Ok(world
         .client()

@@ -1,28 +1,26 @@
-//! Who gives what to whom, and where it is to end.
+//! The demo's gifts: their recipients, and the state in which each must end.
 
 use proto::gift::v1::{GiftState, Party};
 
-/// Won.
 pub const COFFEE_WON: u64 = 4_500;
-/// Won.
 pub const CAKE_WON: u64 = 32_000;
-/// Where whoever pays gets news.
+/// The number at which the sender gets notifications.
 pub const SENDER_PHONE: &str = "010-1000-0000";
 
-/// A gift of the story.
+/// One gift of the demo.
 #[derive(Clone, Copy, Debug)]
 pub struct Role {
-    /// Of the gift, and of the order at the payment provider.
+    /// The id of the gift, and of its order at the payment provider.
     pub id: &'static str,
-    /// Id of the product.
+    /// The product's id.
     pub product: &'static str,
-    /// Name of the recipient.
+    /// The recipient's name.
     pub name: &'static str,
-    /// Where the recipient is reached: a phone number, an e-mail address, or nowhere.
+    /// The recipient's phone number or e-mail address. Empty if the sender has neither.
     pub address: &'static str,
-    /// What the sender writes.
+    /// The sender's message.
     pub message: &'static str,
-    /// Where the story leaves it.
+    /// The expected final state.
     pub end: GiftState,
 }
 
@@ -33,18 +31,18 @@ const fn coffee(id: &'static str, name: &'static str, address: &'static str, mes
 /// Accepted and used.
 pub const MINJUN: Role =
     Role { end: GiftState::Used, ..coffee("coffee-minjun", "민준", "010-1000-0001", "시험 잘 봐! ☕") };
-/// Taken back in time.
+/// Cancelled in time.
 pub const SEOYEON: Role = coffee("coffee-seoyeon", "서연", "010-1000-0002", "고마워요");
-/// Taken back too late, then passed on to [`DOYUN`], who forgets it.
+/// Cancelled too late, then transferred to [`DOYUN`], who lets it expire.
 pub const JIHO: Role = coffee("coffee-jiho", "지호", "010-1000-0003", "힘내요 💪");
-/// Has no KakaoTalk: gets a text message.
+/// Sent as a text message, because the recipient does not use KakaoTalk.
 pub const HAYOON: Role =
     Role { end: GiftState::Used, ..coffee("coffee-hayoon", "하윤", "010-1000-0004", "늘 고마워요") };
-/// Had another number when it was reserved. Accepts, and forgets to use it.
+/// Reserved with another phone number, and then edited. Accepted, but never used.
 pub const SUA: Role = coffee("coffee-sua", "수아", "010-1000-0005", "생일 축하해 🎂");
-/// Nobody knows how to reach him: the sender gets the link to pass on.
+/// Has no address, so the sender gets the link to forward.
 pub const DAD: Role = coffee("coffee-dad", "아버지", "", "사랑해요");
-/// Lives in New York, and is reached by e-mail. Uses it after the last reminder.
+/// Sent by e-mail to New York. Used after the last reminder.
 pub const EMMA: Role = Role {
     id: "cake-emma",
     product: "cake",
@@ -63,21 +61,20 @@ pub const YEJUN: Role = Role {
     end: GiftState::Failed,
 };
 
-/// All of them.
 pub const ROLES: [Role; 8] = [MINJUN, SEOYEON, JIHO, HAYOON, SUA, DAD, EMMA, YEJUN];
 
-/// To whom Jiho passes his on.
+/// The name and number of the person to whom Jiho transfers his gift.
 pub const DOYUN: (&str, &str) = ("도윤", "010-1000-0007");
 /// Sua's number before the gift was edited.
 pub const SUA_BEFORE: &str = "010-1000-0099";
 
 impl Role {
-    /// Price.
+    /// Returns the price.
     pub fn won(&self) -> u64 {
         if self.product == "cake" { CAKE_WON } else { COFFEE_WON }
     }
 
-    /// As the sender's app writes the recipient.
+    /// Returns the recipient, as the sender's app would submit it.
     pub fn recipient(&self) -> Party {
         let mut party = Party { name: self.name.into(), ..Party::default() };
         if self.address.contains('@') {
@@ -90,7 +87,7 @@ impl Role {
         party
     }
 
-    /// Messages with the gift itself that are to arrive at the recipient.
+    /// Returns how many messages with the gift itself the recipient must get.
     pub fn messages(&self) -> usize {
         match self.id {
             id if id == SEOYEON.id || id == DAD.id || id == YEJUN.id => 0,
@@ -99,7 +96,7 @@ impl Role {
     }
 }
 
-/// The name of who is reached at an address, as the providers write it.
+/// Returns the name of the person at a normalized address.
 pub fn name_at(address: &str) -> &'static str {
     let is = |other: &str| !other.is_empty() && fakes::inbox::normal(other) == address;
     if is(SENDER_PHONE) {
@@ -111,7 +108,6 @@ pub fn name_at(address: &str) -> &'static str {
     ROLES.iter().find(|role| is(role.address)).map_or("?", |role| role.name)
 }
 
-/// The sender.
 pub fn sender() -> Party {
     Party { id: "bosin".into(), name: "김보신".into(), phone: SENDER_PHONE.into(), ..Party::default() }
 }

@@ -1,4 +1,4 @@
-//! What came of it: each promise with what was seen of it, the messages as phones show them, and the books.
+//! The final report: sample messages, the ledger, and the result of each check.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,14 +12,14 @@ use serde_json::{Value, json};
 use super::cast::{DAD, DOYUN, EMMA, HAYOON, MINJUN, ROLES, Role, SENDER_PHONE};
 use super::timeline::{Timeline, say, wrap};
 
-/// A promise, and what was seen of it.
+/// One check, with the observed value.
 struct Check {
     what: String,
     is_kept: bool,
     seen: String,
 }
 
-/// How the story ended.
+/// The result of the demo.
 pub struct Ending {
     checks: Vec<Check>,
     gifts: Vec<(Role, String)>,
@@ -31,16 +31,14 @@ pub struct Ending {
     ended: Timestamp,
 }
 
-/// When it is midnight for whom.
+/// The midnight at which the gifts are due, in each time zone.
 pub struct Midnights {
-    /// In Seoul.
     pub seoul: Timestamp,
-    /// In New York.
     pub new_york: Timestamp,
 }
 
 impl Ending {
-    /// Looks at everything.
+    /// Reads the final state, and runs all checks.
     pub async fn of(
         world: &World,
         timeline: &Timeline,
@@ -55,7 +53,7 @@ impl Ending {
             |what: &str, is_kept: bool, seen: String| checks.push(Check { what: what.into(), is_kept, seen });
         for role in ROLES {
             let state = world.gift(role.id).await?.state();
-            check(&format!("{} ends {}", role.id, name(role.end)), state == role.end, name(state));
+            check(&format!("{} ends in state {}", role.id, name(role.end)), state == role.end, name(state));
             gifts.push((role, name(state)));
         }
         for role in ROLES.iter().filter(|role| !role.address.is_empty()) {
@@ -63,7 +61,7 @@ impl Ending {
             let (sent, early) = first_messages(world, role.address, midnight);
             let what = match role.messages() {
                 0 => format!("{} is never sent", role.id),
-                _ => format!("{} is sent once, not before midnight there", role.id),
+                _ => format!("{} is sent once, not before the recipient's midnight", role.id),
             };
             check(&what, sent == role.messages() && early == 0, format!("{sent} messages, {early} too early"));
         }
@@ -79,25 +77,29 @@ impl Ending {
         );
         for (name, address) in [("도윤", DOYUN.1), (EMMA.name, EMMA.address)] {
             let reminders = reminders(world, address, midnights);
-            let what = format!("{name} is reminded on D-3 and D-1 at ten o'clock there");
+            let what = format!("{name} is reminded at 10:00 local time, 3 days and 1 day before expiry");
             check(&what, reminders.as_slice() == ["D-3 10:00", "D-1 10:00"], reminders.join(", "));
         }
         let links: Vec<String> = world.links(SENDER_PHONE);
-        check(&format!("the sender gets the link to {}", DAD.id), links.len() == 1, format!("{} links", links.len()));
+        check(
+            &format!("the sender gets the link of {} to forward", DAD.id),
+            links.len() == 1,
+            format!("{} links", links.len()),
+        );
         let differences = books.differences();
-        let seen = if differences.is_empty() { "to the won".to_owned() } else { differences.join("; ") };
-        check("the books agree with the provider's", differences.is_empty(), seen);
+        let seen = if differences.is_empty() { "no difference".to_owned() } else { differences.join("; ") };
+        check("the ledger matches the payment provider's", differences.is_empty(), seen);
         let expected: i64 = ROLES
             .iter()
             .filter(|role| role.end == proto::gift::v1::GiftState::Refunded)
             .map(|role| role.won() as i64)
             .sum();
         let refunded = books.theirs.1;
-        check("what was not used is paid back", refunded == expected, format!("{refunded} of {expected} won"));
+        check("every unused gift is refunded", refunded == expected, format!("{refunded} of {expected} won"));
         let twice =
             world.fakes().toss().ledger(100).payments.into_iter().filter(|one| one.refunded_won > one.captured_won);
         let twice: Vec<String> = twice.map(|one| one.order_id).collect();
-        check("nothing is paid back twice", twice.is_empty(), twice.join(", "));
+        check("no gift is refunded twice", twice.is_empty(), twice.join(", "));
         let days = books.ours.days.iter().map(|day| (day.date.clone(), day.change.unwrap_or_default())).collect();
         Ok(Ending {
             checks,
@@ -111,14 +113,14 @@ impl Ending {
         })
     }
 
-    /// Whether every promise was kept.
+    /// Returns whether all checks passed.
     pub fn is_good(&self) -> bool {
         self.checks.iter().all(|check| check.is_kept)
     }
 
-    /// For people.
+    /// Prints the report as text.
     pub fn print(&self) {
-        say("\nAs phones show it");
+        say("\nSample messages, as they were delivered");
         for (name, message) in &self.phones {
             say(&format!("  {name} ({})", message.channel));
             let title = message.title.iter().map(String::as_str);
@@ -128,17 +130,17 @@ impl Ending {
                 say(&format!("  │ {line}"));
             }
         }
-        say("\nBooks, in won");
+        say("\nLedger: changes per day, in won");
         say(&row("", &["captured", "held", "in transit", "delivered", "refunded"].map(str::to_owned)));
         for (date, change) in &self.days {
             say(&row(date, &cells(change)));
         }
         let total = self.books.ours.total.unwrap_or_default();
-        say(&row("in all", &cells(&total)));
+        say(&row("total", &cells(&total)));
         let (captured, refunded) = self.books.theirs;
         let (none, captured, refunded) = (String::new(), won(captured), won(refunded));
         say(&row("provider", &[captured, none.clone(), none.clone(), none, refunded]));
-        say("\nPromises");
+        say("\nChecks");
         for check in &self.checks {
             let mark = if check.is_kept { "✓" } else { "✗" };
             let seen = if check.is_kept { String::new() } else { format!(": {}", check.seen) };
@@ -148,10 +150,10 @@ impl Ending {
         }
         let kept = self.checks.iter().filter(|check| check.is_kept).count();
         let verdict = if self.is_good() { "as it should be" } else { "NOT AS IT SHOULD BE" };
-        say(&format!("\n{kept} of {} promises kept: {verdict}", self.checks.len()));
+        say(&format!("\n{kept} of {} checks passed: {verdict}", self.checks.len()));
     }
 
-    /// For tools.
+    /// Returns the report for `--json`.
     pub fn to_json(&self) -> Value {
         let balance = |balance: &Balance| {
             json!({ "capturedWon": balance.captured_won, "heldWon": balance.held_won, "inTransitWon": balance.in_transit_won,
@@ -183,7 +185,7 @@ fn name(state: proto::gift::v1::GiftState) -> String {
     state.as_str_name().trim_start_matches("GIFT_STATE_").to_owned()
 }
 
-/// Messages with a link that arrived on the first day, and those that arrived before it began.
+/// Counts the messages with a link that arrived on the day of sending, and those that arrived before it.
 fn first_messages(world: &World, address: &str, midnight: Timestamp) -> (usize, usize) {
     let messages = world.fakes().inbox().at(address);
     let with_link = messages.iter().filter(|message| !gifts::links(message).is_empty());
@@ -194,7 +196,7 @@ fn first_messages(world: &World, address: &str, midnight: Timestamp) -> (usize, 
     })
 }
 
-/// When reminders arrived, as days before the last one and the hour there, to the minute.
+/// Returns the local times of the reminders, such as `D-3 10:00` for three days before the last valid day.
 fn reminders(world: &World, address: &str, midnights: &Midnights) -> Vec<String> {
     let midnight = if address == EMMA.address { midnights.new_york } else { midnights.seoul };
     let zone = if address == EMMA.address { "America/New_York" } else { "Asia/Seoul" };
@@ -211,11 +213,11 @@ fn reminders(world: &World, address: &str, midnights: &Midnights) -> Vec<String>
         .collect()
 }
 
-/// A few messages, one of each kind.
+/// Returns one sample message of each kind.
 fn phones(world: &World) -> Vec<(&'static str, fakes::inbox::Message)> {
     let first = |address: &str| world.fakes().inbox().at(address).into_iter().next();
     let people = [
-        ("보신, who gives", SENDER_PHONE),
+        ("보신, the sender", SENDER_PHONE),
         (MINJUN.name, MINJUN.address),
         (HAYOON.name, HAYOON.address),
         (EMMA.name, EMMA.address),
@@ -223,7 +225,7 @@ fn phones(world: &World) -> Vec<(&'static str, fakes::inbox::Message)> {
     people.into_iter().filter_map(|(name, address)| Some((name, first(address)?))).collect()
 }
 
-/// A text without the secret of a link.
+/// Shortens the secret token of a link.
 fn hidden(text: &str) -> String {
     match text.split_once("/g/") {
         Some((before, after)) => {

@@ -1,4 +1,4 @@
-//! The story.
+//! The gift demo. The crate's `main.rs` lists these modules in reading order.
 
 mod cast;
 mod ending;

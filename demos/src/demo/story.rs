@@ -1,4 +1,4 @@
-//! What happens, in order.
+//! The steps of the demo, in order.
 
 use std::collections::BTreeMap;
 
@@ -18,37 +18,40 @@ use super::ending::{Ending, Midnights};
 use super::midnight;
 use super::timeline::{Timeline, say};
 
-/// A story that is being told.
+/// A running demo.
 pub struct Story {
     world: World,
     timeline: Timeline,
-    /// The day on which everything is sent.
+    /// The day on which all gifts are sent.
     day: Date,
-    /// Codes that recipients saw, by gift.
+    /// The codes that recipients saw, by gift.
     codes: BTreeMap<&'static str, Vec<String>>,
-    /// What was refused as it had to be.
+    /// The requests that were rejected as expected.
     refusals: Vec<String>,
 }
 
 impl Story {
-    /// Starts everything, and puts two products on sale.
+    /// Starts the system, and puts two products on sale. With `aloud`, the timeline is printed as it happens.
     pub async fn begin(aloud: bool) -> Result<Self> {
         let world = World::start(Options::default()).await?;
         let timeline = Timeline::new(aloud)?;
         let now = world.clock().now().await?;
         let day = timeline.in_seoul(now).date().checked_add(jiff::Span::new().days(2))?;
         if aloud {
-            say("Three nodes on a virtual clock, two executors, and stand-ins for Toss Payments,");
+            say("Three nodes on a virtual clock, two executors, and fakes of Toss Payments,");
             say("SOLAPI (KakaoTalk, text messages), FCM, Slack and a mail relay.");
+            say("One sender, 보신, buys eight gifts that are due at midnight in two days.");
+            say("Legend: ▸ user action, ✉ delivered message, ✗ injected fault or recovery.");
+            say("The other lines show a gift's new state and the event in its history.");
         }
         world.put_on_sale("coffee", "별다방", "아메리카노", COFFEE_WON).await?;
         world.put_on_sale("cake", "달빵집", "딸기 케이크", CAKE_WON).await?;
-        // 3104: the recipient does not use KakaoTalk, which SOLAPI finds out after it took the message.
+        // 3104: the recipient does not use KakaoTalk. SOLAPI finds that out after it has accepted the message.
         world.fakes().solapi().end_with(HAYOON.address, "ATA", "3104", false).map_err(anyhow::Error::msg)?;
         Ok(Story { world, timeline, day, codes: BTreeMap::new(), refusals: Vec::new() })
     }
 
-    /// All of it, and what came of it.
+    /// Runs all steps, and returns the final report.
     pub async fn tell(mut self) -> Result<(Ending, Self)> {
         let day = self.day;
         let (seoul, new_york) = (TimeZone::get("Asia/Seoul")?, TimeZone::get("America/New_York")?);
@@ -78,7 +81,7 @@ impl Story {
         self.accept(EMMA).await?;
         self.redeem(HAYOON, "별다방 서촌점").await?;
 
-        // Valid through the thirtieth day after; reminders at ten o'clock, three days and one day before the last.
+        // A gift is valid through day 30. Reminders are sent at 10:00, three days and one day before that.
         let days = |count: i32| day.checked_add(jiff::Span::new().days(count));
         self.go_to(at(&seoul, days(27)?, 10, 0)?).await?;
         self.go_to(at(&new_york, days(27)?, 10, 0)?).await?;
@@ -96,7 +99,7 @@ impl Story {
         Ok((ending, self))
     }
 
-    /// Reserves one more gift, has it sent, and says where everything is.
+    /// Reserves and sends one more gift, and prints the addresses at which the user can explore.
     pub async fn stay_open(&self) -> Result<()> {
         let role = Role { id: "coffee-open", name: "당신", address: "010-1000-0008", ..MINJUN };
         let now = self.world.clock().now().await?;
@@ -111,15 +114,15 @@ impl Story {
         let addresses = self.world.addresses();
         let node = addresses.first().context("no node")?;
         say("\nRunning until Ctrl-C:");
-        say(&format!("  a gift to open     {link}"));
-        say(&format!("  what phones show   http://{}/inbox", self.world.fakes().addr()));
-        say(&format!("  HTTP, to try out   http://{node}/docs"));
-        say(&format!("  the command line   bosingak --address http://{node} gift list --sender bosin"));
-        say(&format!("  moves time         bosingak --address http://{node} clock advance 1h"));
+        say(&format!("  a gift to open      {link}"));
+        say(&format!("  delivered messages  http://{}/inbox", self.world.fakes().addr()));
+        say(&format!("  HTTP API docs       http://{node}/docs"));
+        say(&format!("  list the gifts      bosingak --address http://{node} gift list --sender bosin"));
+        say(&format!("  advance the clock   bosingak --address http://{node} clock advance 1h"));
         Ok(())
     }
 
-    /// Ends everything that was started.
+    /// Stops all processes.
     pub async fn end(self) -> Result<()> {
         self.world.end().await
     }
@@ -157,16 +160,16 @@ impl Story {
         if role.id == SUA.id {
             recipient.phone = SUA_BEFORE.into();
         }
-        // A date alone: its midnight where the recipient is.
+        // A date without a time means midnight in the recipient's time zone.
         let local = LocalTime { date_time: self.day.to_string(), ..LocalTime::default() };
         let request = self.request(role, recipient, gift::send_time::When::Local(local))?;
         let now = self.world.clock().now().await?;
-        let where_to = if role.address.is_empty() { "nobody knows where" } else { role.address };
+        let where_to = if role.address.is_empty() { "no address" } else { role.address };
         self.timeline.act(now, "reserve", format!("{} for {} ({where_to})", role.id, role.name));
         let gift = self.world.reserve(request).await?;
         let expected = if role.end == GiftState::Failed { GiftState::Failed } else { GiftState::Reserved };
         ensure!(gift.state() == expected, "{} is {:?}, {expected:?} expected", role.id, gift.state());
-        // Whoever pays is told before anything else happens.
+        // Wait for the sender's notification before the next step.
         self.world.clock().advance_to(now).await?;
         self.timeline.gather(&self.world).await
     }
@@ -192,7 +195,8 @@ impl Story {
         let answer = self.world.client().cancel_gift(request).await.context("cancel in time")?;
         let receipt = answer.receipt.context("a cancellation without a receipt")?;
         self.world.until_state(SEOYEON.id, GiftState::Refunded).await?;
-        let words = format!("in time: entry {} of partition {} says so", receipt.log_index, receipt.partition);
+        let words =
+            format!("succeeded; the receipt is log entry {} of partition {}", receipt.log_index, receipt.partition);
         self.timeline.act(now, "cancel", words);
         self.world.clock().advance_to(now).await?;
         self.timeline.gather(&self.world).await
@@ -208,8 +212,12 @@ impl Story {
         let link = self.last_link(role.address)?;
         let code = self.world.accept(&link).await.with_context(|| format!("{} accepts", role.name))?;
         let now = self.world.clock().now().await?;
-        self.timeline.act(now, "accept", format!("{} opens the link and takes it; code {}", role.name, masked(&code)));
-        // Opened again, it is the same one.
+        self.timeline.act(
+            now,
+            "accept",
+            format!("{} opens the link and accepts; the code is {}", role.name, masked(&code)),
+        );
+        // Opening the link again must show the same code.
         let again = self.world.open(&link).await?.code;
         self.codes.entry(role.id).or_default().extend([code, again]);
         self.world.clock().advance_to(now).await?;
@@ -219,10 +227,10 @@ impl Story {
     async fn pass_on(&mut self) -> Result<()> {
         let link = self.last_link(JIHO.address)?;
         let now = self.world.clock().now().await?;
-        self.timeline.act(now, "transfer", format!("{} passes {} on to {}", JIHO.name, JIHO.id, DOYUN.0));
+        self.timeline.act(now, "transfer", format!("{} transfers {} to {}", JIHO.name, JIHO.id, DOYUN.0));
         let to = gift::Party { name: DOYUN.0.into(), phone: DOYUN.1.into(), ..Default::default() };
         let gift = self.world.transfer(&link, to).await?;
-        ensure!(gift.transferred, "a gift that was passed on does not say so");
+        ensure!(gift.transferred, "a transferred gift is not marked as transferred");
         self.world.clock().advance_to(now).await?;
         self.timeline.gather(&self.world).await?;
         let old = self.world.open(&link).await?;
@@ -233,20 +241,20 @@ impl Story {
             ..Default::default()
         };
         let refused = self.world.client().accept_gift(request).await.map(drop);
-        self.refused("accept by the old link", JIHO.id, refused, &[Reason::StaleLink]).await
+        self.refused("accept with the old link", JIHO.id, refused, &[Reason::StaleLink]).await
     }
 
     async fn redeem(&mut self, role: Role, shop: &str) -> Result<()> {
         let code = self.code(role)?;
         let now = self.world.clock().now().await?;
-        self.timeline.act(now, "redeem", format!("{shop} takes {}", masked(&code)));
+        self.timeline.act(now, "redeem", format!("{shop} redeems code {}", masked(&code)));
         self.world.redeem(&code, shop).await.with_context(|| format!("redeem {}", role.id))?;
         self.timeline.gather(&self.world).await
     }
 
     async fn redeem_again(&mut self, role: Role, shop: &str) -> Result<()> {
         let refused = self.world.redeem(&self.code(role)?, shop).await.map(drop);
-        self.refused("redeem elsewhere", role.id, refused, &[Reason::WrongState, Reason::NotFound]).await
+        self.refused("redeem again at another shop", role.id, refused, &[Reason::WrongState, Reason::NotFound]).await
     }
 
     fn code(&self, role: Role) -> Result<String> {
@@ -258,7 +266,7 @@ impl Story {
         self.world.links(address).pop().with_context(|| format!("no link arrived at {address}"))
     }
 
-    /// It has to be refused, for one of these reasons.
+    /// Checks that a request was rejected for one of these reasons, and records it.
     async fn refused(
         &mut self,
         what: &str,
@@ -266,18 +274,18 @@ impl Story {
         answer: Result<(), client::Error>,
         reasons: &[Reason],
     ) -> Result<()> {
-        let Err(error) = answer else { bail!("{what} {id} was not refused") };
+        let Err(error) = answer else { bail!("{what} {id} was not rejected") };
         let reason = error.reason().cloned();
         ensure!(reason.as_ref().is_some_and(|reason| reasons.contains(reason)), "{what} {id}: {error}");
         let now = self.world.clock().now().await?;
-        let words = format!("{id} is refused: {error}");
+        let words = format!("rejected for {id}, as expected: {error}");
         self.refusals.push(format!("{what}: {words}"));
         self.timeline.act(now, what, words);
         Ok(())
     }
 }
 
-/// The first four letters: whoever reads a terminal is not to use it.
+/// Shortens a code to four characters, so that it cannot be redeemed from the output.
 fn masked(code: &str) -> String {
     let shown: String = code.chars().take(4).collect();
     format!("{shown}…")

@@ -1,4 +1,5 @@
-//! What happened when: what the cluster's log says of each gift, what the providers delivered, and what was done to them.
+//! The timeline of the demo: the events of each gift, the delivered messages, the users' actions and the injected
+//! faults.
 
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
@@ -12,28 +13,27 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 use super::cast::{self, ROLES};
 
-/// Columns of a narrow terminal.
+/// The width of the output, which fits a narrow terminal.
 const COLUMNS: usize = 78;
-/// Columns of the time and what follows it.
+/// The width of the time column, including its padding.
 const MARGIN: usize = 10;
 
-/// Something that happened.
 struct Entry {
     at: Timestamp,
     kind: &'static str,
-    /// The gift or the address it is about.
+    /// The gift, address or action that the entry is about.
     about: String,
     text: String,
 }
 
-/// Everything that happened so far; printed as it comes, unless programs read it.
+/// All entries so far. They are printed as they are added, unless the output is JSON.
 pub struct Timeline {
     entries: Vec<Entry>,
-    /// Events of gifts that were told: gift, log index, words.
+    /// The gift events that were added already: gift, log index and text.
     told: BTreeSet<(&'static str, u64, String)>,
-    /// Messages that were told.
+    /// The number of messages that were added already.
     messages: usize,
-    /// Day of the line before.
+    /// The day of the last printed entry.
     day: Option<jiff::civil::Date>,
     seoul: TimeZone,
     aloud: bool,
@@ -54,26 +54,26 @@ impl Timeline {
         })
     }
 
-    /// A moment in Seoul.
+    /// Converts a timestamp to Seoul time.
     pub fn in_seoul(&self, at: Timestamp) -> Zoned {
         at.to_zoned(self.seoul.clone())
     }
 
-    /// Somebody does something now.
+    /// Adds a user's action.
     pub fn act(&mut self, at: Timestamp, about: &str, text: impl Into<String>) {
         self.add(vec![Entry { at, kind: "act", about: about.into(), text: text.into() }]);
     }
 
-    /// Something is broken on purpose, or mended.
+    /// Adds an injected fault, or the recovery from one.
     pub fn fault(&mut self, at: Timestamp, text: impl Into<String>) {
         self.add(vec![Entry { at, kind: "fault", about: String::new(), text: text.into() }]);
     }
 
-    /// Gathers what gifts went through and what arrived since the last time.
+    /// Adds the gift events and messages that are new since the last call.
     pub async fn gather(&mut self, world: &World) -> Result<()> {
         let mut news = Vec::new();
         for role in &ROLES {
-            // Not reserved yet.
+            // Skip gifts that are not reserved yet.
             let Ok(gift) = world.gift(role.id).await else { continue };
             for event in &gift.events {
                 if !self.told.insert((role.id, event.log_index, event.what.clone())) {
@@ -93,14 +93,14 @@ impl Timeline {
             news.push(Entry { at: message.at, kind: "message", about: message.to.clone(), text });
         }
         self.messages = messages.len();
-        // The providers' clock goes on by itself between two moves of the cluster's: what is gathered together is told in the
-        // order of seconds, the cluster's word first.
+        // The providers' clock keeps running while the cluster's stands still. So sort by whole seconds, with the
+        // cluster's events first.
         news.sort_by_key(|entry| (entry.at.as_second(), entry.kind == "message"));
         self.add(news);
         Ok(())
     }
 
-    /// For tools.
+    /// Returns the entries for `--json`.
     pub fn to_json(&self) -> Value {
         let entries = self.entries.iter();
         entries
@@ -146,12 +146,12 @@ impl Timeline {
     }
 }
 
-/// A line for people; nobody is left to tell when it cannot be written.
+/// Prints a line. Write errors are ignored, because they mean that the reader has gone.
 pub fn say(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-/// Lines of at most so many columns, broken at spaces where there are any. Further lines are indented.
+/// Wraps a text to a width, at spaces if possible. Continuation lines are indented.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split_inclusive(' ') {
