@@ -1,4 +1,4 @@
-//! What the command line says, checked before anything is started.
+//! Parses and validates the command line before anything is started.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,81 +7,88 @@ use clap::{Parser, ValueEnum};
 
 use crate::plan;
 
-/// Load scenarios for Bosingak, each a whole measurement with an oracle and a verdict.
+/// Runs a load scenario against Bosingak, checks the result, and prints measurements and a verdict.
 ///
-/// Exit code 0: nothing lost, completed twice, early, or both cancelled and fired, and 99 % of what was tried succeeded
-/// where nothing was killed; of gifts also: none sent twice or with two codes, 99.9 % succeeded, and the books agree; of sales also: all units were given out, none twice. 1: otherwise. 2: wrong usage, or nothing can be measured. 130, 143: ended by SIGINT,
-/// SIGTERM; the processes it had started are ended too.
+/// Exit code 0 (verdict: good): no trigger was lost, completed twice, fired early, or both cancelled and fired. Unless
+/// the scenario kills nodes, at least 99 % of the requests succeeded. Gift scenarios also require 99.9 %, no gift sent
+/// twice or with two codes, and matching ledgers. Sale scenarios also require that all units were sold, and none twice.
+///
+/// Exit code 1 (verdict: BAD): one of these checks failed.
+///
+/// Exit code 2: invalid usage, or the measurement could not be made.
+///
+/// Exit codes 130 and 143: stopped by SIGINT or SIGTERM. All processes that it started are stopped too.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "bosingak-loadtest", version)]
 pub struct Arguments {
-    /// What to run.
+    /// The scenario to run.
     #[arg(value_enum)]
     pub scenario: Scenario,
-    /// Starts this many bosingakd processes for the run (default 3, unless endpoints are given).
+    /// Number of bosingakd processes to start (default: 3, unless --endpoint is given).
     #[arg(long, value_name = "N", conflicts_with = "endpoint")]
     pub spawn: Option<u64>,
     /// Client endpoint of a running cluster; may be repeated.
     #[arg(long, value_name = "URL")]
     pub endpoint: Vec<String>,
-    /// Partitions of a spawned cluster.
+    /// Number of partitions of the started cluster.
     #[arg(long, default_value_t = 4)]
     pub partitions: u32,
-    /// Same seed, same ids, payloads and arrival times.
+    /// Random seed. The same seed gives the same payloads and arrival times.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Writes the report as JSON.
+    /// Also write the report to this file, as JSON.
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Added to every sync of the log of spawned nodes: whole milliseconds, such as 2ms.
+    /// Extra delay for every log sync of the started nodes, to simulate a slower disk. Whole milliseconds, such as 2ms.
     #[arg(long, value_parser = duration, default_value = "0ms")]
     pub sync_delay: Duration,
-    /// TLS between spawned nodes and to them; for schedule, schedule-stream and schedule-batch.
+    /// Use TLS between the started nodes and to them (schedule, schedule-stream and schedule-batch only).
     #[arg(long, conflicts_with = "endpoint")]
     pub tls: bool,
-    /// Where spawned nodes keep their data; a real disk.
+    /// Directory for the data of the started nodes. It must be on a real disk, not on tmpfs.
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
-    /// Triggers or series, where the scenario has a fixed number of them.
+    /// Number of triggers, series, gifts, requests or users, in scenarios with a fixed number (default: by scenario).
     #[arg(long)]
     pub count: Option<u64>,
-    /// How long to load, where the scenario is about a rate.
+    /// Duration of the load in seconds, in scenarios that measure a rate.
     #[arg(long, default_value_t = 10)]
     pub seconds: u64,
-    /// The same in minutes.
+    /// Duration of the load in minutes, instead of --seconds.
     #[arg(long, value_name = "M", conflicts_with = "seconds")]
     pub minutes: Option<u64>,
-    /// Calls under way at once.
+    /// Number of calls in flight (default: by scenario).
     #[arg(long)]
     pub concurrency: Option<usize>,
-    /// Items of a batch call.
+    /// Number of items in a batch call.
     #[arg(long, default_value_t = 100)]
     pub batch: usize,
-    /// Bytes of payload.
+    /// Payload size in bytes.
     #[arg(long, default_value_t = 200)]
     pub payload: usize,
-    /// Executor processes.
+    /// Number of executor processes (default: by scenario).
     #[arg(long)]
     pub executors: Option<usize>,
-    /// Deliveries that an executor may hold at once, per partition.
+    /// Maximum number of deliveries that an executor holds, per partition.
     #[arg(long, default_value_t = 8_192, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub in_flight: u32,
-    /// Triggers already stored, for growth.
+    /// growth: number of triggers to store before measuring.
     #[arg(long, default_value_t = 1_000_000)]
     pub pending: u64,
-    /// Leaders to kill, for failover.
+    /// failover, sale-failover: number of times to kill a leader.
     #[arg(long, default_value_t = 20)]
     pub kills: u64,
-    /// Triggers per second, where arrival is open loop; before the peaks of mixed.
+    /// Triggers per second, in scenarios with a fixed arrival rate. For mixed, the rate outside the peaks.
     #[arg(long)]
     pub rate: Option<u64>,
-    /// Seconds between the start of a preload and the moment it is due. The demo chooses it by measuring.
+    /// Seconds allowed for storing a burst: it is due this long after storing starts. The demo derives its default from
+    /// a short measurement.
     #[arg(long)]
     pub lead: Option<u64>,
-    /// Times the gifts of an ordinary day, for valentine: 10 in December, 50 on 14 February.
+    /// valentine: load as a multiple of an ordinary day's 500,000 gifts; 10 is December, and 50 is 14 February.
     #[arg(long, default_value_t = 10)]
     pub factor: u64,
-    /// What a unit costs in flash-sale, in won. Orders are paid then, and one payment in ten is declined.
+    /// flash-sale: price of a unit in won. With a price, orders are paid, and one payment in ten is declined.
     #[arg(long, default_value_t = 0)]
     pub price: u64,
     /// flash-sale: every order needs the approval of an executor, which rejects one in ten.
@@ -90,66 +97,70 @@ pub struct Arguments {
     /// flash-sale, coupon-rush: all users sign up first, and place their orders with their session tokens.
     #[arg(long)]
     pub user_tokens: bool,
-    /// Sales: measures `echo` and `schedule` first, for --seconds each, and reports rates as ratios to theirs.
+    /// Sale scenarios: first run `echo` and `schedule` for --seconds each, and also report rates relative to theirs.
     #[arg(long)]
     pub compare: bool,
-    /// Handlers at once in each process of gift executors.
+    /// Number of concurrent handlers in each gift executor (default: 512).
     #[arg(long)]
     pub handlers: Option<usize>,
-    /// Sends calls to any node instead of the leader of the id's partition.
+    /// Send each call to any node, instead of the leader of its partition.
     #[arg(long)]
     pub unrouted: bool,
 }
 
-/// What to run.
+/// A load scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Scenario {
-    /// A stream of triggers, 100,000 due at one millisecond, a leader killed on the way.
+    /// Fires 100,000 triggers at one millisecond during a steady load, and kills a leader.
     Demo,
-    /// The ceiling: an empty unary call answered by empty servers in the same process layout.
+    /// Measures the upper limit of the transport: unary calls to servers that do no work.
     Echo,
-    /// The same load on etcd, which has to be installed: single puts, then transactions.
+    /// Runs a comparable load on etcd, which must be installed: single puts, then transactions.
     Etcd,
-    /// Single unary calls.
+    /// Measures the rate of scheduling with single unary calls.
     Schedule,
-    /// One acknowledgement per item on streams.
+    /// Measures the rate of scheduling on streams, with one acknowledgement per item.
     ScheduleStream,
-    /// Batch calls.
+    /// Measures the rate of scheduling with batch calls.
     ScheduleBatch,
-    /// Many triggers due at one millisecond.
+    /// Measures the time to complete many triggers that are due at one millisecond.
     Burst,
-    /// Many daily series with the same moment.
+    /// Measures the time to complete many daily series that are due together.
     Series,
-    /// How late single triggers are when nothing else goes on.
+    /// Measures how late triggers are delivered by an almost idle cluster.
     Lateness,
-    /// Bursts whose leader is killed, again and again.
+    /// Kills a leader during repeated bursts, and measures the time until work continues.
     Failover,
-    /// Schedule rate, burst, memory and restart with many pending, beside an empty twin.
+    /// Compares a cluster with many pending triggers to an empty one: rate, burst, memory and restart time.
     Growth,
-    /// Short holds, 95 of 100 cancelled before they run out, the others fire; every answer to a cancel is checked.
+    /// Schedules short holds and cancels 95 % before they expire; checks the response to every cancel.
     Churn,
-    /// A day within the run: 30 % due at 00:00, 15 % at 09:00, 10 % at 20:00; arrivals ten and fifty times the base rate.
+    /// Compresses a day into the run: 30 % due at 00:00, 15 % at 09:00, 10 % at 20:00; arrivals peak at 10 and 50 times
+    /// the base rate.
     Mixed,
-    /// A steady rate of schedules, cancels, reschedules and completions; the first third beside the last.
+    /// Schedules, cancels, reschedules and completes at a steady rate; compares the first third of the run with the
+    /// last.
     Soak,
-    /// Gifts that are all due at one midnight, with payments and messages: each is sent once, and the money is where it should be.
+    /// Pays for and sends gifts that are all due at one midnight; checks that each is sent once and the ledgers match.
     GiftMidnight,
-    /// The first seconds of 14 February: gifts are sent while others are reserved, at ten or fifty times the rate of a day.
+    /// Simulates the first seconds of 14 February: gifts are sent while more are reserved at --factor times the usual
+    /// rate.
     Valentine,
     /// 1,000 users send 10,000 orders for 4 coupons of 100 units each.
     FlashSale,
-    /// A million requests of 300,000 users for 100,000 coupons; a third of them are repeated.
+    /// 300,000 users send a million requests for 100,000 coupons; a third of the requests are duplicates.
     CouponRush,
-    /// A million users come to a line that takes 110,000; they poll, and 6,000 at a time choose among 100,000 seats.
+    /// A million users try to join a waiting line for 110,000; they poll, and 6,000 at a time choose among 100,000
+    /// seats.
     TicketOpening,
     /// 200,000 orders of random seats, of which 95 % are never paid.
     SeatChurn,
-    /// One flash sale after the other, while their leader is killed every --seconds, --kills times.
+    /// Runs flash sales in a loop, and kills their leader --kills times, every --seconds.
     SaleFailover,
 }
 
 impl Scenario {
-    /// As the command line names it.
+    /// Returns the name on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -177,28 +188,24 @@ impl Scenario {
         }
     }
 
-    /// Kills nodes, or measures them: has to start them itself.
+    /// Returns whether the scenario must start its own nodes, because it kills, measures or configures them.
     fn needs_own_nodes(self) -> bool {
         match self {
             Self::Demo | Self::Echo | Self::Etcd | Self::Failover | Self::Growth => true,
-            // Its series would run every day from then on.
+            // On a shared cluster, its series would keep running every day.
             Self::Series => true,
-            // The clocks of their nodes are moved.
+            // These advance the clocks of their nodes.
             Self::GiftMidnight | Self::Valentine => true,
             Self::Schedule | Self::ScheduleStream | Self::ScheduleBatch | Self::Burst | Self::Lateness => false,
             Self::Churn | Self::Mixed | Self::Soak => false,
-            // Codes need a key, which all nodes share.
+            // Voucher codes need a key that all nodes share.
             Self::FlashSale | Self::CouponRush | Self::TicketOpening | Self::SeatChurn | Self::SaleFailover => true,
         }
     }
 }
 
 impl Arguments {
-    /// Parses and checks; the error is one line.
-    ///
-    /// # Errors
-    ///
-    /// When an argument is unknown, malformed or impossible.
+    /// Parses and validates the arguments. A usage error is one line.
     pub fn read(arguments: impl Iterator<Item = std::ffi::OsString>) -> Result<Self, Refusal> {
         let mut parsed = Self::try_parse_from(arguments).map_err(|error| match error.kind() {
             clap::error::ErrorKind::DisplayHelp | clap::error::ErrorKind::DisplayVersion => {
@@ -225,10 +232,10 @@ impl Arguments {
         }
         if self.tls && !matches!(self.scenario, Scenario::Schedule | Scenario::ScheduleStream | Scenario::ScheduleBatch)
         {
-            return Err("--tls: expected with schedule, schedule-stream or schedule-batch".into());
+            return Err("--tls: allowed only with schedule, schedule-stream or schedule-batch".into());
         }
         if self.approval && self.scenario != Scenario::FlashSale {
-            return Err("--approval: expected with flash-sale".into());
+            return Err("--approval: allowed only with flash-sale".into());
         }
         within("partitions", self.partitions.into(), 1, 256)?;
         within("seconds", self.seconds, 1, 86_400)?;
@@ -245,7 +252,7 @@ impl Arguments {
         within("factor", self.factor, 1, 1_000)?;
         within("handlers", self.handlers.unwrap_or(1) as u64, 1, 4_096)?;
         if matches!(self.scenario, Scenario::GiftMidnight | Scenario::Valentine) {
-            // The provider's books hold a million payments.
+            // The fake provider holds at most a million payments.
             within("count", self.count.unwrap_or(1), 1, 500_000)?;
             let seconds = self.minutes.map_or(self.seconds, |minutes| minutes * 60);
             within("seconds", seconds, 1, 3_600)?;
@@ -269,11 +276,11 @@ impl Arguments {
             return Err(format!("--rate for {seconds} s: expected at most 100,000,000 triggers"));
         }
         if !self.endpoint.is_empty() && self.scenario.needs_own_nodes() {
-            return Err(format!("{} starts its own nodes: give --spawn, not --endpoint", self.scenario.name()));
+            return Err(format!("{} starts its own nodes: use --spawn, not --endpoint", self.scenario.name()));
         }
         if matches!(self.scenario, Scenario::Demo | Scenario::Failover) && self.nodes() < 3 {
             return Err(format!(
-                "--spawn {}: {} kills a node, which takes at least 3",
+                "--spawn {}: {} kills a node, so it needs at least 3",
                 self.nodes(),
                 self.scenario.name()
             ));
@@ -284,23 +291,23 @@ impl Arguments {
         Ok(())
     }
 
-    /// How many nodes to start; 0 when endpoints are given.
+    /// Returns the number of nodes to start, which is 0 if endpoints are given.
     #[must_use]
     pub fn nodes(&self) -> u64 {
         if self.endpoint.is_empty() { self.spawn.unwrap_or(3) } else { 0 }
     }
 }
 
-/// Why there is nothing to run.
+/// The reason why no scenario runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// Help or version was asked for.
+    /// The help or version text that was requested.
     Shown(String),
-    /// Wrong usage, in one line.
+    /// A usage error, in one line.
     Wrong(String),
 }
 
-/// The first paragraph of an error of clap, without its label.
+/// Returns the first paragraph of a clap error as one line, without its `error:` label.
 fn one_line(error: &str) -> String {
     let paragraph: Vec<&str> = error.lines().take_while(|line| !line.trim().is_empty()).map(str::trim).collect();
     paragraph.join(" ").trim_start_matches("error: ").to_owned()
@@ -318,7 +325,7 @@ mod tests {
         Arguments::read(std::iter::once("loadtest").chain(text.split_whitespace()).map(Into::into))
     }
 
-    /// Red when a wrong usage is let through, or explained in more than a line.
+    /// Fails if invalid usage is accepted, or its error has more than one line.
     #[test]
     fn wrong_usage_is_one_line() {
         for text in [

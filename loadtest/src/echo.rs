@@ -1,4 +1,4 @@
-//! The role of an empty server: the same transport and messages, none of our work behind them.
+//! The child process for the `echo` scenario: a server with the real transport and messages that does no work.
 
 use std::net::SocketAddr;
 
@@ -6,10 +6,10 @@ use proto::v1;
 use proto::v1::scheduler_service_server::{SchedulerService, SchedulerServiceServer};
 use tonic::{Request, Response, Status};
 
-/// The argument that makes this binary an empty server.
+/// The first argument that selects this role.
 pub const ROLE: &str = "echo-server";
 
-/// Argument after the role: the address to listen on.
+/// Runs the server. The only argument is the address to listen on.
 pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
     let address: SocketAddr = arguments
         .first()
@@ -19,7 +19,7 @@ pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Answers Schedule and nothing else.
+/// A service that implements only `Schedule`.
 struct Echo;
 
 #[tonic::async_trait]

@@ -1,32 +1,30 @@
-//! The few calls of etcd's v3 API that the comparison makes, and nothing else of it.
+//! The few calls of etcd's v3 API that the comparison needs.
 //!
-//! Messages as in etcd's `rpc.proto`, written down here because its crates need a protobuf compiler at build time; field
-//! numbers are from <https://etcd.io/docs/v3.4/dev-guide/api_reference_v3/>.
+//! The messages follow etcd's `rpc.proto`. They are defined here because etcd's client crates need a protobuf compiler
+//! at build time. The field numbers are from <https://etcd.io/docs/v3.4/dev-guide/api_reference_v3/>.
 
 use bytes::Bytes;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-/// Stores a value under a key.
+/// A request to store a value under a key.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct PutRequest {
-    /// Name of the value.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// The value.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: Bytes,
 }
 
-/// Who answered.
+/// The part of a response that identifies the node.
 #[derive(Clone, PartialEq, prost::Message)]
 struct ResponseHeader {
     #[prost(uint64, tag = "2")]
     member_id: u64,
 }
 
-/// The answer to a put or a transaction; what else it says is not looked at.
+/// The response to a put or a transaction. Its other fields are ignored.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Answer {
     #[prost(message, optional, tag = "1")]
@@ -45,7 +43,7 @@ enum Operation {
     Put(PutRequest),
 }
 
-/// A transaction without conditions: all of `success` in one entry.
+/// A transaction without conditions, which applies all of `success` in one log entry.
 #[derive(Clone, PartialEq, prost::Message)]
 struct TxnRequest {
     #[prost(message, repeated, tag = "2")]
@@ -63,30 +61,18 @@ struct StatusResponse {
     leader: u64,
 }
 
-/// Stores one value; answered when it is durable on a majority.
-///
-/// # Errors
-///
-/// What the node answered.
+/// Stores one value, and returns when it is durable on a majority.
 pub async fn put(channel: Channel, request: PutRequest) -> Result<(), Status> {
     call::<_, Answer>(channel, "/etcdserverpb.KV/Put", request).await.map(drop)
 }
 
-/// Stores all of these or none; at most 128 by etcd's default limit.
-///
-/// # Errors
-///
-/// What the node answered.
+/// Stores all values atomically. By default etcd allows at most 128.
 pub async fn put_all(channel: Channel, requests: Vec<PutRequest>) -> Result<(), Status> {
     let success = requests.into_iter().map(|put| RequestOp { operation: Some(Operation::Put(put)) }).collect();
     call::<_, Answer>(channel, "/etcdserverpb.KV/Txn", TxnRequest { success }).await.map(drop)
 }
 
-/// Whether the node leads.
-///
-/// # Errors
-///
-/// What the node answered.
+/// Returns whether the node is the leader.
 pub async fn leads(channel: Channel) -> Result<bool, Status> {
     let status: StatusResponse = call(channel, "/etcdserverpb.Maintenance/Status", StatusRequest {}).await?;
     Ok(status.leader != 0 && status.header.is_some_and(|header| header.member_id == status.leader))
@@ -110,9 +96,8 @@ mod tests {
 
     use super::*;
 
-    /// Bytes as etcd's own definitions encode them: a transaction (field 2: an operation (field 2: a put)).
-    ///
-    /// Red when a field number is wrong.
+    /// Fails if a field number is wrong. In etcd's encoding, a transaction has an operation in field 2, and that has a
+    /// put in field 2.
     #[test]
     fn messages_have_the_form_of_etcd() {
         let put = PutRequest { key: Bytes::from_static(b"k"), value: Bytes::from_static(b"v") };

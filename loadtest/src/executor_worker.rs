@@ -1,4 +1,4 @@
-//! The role of an executor process: completes everything at once, and writes a line about each to standard output.
+//! The executor child process. It completes every delivery at once, and writes a line about each to standard output.
 
 use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
@@ -10,10 +10,10 @@ use proto::v1;
 
 use crate::lines::{Said, Verdict};
 
-/// The argument that makes this binary an executor.
+/// The first argument that selects this role.
 pub const ROLE: &str = "executor-worker";
 
-/// Arguments after the role: name, topic, deliveries at once, endpoints.
+/// Runs the executor. The arguments are its name, the topic, the maximum of deliveries in flight, and the endpoints.
 pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
     let [name, topic, in_flight, endpoints @ ..] = arguments else {
         anyhow::bail!("{ROLE}: expected name, topic, deliveries at once, endpoints");
@@ -35,7 +35,7 @@ pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
     })
     .await?;
     lines.add(&Said::Ready);
-    // Whoever started us holds the other end of our standard input.
+    // Run until the parent closes this process's standard input.
     let closed = tokio::task::spawn_blocking(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
     drop(closed.await);
     drop((worker, running));
@@ -43,7 +43,7 @@ pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Lines that are not written yet.
+/// The buffer of lines that are not written yet.
 #[derive(Default)]
 struct Lines(Mutex<Vec<u8>>);
 
@@ -72,7 +72,7 @@ impl Sink for Lines {
     }
 
     fn answered(&self, _executor: &str, reported: &Reported, result: &v1::OutcomeResult, answered_us: i64) {
-        // A receipt of something that ended otherwise is no completion.
+        // A receipt with any other outcome does not count as a completion.
         let completed = result.receipt.as_ref().is_none_or(|receipt| receipt.outcome() == v1::Outcome::Completed);
         let verdict = match result.verdict() {
             v1::OutcomeVerdict::Accepted => Verdict::Accepted,
@@ -91,7 +91,7 @@ impl Sink for Lines {
     }
 }
 
-/// Writes what has gathered, every 5 ms. Waking a thread for each line would take the cores from what is measured.
+/// Flushes the buffer every 5 ms. Waking a thread for each line would take CPU time from the measured processes.
 fn write(lines: &Lines, stopped: &mpsc::Receiver<()>) {
     let (mut out, mut piece) = (std::io::stdout().lock(), Vec::new());
     loop {

@@ -1,4 +1,4 @@
-//! Executor processes of a run, and what they tell the oracle.
+//! Starts the executor processes of a run, and feeds their output to the oracle.
 
 use std::io::Read;
 use std::process::{ChildStdin, ChildStdout};
@@ -12,14 +12,14 @@ use crate::executor_worker::ROLE;
 use crate::lines::Said;
 use crate::oracle::Oracle;
 
-/// The processes; they end with this value.
+/// The executor processes. Dropping this kills them.
 #[derive(Debug)]
 pub struct Executors {
     processes: Vec<Process>,
     _stdins: Vec<ChildStdin>,
 }
 
-/// The oracle of a run, shared by callers and readers.
+/// The oracle of a run, shared by the callers and the threads that read the executors' output.
 pub type SharedOracle = Arc<Mutex<Oracle>>;
 
 /// Locks the oracle.
@@ -28,11 +28,7 @@ pub fn lock(oracle: &SharedOracle) -> std::sync::MutexGuard<'_, Oracle> {
 }
 
 impl Executors {
-    /// Starts processes for a topic and waits until each has a stream at every leader.
-    ///
-    /// # Errors
-    ///
-    /// When one cannot be started, exits, or is not connected within 30 s.
+    /// Starts executors for a topic, and waits up to 30 s until each has a stream to every leader.
     pub async fn start(
         count: usize,
         in_flight: u32,
@@ -72,17 +68,13 @@ impl Executors {
         Ok(executors)
     }
 
-    /// Processor time of all of them so far.
+    /// Returns their total CPU time so far.
     #[must_use]
     pub fn cpu_s(&self) -> f64 {
         self.processes.iter().map(|process| harness::proc_stat::usage(process.pid()).cpu_s).sum()
     }
 
-    /// Refuses when an executor process has exited.
-    ///
-    /// # Errors
-    ///
-    /// Which one, and the end of its log.
+    /// Fails if an executor has exited. The error includes the end of its log.
     pub fn none_exited(&mut self) -> anyhow::Result<()> {
         for (number, process) in (1..).zip(&mut self.processes) {
             if let Some(status) = process.exited()? {
@@ -93,7 +85,7 @@ impl Executors {
     }
 }
 
-/// Reads lines until the process is gone; the oracle is locked once per piece that arrived.
+/// Reads lines until the process exits. The oracle is locked once per chunk, not once per line.
 fn listen(mut stdout: ChildStdout, oracle: &SharedOracle, ready: &AtomicUsize) {
     let mut piece = vec![0; 256 << 10];
     let mut rest = Vec::new();

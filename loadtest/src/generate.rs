@@ -1,4 +1,4 @@
-//! Ways to schedule: single calls, batches, streams, open loop.
+//! The load generators: single calls, batches, streams, and open-loop arrivals.
 
 mod change;
 mod open;
@@ -23,10 +23,10 @@ use crate::meter::Meter;
 use crate::plan;
 use crate::router::Router;
 
-/// How long a call is repeated before it counts as failed.
+/// How long a call is retried before it counts as failed.
 const CALL_WITHIN: Duration = Duration::from_secs(30);
 
-/// Schedules one, with repeats, and tells the oracle.
+/// Schedules one trigger with retries, and records the result in the oracle. Returns whether it succeeded.
 pub async fn one(router: &Router, load: &Load, number: u64, due_ms: i64, burst: bool) -> bool {
     load.ask(&[number], |_| due_ms, burst);
     let request = load.request(number, due_ms);
@@ -59,7 +59,7 @@ fn acknowledge(load: &Load, number: u64, response: &v1::ScheduleResponse) {
     lock(&load.oracle).acknowledge(number, response.generation, due_ms);
 }
 
-/// `concurrency` callers, each making one call after the other until the meter is over.
+/// Runs `concurrency` callers, each making one call at a time, until the meter's period ends.
 pub async fn singles(
     router: &Arc<Router>,
     load: &Arc<Load>,
@@ -85,7 +85,7 @@ pub async fn singles(
     while callers.join_next().await.is_some() {}
 }
 
-/// Schedules a batch of one partition, with repeats of what did not get a definite answer; returns how many did well.
+/// Schedules a batch for one partition, and retries items that failed temporarily. Returns the number of successes.
 pub async fn batch(router: &Router, load: &Load, partition: u32, mut items: Vec<(u64, i64)>, burst: bool) -> u64 {
     {
         let mut oracle = lock(&load.oracle);
@@ -127,7 +127,8 @@ pub async fn batch(router: &Router, load: &Load, partition: u32, mut items: Vec<
     done
 }
 
-/// Tells the oracle what became of the items of a batch. Returns how many did well, what is to be sent again, and when.
+/// Records the results of a batch in the oracle. Returns the number of successes, the items to retry, and the delay
+/// before that.
 fn settle(
     load: &Load,
     items: &[(u64, i64)],
@@ -160,7 +161,7 @@ fn settle(
     (done, again, pause)
 }
 
-/// `concurrency` callers of batches until the meter is over.
+/// Runs `concurrency` callers of batches until the meter's period ends.
 pub async fn batches(
     router: &Arc<Router>,
     load: &Arc<Load>,
@@ -188,7 +189,7 @@ pub async fn batches(
     while callers.join_next().await.is_some() {}
 }
 
-/// Schedules `count` triggers in batches as fast as it goes; `moved` hears of every batch.
+/// Schedules `count` triggers in batches as fast as possible. Calls `moved` with the size of each batch.
 pub async fn preload(
     router: &Arc<Router>,
     load: &Arc<Load>,
@@ -203,7 +204,7 @@ pub async fn preload(
     let mut callers = JoinSet::new();
     for caller in 0..CALLERS.max(router.partitions()) {
         let partition = caller % router.partitions();
-        // Equal shares per partition, and of those per caller of the partition.
+        // Divide the triggers equally among the partitions, and each partition's share among its callers.
         let sharing = u64::from((CALLERS.max(router.partitions()) - partition).div_ceil(router.partitions()));
         let part = share(count, partitions, u64::from(partition));
         let mut left = share(part, sharing, u64::from(caller / router.partitions()));
@@ -221,13 +222,13 @@ pub async fn preload(
     while callers.join_next().await.is_some() {}
 }
 
-/// The share of the `at`-th of `among` in `whole`.
+/// Divides `whole` into `among` nearly equal shares, and returns the share with index `at`.
 fn share(whole: u64, among: u64, at: u64) -> u64 {
     whole / among + u64::from(at < whole % among)
 }
 
-/// Schedules `rate` triggers per second on time, whether or not earlier calls have been answered, until the meter is
-/// over; latency counts from the moment the call was to be made.
+/// Schedules `rate` triggers per second until the meter's period ends, without waiting for earlier responses. Latency
+/// is measured from the planned start of each call.
 pub async fn open_loop(
     router: &Arc<Router>,
     load: &Arc<Load>,
@@ -257,7 +258,6 @@ pub async fn open_loop(
 mod tests {
     use super::*;
 
-    /// Red when shares do not add up.
     #[test]
     fn shares_add_up() {
         for whole in [0, 1, 7, 100] {

@@ -1,9 +1,9 @@
-//! Percentiles in milliseconds, from microseconds.
+//! A histogram that records microseconds and reports percentiles in milliseconds.
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-/// Counts lengths of time from 1 µs to an hour with three digits.
+/// A histogram of durations from 1 µs to an hour, with three significant digits.
 #[derive(Clone, Debug)]
 pub struct Times(Histogram<u64>);
 
@@ -16,33 +16,33 @@ impl Default for Times {
 }
 
 impl Times {
-    /// Adds one; below zero counts as zero, beyond an hour as an hour.
+    /// Records a duration, clamped to the histogram's range.
     pub fn add_us(&mut self, us: i64) {
         self.0.saturating_record(u64::try_from(us).unwrap_or(0).clamp(1, MAX_US));
     }
 
-    /// Adds all of another.
+    /// Adds all values of another histogram.
     pub fn merge(&mut self, other: &Self) {
         // Both have the same bounds, so nothing can be out of range.
         self.0 += &other.0;
     }
 
-    /// What was added since it was as in `before`.
+    /// Returns the values that were added after `before`, which is an earlier copy of this histogram.
     #[must_use]
     pub fn since(&self, before: &Self) -> Self {
         let mut since = self.clone();
-        // Whatever `before` holds was added to this one too, so that nothing falls below zero.
+        // Every value of `before` is in this histogram too, so no count becomes negative.
         since.0 -= &before.0;
         since
     }
 
-    /// How many.
+    /// Returns the number of values.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.0.len()
     }
 
-    /// The percentiles of a report.
+    /// Returns the percentiles for a report, or zeros if there are no values.
     #[must_use]
     pub fn percentiles(&self) -> Percentiles {
         #[expect(clippy::cast_precision_loss, reason = "an hour in microseconds fits the mantissa")]
@@ -63,15 +63,11 @@ impl Times {
 /// Percentiles in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Percentiles {
-    /// Half are below.
     pub p50: f64,
-    /// 95 of 100 are below.
     pub p95: f64,
-    /// 99 of 100 are below.
     pub p99: f64,
-    /// 999 of 1,000 are below.
+    /// The 99.9th percentile.
     pub p999: f64,
-    /// The largest.
     pub max: f64,
 }
 
@@ -89,7 +85,6 @@ impl std::fmt::Display for Percentiles {
 mod tests {
     use super::*;
 
-    /// Turns red when an earlier part is counted again.
     #[test]
     fn a_part_is_what_was_added_since() {
         let mut times = Times::default();

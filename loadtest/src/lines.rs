@@ -1,52 +1,45 @@
-//! What executor processes tell us, one line each, cheap to write and to read.
+//! The line protocol in which executor processes report to the oracle. It is cheap to write and to parse.
 
-/// One line.
+/// A line from an executor process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Said<'a> {
-    /// It has a stream at every leader.
+    /// The executor has a stream to every leader.
     Ready,
-    /// A delivery was read.
+    /// The executor received a delivery.
     Delivered {
-        /// Of the trigger.
         id: &'a str,
-        /// Of the delivery.
         generation: u64,
-        /// Of the delivery, counted from 1.
+        /// Counted from 1.
         attempt: u32,
-        /// Of the delivery.
         partition: u32,
-        /// As the delivery says.
+        /// The due time in the delivery.
         due_ms: i64,
-        /// Replicated time it fired at.
+        /// The replicated time at which the trigger fired.
         fired_ms: i64,
         /// Microseconds since the Unix epoch.
         received_us: i64,
     },
-    /// The answer to a report was read.
+    /// The executor received the verdict on a report.
     Answered {
-        /// Of the trigger.
         id: &'a str,
-        /// Of the delivery.
         generation: u64,
-        /// What the server said.
         verdict: Verdict,
-        /// Of the delivery.
         partition: u32,
-        /// Term of the leader that answered.
+        /// The term of the leader that responded.
         stream_term: u64,
         /// Microseconds since the Unix epoch.
         answered_us: i64,
     },
 }
 
-/// What a server says about a success.
+/// The server's verdict on a reported success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It decided.
+    /// This report completed the trigger.
     Accepted,
-    /// Another report had.
+    /// An earlier report had completed it.
     Already,
-    /// It changed nothing, for any other reason.
+    /// The report had no effect, for any other reason.
     Other,
 }
 
@@ -70,7 +63,7 @@ impl std::fmt::Display for Said<'_> {
 }
 
 impl<'a> Said<'a> {
-    /// Understands a line; `None` when it is none of ours.
+    /// Parses a line. Returns `None` if it is not part of the protocol.
     #[must_use]
     pub fn read(line: &'a str) -> Option<Self> {
         let mut fields = line.split(' ');
@@ -108,7 +101,7 @@ impl<'a> Said<'a> {
 mod tests {
     use super::*;
 
-    /// Red when a field is written and read in another order.
+    /// Fails if fields are written and parsed in different orders.
     #[test]
     fn lines_come_back() {
         let delivered = Said::Delivered {

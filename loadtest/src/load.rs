@@ -1,4 +1,4 @@
-//! Triggers to be scheduled: their numbers, ids, payloads, and the oracle that follows them.
+//! A set of triggers to schedule: their numbers, ids and payloads, and the oracle that tracks them.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -12,15 +12,14 @@ use rand::{Rng, SeedableRng};
 use crate::executors::{SharedOracle, lock};
 use crate::oracle::Oracle;
 
-/// Random bytes that payloads are cut from, so that they do not compress to nothing.
+/// The size of the pool from which payloads are cut. It is random, so that payloads do not compress.
 const POOL_BYTES: usize = 1 << 20;
 
-/// One set of triggers with a topic and ids of its own.
+/// A set of triggers with its own topic and ids.
 #[derive(Debug)]
 pub struct Load {
-    /// Follows them.
     pub oracle: SharedOracle,
-    /// Their topic, and the beginning of their ids.
+    /// The topic, which is also the prefix of the ids.
     pub topic: String,
     partitions: u32,
     payload_bytes: usize,
@@ -35,12 +34,12 @@ struct Dealer {
 }
 
 impl Load {
-    /// Triggers of topic `topic`. Their payloads and ids follow from the seed.
+    /// Creates a set whose topic starts with `topic`. The seed determines the payloads.
     #[must_use]
     pub fn new(topic: &str, seed: u64, partitions: u32, payload_bytes: usize) -> Self {
         let mut pool = vec![0; POOL_BYTES + payload_bytes];
         StdRng::seed_from_u64(seed).fill_bytes(&mut pool);
-        // Runs against one cluster must not meet each other's ids.
+        // The time keeps the ids of different runs against one cluster distinct.
         let topic = format!("{topic}-{seed}-{:x}", harness::clock::now_ms());
         Self {
             oracle: Arc::new(Mutex::new(Oracle::new(&topic))),
@@ -52,14 +51,14 @@ impl Load {
         }
     }
 
-    /// The next number, whichever partition it goes to.
+    /// Returns the next number, for any partition.
     pub fn any(&self) -> u64 {
         let mut dealer = self.dealer.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         dealer.next += 1;
         dealer.next - 1
     }
 
-    /// The next `count` numbers whose ids live in `partition`.
+    /// Returns the next `count` numbers whose ids belong to `partition`.
     pub fn of(&self, partition: u32, count: usize) -> Vec<u64> {
         let mut dealer = self.dealer.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let at = partition as usize % dealer.waiting.len();
@@ -72,13 +71,13 @@ impl Load {
         dealer.waiting[at].drain(..count).collect()
     }
 
-    /// The id of a number.
+    /// Returns the id of a trigger.
     #[must_use]
     pub fn id(&self, number: u64) -> String {
         format!("{}-{number}", self.topic)
     }
 
-    /// The request that schedules a number.
+    /// Builds the request that schedules a trigger.
     #[must_use]
     pub fn request(&self, number: u64, due_ms: i64) -> v1::ScheduleRequest {
         let at = usize::try_from(number.wrapping_mul(7_919)).unwrap_or(0) % POOL_BYTES;
@@ -88,7 +87,7 @@ impl Load {
         }
     }
 
-    /// Tells the oracle that these are about to be scheduled.
+    /// Registers triggers with the oracle before they are scheduled.
     pub fn ask(&self, numbers: &[u64], due_ms: impl Fn(u64) -> i64, burst: bool) {
         let mut oracle = lock(&self.oracle);
         for number in numbers {
@@ -97,7 +96,7 @@ impl Load {
     }
 }
 
-/// A due time between one and two hours ahead of `from_ms`, always the same for the same number.
+/// Returns a due time between one and two hours after `from_ms`. The number determines the offset.
 #[must_use]
 pub fn far(from_ms: i64, number: u64) -> i64 {
     let spread = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;

@@ -1,4 +1,26 @@
-//! `bosingak-loadtest`: load scenarios, each a whole measurement with an oracle and a verdict.
+//! `bosingak-loadtest`: runs a load scenario, checks its result with an oracle, and prints measurements and a verdict.
+//!
+//! The same binary also runs as the scenario's child processes. Its first argument then selects the role.
+//!
+//! # Invariants
+//!
+//! - The oracles use only what callers, executors and providers observed, not the cluster's own statistics.
+//! - In open-loop trigger scenarios, latency counts from the planned start of a call, so a stall cannot hide it.
+//! - No child process outlives the run.
+//! - Programs such as `loadtest/bench` read the JSON report, so its field names must not change.
+//!
+//! # Modules, in reading order
+//!
+//! - `arguments`: the command line.
+//! - `scenario`: one module per scenario. Start with `burst`.
+//! - `target`, `router`: the cluster under load, and calls to its leaders.
+//! - `load`, `plan`, `generate`: which triggers to schedule, when, and with which calls.
+//! - `executors`, `executor_worker`, `lines`: the executor processes and their output.
+//! - `oracle`: tracks every trigger, and finds lost, duplicate and early ones.
+//! - `gifts`: the processes and the oracle of the gift scenarios.
+//! - `meter`, `histogram`, `trend`: rates, percentiles and long-term trends.
+//! - `progress`, `report`: the output.
+//! - `echo`, `etcd`: the baselines for comparison.
 
 mod arguments;
 mod echo;
@@ -31,20 +53,20 @@ use tokio::signal::unix::{SignalKind, signal};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Wrong usage, or something that cannot be measured.
+/// The exit code for invalid usage, or a measurement that could not be made.
 const EXIT_USAGE: u8 = 2;
-/// Ended by SIGINT, as shells say it.
+/// The shell's conventional exit code for SIGINT.
 const EXIT_INTERRUPTED: u8 = 130;
-/// Ended by SIGTERM, as shells say it.
+/// The shell's conventional exit code for SIGTERM.
 const EXIT_TERMINATED: u8 = 143;
-/// Processes that were told to end are gone within this.
+/// The time limit for child processes to exit after a signal.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
-/// What came of a run.
+/// The result of a run.
 enum Ended {
-    /// It was measured.
+    /// The run finished.
     Measured(Box<Report>),
-    /// A signal ended it before: its name and the exit code that says so.
+    /// A signal interrupted the run. Holds the signal's name and the exit code.
     Signalled(&'static str, u8),
 }
 
@@ -83,7 +105,7 @@ fn measure() -> ExitCode {
     }
 }
 
-/// Prints. Whoever has read enough, as `head` has, changes nothing about how the run ended.
+/// Prints a text. A closed pipe, as after `head`, does not change the exit code.
 fn say(text: &str) {
     if let Err(error) = writeln!(std::io::stdout(), "{text}")
         && error.kind() != ErrorKind::BrokenPipe
@@ -97,11 +119,11 @@ fn refuse(line: &str) -> ExitCode {
     EXIT_USAGE.into()
 }
 
-/// Runs to the end or until a signal comes; either way every process started is gone when this returns.
+/// Runs until the scenario ends or a signal arrives. In both cases, all child processes have exited when this returns.
 async fn run(arguments: &Arguments) -> anyhow::Result<Ended> {
     let mut interrupted = signal(SignalKind::interrupt())?;
     let mut terminated = signal(SignalKind::terminate())?;
-    // Dropped at the end of the block, and with it everything it has started.
+    // Dropping the future at the end of this block kills its child processes.
     let ended = {
         let measured = std::pin::pin!(scenario::run(arguments));
         tokio::select! {
@@ -117,15 +139,15 @@ async fn run(arguments: &Arguments) -> anyhow::Result<Ended> {
             }
         }
         Ended::Signalled(name, _) => match still_running().await.as_slice() {
-            [] => eprintln!("{name}: nothing that this run started is left"),
+            [] => eprintln!("{name}: all child processes have stopped"),
             left => anyhow::bail!("{name}: still running: {}", left.join(", ")),
         },
     }
     Ok(ended)
 }
 
-/// What is left of what was started. Calls that were under way share it with the run; they were aborted with that, and the runtime
-/// drops them a moment later.
+/// Waits for the child processes to exit, and returns those that remain. Aborted calls may still hold references to
+/// them, until the runtime drops those calls a moment later.
 async fn still_running() -> Vec<String> {
     let until = tokio::time::Instant::now() + ENDS_WITHIN;
     loop {
@@ -137,11 +159,11 @@ async fn still_running() -> Vec<String> {
     }
 }
 
-/// Says what is about to be ended.
+/// Prints which processes are about to be stopped.
 fn signalled(name: &'static str, code: u8) -> Ended {
     match harness::process::running().as_slice() {
-        [] => eprintln!("{name}: the run is ended before it has started anything"),
-        running => eprintln!("{name}: the run is ended, and with it {}", running.join(", ")),
+        [] => eprintln!("{name}: stopping the run; no process was started yet"),
+        running => eprintln!("{name}: stopping the run and its processes: {}", running.join(", ")),
     }
     Ended::Signalled(name, code)
 }

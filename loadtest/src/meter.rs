@@ -1,4 +1,4 @@
-//! Counts what was done in which second.
+//! Counts completed items per second, and collects their latencies.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::histogram::Times;
 
-/// A run of some seconds; what is counted outside of it does not count.
+/// A measurement period. Items that complete outside it are ignored.
 #[derive(Debug)]
 pub struct Meter {
     start: Instant,
@@ -15,7 +15,7 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Begins after `warm_up`.
+    /// Creates a period that begins after `warm_up`.
     #[must_use]
     pub fn new(warm_up: Duration, seconds: u64) -> Self {
         Self {
@@ -25,19 +25,19 @@ impl Meter {
         }
     }
 
-    /// Whether there is nothing more to measure.
+    /// Returns whether the period has ended.
     #[must_use]
     pub fn is_over(&self) -> bool {
         Instant::now() >= self.end()
     }
 
-    /// The end of the run.
+    /// Returns the end of the period.
     #[must_use]
     pub fn end(&self) -> Instant {
         self.start + Duration::from_secs(self.seconds.len() as u64)
     }
 
-    /// `items` were answered just now, having been asked for at `asked`.
+    /// Counts `items` that completed just now, and adds the time since `asked` to `latency`.
     pub fn count(&self, items: u64, asked: Instant, latency: &mut Times) {
         let now = Instant::now();
         let Some(since) = now.checked_duration_since(self.start) else {
@@ -49,24 +49,24 @@ impl Meter {
         }
     }
 
-    /// Adds the latencies one caller kept.
+    /// Adds the latencies that one caller has collected.
     pub fn keep(&self, latency: &Times) {
         self.latency.lock().unwrap_or_else(std::sync::PoisonError::into_inner).merge(latency);
     }
 
-    /// All latencies kept.
+    /// Returns the latencies of all callers.
     #[must_use]
     pub fn latency(&self) -> Times {
         self.latency.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone()
     }
 
-    /// Per second over the whole run.
+    /// Returns the mean rate per second over the whole period.
     #[must_use]
     pub fn sustained(&self) -> f64 {
         mean(&self.by_second())
     }
 
-    /// Per second over the best ten seconds, or the whole run when it is shorter.
+    /// Returns the rate per second in the best ten seconds, or in the whole period if that is shorter.
     #[must_use]
     pub fn peak(&self) -> f64 {
         let by_second = self.by_second();
@@ -88,7 +88,7 @@ fn mean(seconds: &[u64]) -> f64 {
 mod tests {
     use super::*;
 
-    /// Red when warm-up counts, or the peak is taken over less than ten seconds.
+    /// Fails if the warm-up is counted, or the peak is taken over less than ten seconds.
     #[test]
     fn only_the_run_counts() {
         let meter = Meter::new(Duration::from_secs(3_600), 20);

@@ -1,80 +1,77 @@
-//! Keeps every id that was asked for, and its fate.
+//! The oracle for triggers, which tracks what happens to every trigger of a run.
 //!
-//! Independent of the product: ids are made here, acknowledgements come from callers, deliveries and completions from
-//! executor processes, all times from the clock of the one machine.
+//! It is independent of the product. Ids are generated here, acknowledgements come from the callers, and deliveries and
+//! completions from the executor processes. All of them use the clock of the same machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::histogram::Times;
 use crate::lines::{Said, Verdict};
 
-/// What became of one trigger.
+/// The observations about one trigger.
 #[derive(Clone, Copy, Debug, Default)]
 struct Fate {
-    /// Scheduling it has been tried.
+    /// Whether scheduling it was attempted.
     asked: bool,
-    /// As acknowledged; as asked for before that.
+    /// The acknowledged due time, or the requested one before that.
     due_ms: i64,
-    /// 0 until acknowledged; the newest.
+    /// The latest acknowledged generation, or 0 before the first.
     generation: u64,
-    /// Of the last delivery; 0 before.
+    /// The generation of the last delivery, or 0 before the first.
     delivered: u64,
-    /// Deliveries, of any generation.
+    /// The number of deliveries of all generations.
     deliveries: u16,
-    /// Completions that decided.
+    /// The number of accepted completions. More than one is a violation.
     completions: u16,
-    /// Completed, as some receipt says.
+    /// Whether any receipt shows it as completed.
     completed: bool,
-    /// Delivered, or fired by the log, before it was due.
+    /// Whether it fired or was delivered before its due time.
     early: bool,
-    /// Counted under the second of the two lateness histograms.
+    /// Whether it belongs to a burst, whose lateness has a separate histogram.
     burst: bool,
-    /// What its owner was told about cancelling it.
     cancel: Cancel,
-    /// Counted among those that have ended.
+    /// Whether it is counted in `Oracle::ended`.
     ended: bool,
-    /// A read at the end shows another state than what its owner was told.
+    /// Whether a final read contradicts the responses to its caller.
     contradicted: bool,
 }
 
-/// What somebody was told who cancelled.
+/// The result of cancelling a trigger, as the caller saw it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Cancel {
-    /// Nobody has tried.
+    /// No cancel was attempted.
     #[default]
     None,
-    /// Tried, and no answer, or one that leaves it open.
+    /// A cancel was attempted, and its outcome is unknown.
     Unknown,
-    /// It is cancelled.
+    /// The cancel succeeded.
     Done,
-    /// Too late: it has fired.
+    /// The cancel was rejected because the trigger had fired.
     TooLate,
 }
 
-/// How a trigger is at the end of a run, as a read says.
+/// The state of a trigger in a final read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// Waits for its due time.
     Scheduled,
-    /// Fired, or completed, or given up.
+    /// Fired, completed, dead-lettered or aborted.
     Fired,
-    /// Cancelled.
     Cancelled,
     /// There is no such trigger.
     Nothing,
 }
 
-/// Waits for the first completion that a new leader brings, per partition.
+/// A failover measurement, which waits for each partition's first completion under a new leader.
 #[derive(Clone, Debug)]
 struct Probe {
     since_us: i64,
-    /// Term of the leader that was killed, by partition.
+    /// The term of the killed leader, by partition.
     terms: BTreeMap<u32, u64>,
-    /// First completion in a newer term.
+    /// The time of the first completion in a newer term, by partition.
     found_us: BTreeMap<u32, i64>,
 }
 
-/// Everything that is known about a run.
+/// The observations about all triggers of a run.
 #[derive(Debug)]
 pub struct Oracle {
     prefix: String,
@@ -97,16 +94,15 @@ pub struct Oracle {
     probe: Option<Probe>,
 }
 
-/// What a run comes to.
+/// The final counts of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tally {
-    /// Asked for.
+    /// Triggers whose scheduling was attempted.
     pub count: u64,
-    /// Acknowledged.
     pub acknowledged: u64,
-    /// Completed, as receipts say.
+    /// Completed, according to receipts.
     pub completed: u64,
-    /// Cancelled, as their owners were told.
+    /// Cancelled, according to the responses to callers.
     pub cancelled: u64,
     /// Completed or cancelled.
     pub ended: u64,
@@ -114,18 +110,18 @@ pub struct Tally {
     pub failed_changes: u64,
     /// Acknowledged, due, and neither completed nor cancelled.
     pub lost: u64,
-    /// Completed more than once, or delivered though never asked for.
+    /// Completed more than once, or delivered without having been scheduled.
     pub duplicates: u64,
     /// Delivered or fired before due.
     pub early: u64,
-    /// Answers to cancels that what happened contradicts: told that it is cancelled, and it fired, or the other way round.
+    /// Triggers whose fate contradicts the response to a cancel, such as those that were cancelled and also fired.
     pub contradicted: u64,
-    /// Deliveries beyond the first of each.
+    /// Deliveries beyond the first of each trigger.
     pub redelivered: u64,
 }
 
 impl Oracle {
-    /// For ids that begin with `prefix` and a dash.
+    /// Creates an oracle for ids that begin with `prefix` and a dash.
     #[must_use]
     pub fn new(prefix: &str) -> Self {
         Self {
@@ -150,7 +146,7 @@ impl Oracle {
         }
     }
 
-    /// A trigger of this number is about to be scheduled, due then.
+    /// Registers a trigger before it is scheduled.
     pub fn ask(&mut self, number: u64, due_ms: i64, burst: bool) {
         let at = usize::try_from(number).unwrap_or(usize::MAX);
         if self.fates.len() <= at {
@@ -160,7 +156,7 @@ impl Oracle {
         self.fates[at] = Fate { asked: true, due_ms, burst, ..Fate::default() };
     }
 
-    /// The number of an id of ours. The work of a series has the number of its series.
+    /// Returns the number in an id of this run. A trigger that a series created has the number of that series.
     #[must_use]
     pub fn number(&self, id: &str) -> Option<u64> {
         let series = id.strip_prefix("bosingak.series.{").and_then(|rest| rest.split_once('}'));
@@ -168,7 +164,7 @@ impl Oracle {
         id.strip_prefix(&self.prefix)?.parse().ok()
     }
 
-    /// The schedule was acknowledged.
+    /// Records an acknowledged schedule call.
     pub fn acknowledge(&mut self, number: u64, generation: u64, due_ms: i64) {
         if let Some(fate) = self.fate(number)
             && fate.generation == 0
@@ -179,14 +175,14 @@ impl Oracle {
         }
     }
 
-    /// A trigger is about to be cancelled.
+    /// Records that a cancel is about to be sent.
     pub fn ask_to_cancel(&mut self, number: u64) {
         if let Some(fate) = self.fate(number) {
             fate.cancel = Cancel::Unknown;
         }
     }
 
-    /// Its owner was told that it is cancelled.
+    /// Records a successful cancel.
     pub fn cancel(&mut self, number: u64) {
         let Some(fate) = self.fate(number) else { return };
         if std::mem::replace(&mut fate.cancel, Cancel::Done) != Cancel::Done {
@@ -196,7 +192,8 @@ impl Oracle {
         }
     }
 
-    /// Its owner was told at `answered_us` that it cannot be cancelled, because it fired at `fired_ms` of replicated time.
+    /// Records a cancel that was rejected at `answered_us` because the trigger had fired at `fired_ms` of replicated
+    /// time.
     pub fn too_late(&mut self, number: u64, fired_ms: i64, answered_us: i64) {
         let Some(fate) = self.fate(number) else { return };
         fate.cancel = Cancel::TooLate;
@@ -204,15 +201,15 @@ impl Oracle {
         self.too_late += 1;
     }
 
-    /// Its owner was told that it is due then, as a new generation.
+    /// Records a successful reschedule, with the new generation and due time.
     pub fn reschedule(&mut self, number: u64, generation: u64, due_ms: i64) {
         let Some(fate) = self.fate(number) else { return };
-        // What was delivered before as an older generation was not due any more.
+        // An earlier delivery of an older generation was early, because the due time has moved.
         fate.early |= fate.delivered != 0 && fate.delivered < generation;
         (fate.generation, fate.due_ms) = (generation, due_ms);
     }
 
-    /// How it is at the end, when all is quiet.
+    /// Records a trigger's state from a final read.
     pub fn find(&mut self, number: u64, found: Found) {
         let Some(fate) = self.fate(number).filter(|fate| fate.generation != 0) else { return };
         let told = fate.cancel;
@@ -223,49 +220,50 @@ impl Oracle {
         fate.contradicted = match (told, found) {
             (Cancel::Done, found) => found != Found::Cancelled,
             (Cancel::TooLate, found) => found != Found::Fired,
-            // It ended, and was forgotten since.
+            // The trigger ended, and its retention period has passed since.
             (Cancel::Unknown, Found::Nothing) => !fate.completed,
             (Cancel::None | Cancel::Unknown, found) => found == Found::Cancelled || found == Found::Nothing,
         };
     }
 
-    /// Whether somebody tried to cancel it without learning what came of it.
+    /// Returns whether a trigger has a cancel with an unknown outcome.
     #[must_use]
     pub fn is_open(&self, number: u64) -> bool {
         let fate = usize::try_from(number).ok().and_then(|number| self.fates.get(number));
         fate.is_some_and(|fate| fate.generation != 0 && fate.cancel == Cancel::Unknown)
     }
 
-    /// Numbers that somebody tried to cancel without learning what came of it.
+    /// Returns the numbers of all triggers that have a cancel with an unknown outcome.
     #[must_use]
     pub fn open_cancels(&self) -> Vec<u64> {
         let open = |fate: &Fate| fate.generation != 0 && fate.cancel == Cancel::Unknown;
         (0..).zip(&self.fates).filter(|(_, fate)| open(fate)).map(|(number, _)| number).collect()
     }
 
-    /// Owners that were told it was cancelled, and that it was too late.
+    /// Returns the counts of successful cancels and of those that came too late.
     #[must_use]
     pub fn cancels(&self) -> (u64, u64) {
         (self.cancelled, self.too_late)
     }
 
-    /// The schedule failed for good, or nobody knows.
+    /// Records a schedule call that failed for good, or whose outcome is unknown.
     pub fn fail(&mut self, reason: &str) {
         *self.errors.entry(reason.to_owned()).or_default() += 1;
     }
 
-    /// A cancel or a reschedule failed for good, or nobody knows: whatever becomes of the trigger, its owner was not served.
+    /// Records a cancel or reschedule that failed for good, or whose outcome is unknown. It counts as a failure
+    /// whatever happens to the trigger.
     pub fn fail_change(&mut self, reason: &str) {
         self.failed_changes += 1;
         self.fail(reason);
     }
 
-    /// An attempt failed and is made again.
+    /// Records a failed attempt that will be retried.
     pub fn retry(&mut self, reason: &str) {
         *self.retries.entry(reason.to_owned()).or_default() += 1;
     }
 
-    /// An executor process said something.
+    /// Records a line from an executor process.
     pub fn hear(&mut self, said: &Said<'_>) {
         match said {
             Said::Ready => {}
@@ -286,7 +284,7 @@ impl Oracle {
             self.unasked += 1;
             return;
         };
-        // What the client was told binds, when the delivery itself says something earlier.
+        // If the delivery states an earlier due time, the one that the caller was given applies.
         let due_ms = fate.due_ms.max(due_ms);
         fate.early |= fired_ms < due_ms || received_us < due_ms * 1_000;
         fate.delivered = generation;
@@ -333,12 +331,12 @@ impl Oracle {
         }
     }
 
-    /// From now on, looks for the first completion of each of these partitions in a newer term.
+    /// Starts looking for the first completion of each of these partitions in a newer term.
     pub fn probe(&mut self, since_us: i64, terms: BTreeMap<u32, u64>) {
         self.probe = Some(Probe { since_us, terms, found_us: BTreeMap::new() });
     }
 
-    /// How long each probed partition took; `None` while one is missing.
+    /// Returns the failover time of each probed partition, or `None` while any is missing.
     #[must_use]
     pub fn probed_us(&self) -> Option<Vec<i64>> {
         let probe = self.probe.as_ref()?;
@@ -346,7 +344,7 @@ impl Oracle {
             .then(|| probe.found_us.values().map(|found| found - probe.since_us).collect())
     }
 
-    /// A final read or a list shows it: counts as completed in scenarios that fire nothing.
+    /// Records that a final read or list found a trigger. In scenarios that fire nothing, that counts as completed.
     pub fn seen(&mut self, number: u64) {
         if let Some(fate) = self.fate(number)
             && !std::mem::replace(&mut fate.completed, true)
@@ -357,7 +355,7 @@ impl Oracle {
         }
     }
 
-    /// Numbers that were acknowledged, due before `until_ms`, and neither completed nor cancelled.
+    /// Returns the triggers that were acknowledged and due by `until_ms`, but neither completed nor cancelled.
     #[must_use]
     pub fn missing(&self, until_ms: i64) -> Vec<u64> {
         (0..)
@@ -367,17 +365,17 @@ impl Oracle {
             .collect()
     }
 
-    /// How many of those there are; cheap when everything is complete.
+    /// Counts the acknowledged triggers that are neither completed nor cancelled, in constant time.
     #[must_use]
     pub fn outstanding(&self) -> u64 {
         self.acknowledged.saturating_sub(self.ended)
     }
 
-    /// What it all comes to, for triggers due before `until_ms`.
+    /// Computes the final counts. Only triggers that were due by `until_ms` can count as lost.
     #[must_use]
     pub fn tally(&self, until_ms: i64) -> Tally {
         let twice = self.fates.iter().filter(|fate| fate.completions > 1).count() as u64;
-        // Whatever the order in which it was heard: nothing that is cancelled has ever fired.
+        // A cancelled trigger must never fire, in whichever order the two were observed.
         let both = |fate: &&Fate| fate.cancel == Cancel::Done && (fate.deliveries > 0 || fate.completed);
         let contradicted = self.fates.iter().filter(|fate| fate.contradicted || both(fate)).count() as u64;
         Tally {
@@ -395,42 +393,42 @@ impl Oracle {
         }
     }
 
-    /// Schedules that failed, by reason.
+    /// Returns the failed calls, by reason.
     #[must_use]
     pub fn errors(&self) -> &BTreeMap<String, u64> {
         &self.errors
     }
 
-    /// Attempts that were made again, by reason.
+    /// Returns the retried attempts, by reason.
     #[must_use]
     pub fn retries(&self) -> &BTreeMap<String, u64> {
         &self.retries
     }
 
-    /// Acknowledged, first deliveries, completed so far.
+    /// Returns the counts of acknowledged, delivered and completed triggers.
     #[must_use]
     pub fn progress(&self) -> (u64, u64, u64) {
         (self.acknowledged, self.delivered, self.completed)
     }
 
-    /// Lateness of single triggers, and of those of a burst.
+    /// Returns the lateness of single triggers, and of those in a burst.
     #[must_use]
     pub fn lateness(&self) -> (&Times, &Times) {
         (&self.lateness, &self.lateness_burst)
     }
 
-    /// When the last completion of a burst was known to be durable.
+    /// Returns the time at which the last completion of a burst was confirmed as durable.
     #[must_use]
     pub fn last_burst_completion_us(&self) -> i64 {
         self.last_burst_completion_us
     }
 
-    /// Acknowledged numbers.
+    /// Returns the numbers of the acknowledged triggers.
     pub fn acknowledged(&self) -> impl Iterator<Item = u64> {
         (0..).zip(&self.fates).filter(|(_, fate)| fate.generation != 0).map(|(number, _)| number)
     }
 
-    /// Terms that are waited for, for a message.
+    /// Returns the probed partitions that have no completion yet.
     #[must_use]
     pub fn unprobed(&self) -> BTreeSet<u32> {
         self.probe.as_ref().map_or_else(BTreeSet::new, |probe| {

@@ -1,6 +1,6 @@
-//! What is to be done when, decided before a run begins: functions of numbers and the seed, nothing else.
+//! Arrival times and trigger lifetimes, as pure functions of the trigger's number and the seed.
 //!
-//! A call counts from the moment written here, however late it is made or answered.
+//! Latency is measured from these planned times, however late a call actually starts.
 
 mod day;
 
@@ -8,51 +8,51 @@ use std::time::Duration;
 
 pub use day::{Day, PEAKS_MAX, RateTimes, SECONDS_MIN as DAY_S_MIN};
 
-/// `rate` arrivals per second at equal distances, for as many seconds; numbered from 0.
+/// Returns `rate` evenly spaced arrivals per second for `seconds`, numbered from 0.
 pub fn steady(rate: u64, seconds: u64) -> impl Iterator<Item = (Duration, u64)> {
     (0..rate * seconds).map(move |number| (Duration::from_micros(number * 1_000_000 / rate), number))
 }
 
-/// Gifts of a day without a feast.
+/// The number of gifts on an ordinary day.
 pub const GIFTS_PER_DAY: u64 = 500_000;
 const DAY_S: u64 = 86_400;
 
-/// How many gifts are reserved within so many seconds of a day with `factor` times as many as on an ordinary one.
+/// Returns the number of gifts that are reserved within `seconds`, at `factor` times the rate of an ordinary day.
 #[must_use]
 pub fn gifts_within(factor: u64, seconds: u64) -> u64 {
     GIFTS_PER_DAY * factor * seconds / DAY_S
 }
 
-/// When they arrive, from the first second on, at equal distances.
+/// Returns the evenly spaced arrivals of those gifts.
 pub fn gifts(factor: u64, seconds: u64) -> impl Iterator<Item = (Duration, u64)> {
     let count = gifts_within(factor, seconds);
     (0..count).map(move |number| (Duration::from_micros(number * seconds * 1_000_000 / count), number))
 }
 
-/// A hold that is cancelled, or left to run out.
+/// A hold that is cancelled or expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hold {
-    /// From arrival to due.
+    /// The time from its arrival to its due time.
     pub length_ms: i64,
-    /// What its owner does.
     pub end: HoldEnd,
 }
 
-/// What the owner of a hold does about it.
+/// The action of a hold's owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HoldEnd {
-    /// Cancels this long after arrival, [`HOLD_MARGIN_MS`] or more before it is due.
+    /// Cancels this many milliseconds after arrival, at least [`HOLD_MARGIN_MS`] before the due time.
     Cancel(i64),
-    /// Cancels this long after arrival, so close to due that either may win.
+    /// Cancels this many milliseconds after arrival, so close to the due time that either may win.
     Race(i64),
-    /// Lets it run out.
+    /// Lets the hold expire.
     Fire,
 }
 
-/// Time a cancel has to be decided before its hold is due.
+/// The time that an ordinary cancel has to take effect before its hold is due.
 pub const HOLD_MARGIN_MS: i64 = 500;
 
-/// The hold of a number: 1.5 to 3.5 s long; 95 of each 100 cancelled before due, one at its due time, four not at all.
+/// Returns the plan of a hold, which lasts 1.5 to 3.5 s. Of every 100, 95 are cancelled in time, one is cancelled at
+/// its due time, and four expire.
 #[must_use]
 pub fn hold(number: u64) -> Hold {
     let dice = mixed(number);
@@ -65,28 +65,26 @@ pub fn hold(number: u64) -> Hold {
     Hold { length_ms, end }
 }
 
-/// What becomes of a trigger of a soak: due 1 to 3 s after arrival, one in five cancelled and one in five moved to 1 to
-/// 3 s later, both half-way to due.
+/// The plan of a trigger in a soak test. It is due 1 to 3 s after arrival. Halfway there, one in five is cancelled, and
+/// one in five is postponed by 1 to 3 s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Turn {
-    /// From arrival to due.
+    /// The time from its arrival to its due time.
     pub length_ms: i64,
-    /// Half-way there.
     pub then: Then,
 }
 
-/// What is done with a trigger half-way to its due time.
+/// The action halfway to a trigger's due time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Then {
-    /// Nothing: it fires.
+    /// Let it fire.
     Wait,
-    /// It is cancelled.
     Cancel,
-    /// It is made due this much later.
+    /// Postpone it by this many milliseconds.
     Later(i64),
 }
 
-/// The turn of a number.
+/// Returns the plan of a trigger in a soak test.
 #[must_use]
 pub fn turn(number: u64) -> Turn {
     let dice = mixed(number);
@@ -98,7 +96,7 @@ pub fn turn(number: u64) -> Turn {
     Turn { length_ms: 1_000 + below(dice, 2_000), then }
 }
 
-/// A number whose bits have little to do with those of `number`.
+/// Hashes a number.
 fn mixed(number: u64) -> u64 {
     let mixed = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -113,7 +111,7 @@ fn below(dice: u64, limit: i64) -> i64 {
 mod tests {
     use super::*;
 
-    /// Turns red when another share is cancelled, or a cancel that is meant to win comes close to the due time.
+    /// Fails if the shares are wrong, or an ordinary cancel comes close to the due time.
     #[test]
     fn ninety_five_of_a_hundred_holds_are_cancelled_in_time() {
         let holds: Vec<Hold> = (0..10_000).map(hold).collect();
@@ -129,12 +127,12 @@ mod tests {
                 HoldEnd::Fire => {}
             }
         }
-        // Early and late alike, not all at one moment.
+        // Cancels are spread over the lifetime of the holds.
         let early = count(|hold| matches!(hold.end, HoldEnd::Cancel(after) if after < hold.length_ms / 2));
         assert!((4_000..8_500).contains(&early), "{early}");
     }
 
-    /// Turns red when a feast has another rate than so many times an ordinary day's.
+    /// Fails if the rate is not the given multiple of an ordinary day's.
     #[test]
     fn a_feast_has_its_rate() {
         assert_eq!((gifts_within(1, 86_400), gifts_within(50, 60), gifts_within(10, 2)), (500_000, 17_361, 115));
@@ -144,7 +142,7 @@ mod tests {
         assert!(moments[114].0 < Duration::from_secs(2));
     }
 
-    /// Turns red when arrivals bunch up or drift.
+    /// Fails if arrivals bunch up or drift.
     #[test]
     fn a_steady_rate_is_steady() {
         let arrivals: Vec<(Duration, u64)> = steady(300, 4).collect();
@@ -156,7 +154,7 @@ mod tests {
         assert!(arrivals.windows(2).all(|pair| pair[1].0 - pair[0].0 <= Duration::from_micros(3_334)));
     }
 
-    /// Turns red when a soak cancels or moves another share than a fifth each.
+    /// Fails unless a fifth of the triggers is cancelled and a fifth is postponed.
     #[test]
     fn a_soak_does_everything() {
         let turns: Vec<Turn> = (0..1_000).map(turn).collect();

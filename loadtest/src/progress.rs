@@ -1,4 +1,4 @@
-//! Bars and a live line on standard error; nothing when that is no terminal.
+//! Progress output on standard error: bars and a live status line on a terminal, and plain lines otherwise.
 
 use std::time::{Duration, Instant};
 
@@ -8,14 +8,14 @@ use tokio::task::JoinHandle;
 use crate::executors::{SharedOracle, lock};
 use crate::report::grouped;
 
-/// The display of a run.
+/// The progress display of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
     bars: MultiProgress,
 }
 
 impl Progress {
-    /// Says what begins. On a terminal above the bars, else as a line.
+    /// Prints a line, above the bars if there are any.
     pub fn say(&self, text: &str) {
         if self.bars.is_hidden() {
             eprintln!("{text}");
@@ -24,7 +24,7 @@ impl Progress {
         }
     }
 
-    /// A bar of `length` things called `name`.
+    /// Adds a progress bar.
     #[must_use]
     pub fn bar(&self, name: &'static str, length: u64) -> ProgressBar {
         let style = ProgressStyle::with_template("  {prefix:12} {bar:40} {human_pos}/{human_len} {per_sec}")
@@ -32,7 +32,7 @@ impl Progress {
         self.bars.add(ProgressBar::new(length).with_style(style).with_prefix(name))
     }
 
-    /// A line that shows what the oracle knows, four times a second, until dropped.
+    /// Shows the oracle's counts four times a second, until the result is dropped.
     #[must_use]
     pub fn live(&self, oracle: &SharedOracle) -> Live {
         let style = ProgressStyle::with_template("  {spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_bar());
@@ -46,7 +46,7 @@ impl Progress {
                     let text = describe(&oracle);
                     line.set_message(text.clone());
                     line.tick();
-                    // Somebody reading a file wants to see that it moves, not every step.
+                    // In a file, a line every five seconds is enough to show progress.
                     if hidden && said.elapsed() > Duration::from_secs(5) {
                         eprintln!("  {text}");
                         said = Instant::now();
@@ -76,7 +76,7 @@ fn describe(oracle: &SharedOracle) -> String {
     )
 }
 
-/// The live line, while it lives.
+/// The live status line. Dropping it removes the line.
 #[derive(Debug)]
 pub struct Live {
     line: ProgressBar,

@@ -1,4 +1,4 @@
-//! What a run came to: for people, for programs, and as an exit code.
+//! The result of a run: as a table, as JSON, and as a verdict.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,58 +12,55 @@ use crate::oracle::Tally;
 /// The report of a scenario, as it is written to JSON.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// Which scenario.
     pub scenario: String,
-    /// Nodes of the cluster.
     pub nodes: u64,
-    /// Its partitions.
     pub partitions: u32,
-    /// Triggers asked for.
+    /// The number of triggers or requests that were attempted.
     pub count: u64,
-    /// Those that ended as they should: acknowledged, and completed or cancelled where the scenario lets them fire.
+    /// Those that ended correctly: acknowledged, and also completed or cancelled if the scenario lets them fire.
     pub ok: u64,
     /// Calls that failed for good, by reason.
     pub errors: BTreeMap<String, u64>,
-    /// Acknowledged and not there or not completed at the end.
+    /// Triggers that were acknowledged, but are missing or not completed at the end.
     pub lost: u64,
-    /// Completed twice.
+    /// Triggers that were completed twice.
     pub duplicates: u64,
-    /// Fired or delivered before due.
+    /// Triggers that fired or were delivered before their due time.
     pub early: u64,
-    /// Answers to cancels that what happened contradicts: cancelled and fired, or neither.
+    /// Triggers whose fate contradicts the response to a cancel.
     pub contradicted: u64,
-    /// What the scenario is about, per second.
+    /// The scenario's main rate.
     pub throughput_per_s: f64,
-    /// Calls, from when they were to be made to their answer.
+    /// The time from the planned start of a call to its response.
     pub latency_ms: Percentiles,
-    /// Deliveries, from due to received.
+    /// The time from a trigger's due time until an executor received it.
     pub lateness_ms: Percentiles,
-    /// From the due time of a burst to its last durable completion.
+    /// The time from the due time of a burst to its last durable completion.
     pub drain_s: f64,
-    /// Deliveries beyond the first of each trigger; allowed.
+    /// Deliveries beyond the first of each trigger. These are allowed.
     pub redelivered: u64,
     /// Bytes the disk wrote during the run, per trigger and node.
     pub bytes_written_per_trigger: f64,
-    /// Largest resident set of a node.
+    /// The largest resident set of any node.
     pub rss_bytes_max: u64,
-    /// Processor seconds of all nodes.
+    /// The total CPU time of all nodes.
     pub cpu_s: f64,
-    /// Whatever else a scenario measures, and what it ran on.
+    /// Further measurements of the scenario, and a description of its environment.
     #[serde(flatten)]
     pub more: BTreeMap<String, Value>,
-    /// Further reasons for a red verdict, in words.
+    /// Further reasons for a bad verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<String>,
-    /// Of 1,000 things tried so many have to do well.
+    /// The required number of successes per 1,000 attempts.
     #[serde(skip)]
     pub success_per_mille: u64,
-    /// Nodes were killed: failed calls are then no fault.
+    /// Whether nodes were killed. Failed calls are then allowed.
     #[serde(skip)]
     pub faults: bool,
 }
 
 impl Report {
-    /// Nothing has happened yet.
+    /// Creates an empty report.
     #[must_use]
     pub fn new(scenario: &str, nodes: u64, partitions: u32) -> Self {
         Self {
@@ -92,7 +89,7 @@ impl Report {
         }
     }
 
-    /// Takes over what the oracle counted.
+    /// Copies the oracle's counts.
     pub fn take(&mut self, tally: &Tally) {
         self.count = tally.count;
         self.ok = tally.ended.saturating_sub(tally.failed_changes);
@@ -103,12 +100,12 @@ impl Report {
         self.redelivered = tally.redelivered;
     }
 
-    /// Adds a figure of this scenario alone.
+    /// Adds a value that is specific to this scenario.
     pub fn add(&mut self, name: &str, value: impl Into<Value>) {
         self.more.insert(name.to_owned(), value.into());
     }
 
-    /// Why the verdict is red; empty when it is not.
+    /// Returns the reasons for a bad verdict. The list is empty if the verdict is good.
     #[must_use]
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
@@ -136,54 +133,50 @@ impl Report {
         problems
     }
 
-    /// Writes it as JSON.
-    ///
-    /// # Errors
-    ///
-    /// When the file cannot be written.
+    /// Writes the report as JSON.
     pub fn write(&self, file: &Path) -> anyhow::Result<()> {
         let text = serde_json::to_string_pretty(self)?;
         std::fs::write(file, text + "\n").map_err(|error| anyhow::anyhow!("cannot write {}: {error}", file.display()))
     }
 
-    /// The table for people.
+    /// Formats the report as a table, followed by the verdict.
     #[must_use]
     pub fn table(&self) -> String {
         let mut rows: Vec<(String, String)> = vec![
             ("scenario".into(), self.scenario.clone()),
             ("nodes / partitions".into(), format!("{} / {}", self.nodes, self.partitions)),
-            ("asked for".into(), grouped(self.count)),
-            ("ok".into(), grouped(self.ok)),
+            ("attempted".into(), grouped(self.count)),
+            ("succeeded".into(), grouped(self.ok)),
         ];
         for (reason, count) in &self.errors {
             rows.push((format!("failed: {reason}"), grouped(*count)));
         }
         rows.push(("lost".into(), grouped(self.lost)));
         rows.push(("completed twice".into(), grouped(self.duplicates)));
-        rows.push(("early".into(), grouped(self.early)));
+        rows.push(("fired early".into(), grouped(self.early)));
         if self.contradicted > 0 {
             rows.push(("cancelled and fired".into(), grouped(self.contradicted)));
         }
         rows.push(("redelivered (allowed)".into(), grouped(self.redelivered)));
         if self.throughput_per_s > 0.0 {
-            rows.push(("per second".into(), format!("{:.0}", self.throughput_per_s)));
+            rows.push(("throughput per second".into(), format!("{:.0}", self.throughput_per_s)));
         }
         if self.latency_ms != Percentiles::default() {
-            rows.push(("latency of calls".into(), self.latency_ms.to_string()));
+            rows.push(("call latency".into(), self.latency_ms.to_string()));
         }
         if self.lateness_ms != Percentiles::default() {
-            rows.push(("lateness".into(), self.lateness_ms.to_string()));
+            rows.push(("lateness (due to delivered)".into(), self.lateness_ms.to_string()));
         }
         if self.drain_s > 0.0 {
-            rows.push(("burst drained after".into(), format!("{:.3} s", self.drain_s)));
+            rows.push(("burst completed in".into(), format!("{:.3} s", self.drain_s)));
         }
         if self.rss_bytes_max > 0 {
-            rows.push(("disk bytes per trigger, node".into(), format!("{:.0} bytes", self.bytes_written_per_trigger)));
-            rows.push(("largest memory of a node".into(), format!("{} MiB", self.rss_bytes_max >> 20)));
-            rows.push(("processor time of nodes".into(), format!("{:.1} s", self.cpu_s)));
+            rows.push(("disk writes per trigger, node".into(), format!("{:.0} bytes", self.bytes_written_per_trigger)));
+            rows.push(("peak memory of a node".into(), format!("{} MiB", self.rss_bytes_max >> 20)));
+            rows.push(("CPU time of all nodes".into(), format!("{:.1} s", self.cpu_s)));
         }
         for (name, value) in &self.more {
-            rows.push((name.replace('_', " "), shown(value)));
+            rows.push((label(name), shown(value)));
         }
         let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         let mut text = String::new();
@@ -201,7 +194,19 @@ impl Report {
     }
 }
 
-/// A figure for people.
+/// Returns the table's label for a JSON field of [`Report::more`].
+fn label(field: &str) -> String {
+    match field {
+        "failover_s" => "failover time (s)".into(),
+        "lateness_ms_before_the_burst" => "lateness before the burst".into(),
+        "lateness_ms_of_the_burst" => "lateness of the burst".into(),
+        "sync_delay_ms" => "added sync delay (ms)".into(),
+        "sync_p50_ms" => "median disk sync (ms)".into(),
+        _ => field.replace('_', " "),
+    }
+}
+
+/// Formats a value for the table.
 fn shown(value: &Value) -> String {
     match value {
         Value::Number(number) => match (number.as_u64(), number.as_f64()) {
@@ -220,7 +225,7 @@ fn shown(value: &Value) -> String {
     }
 }
 
-/// With commas between thousands.
+/// Formats a number with commas between thousands.
 #[must_use]
 pub fn grouped(number: u64) -> String {
     let digits = number.to_string();
@@ -238,7 +243,7 @@ pub fn grouped(number: u64) -> String {
 mod tests {
     use super::*;
 
-    /// Red when a field of the report is renamed: programs read it.
+    /// Fails if a field of the report is renamed. Programs read these fields.
     #[test]
     fn the_report_has_its_fields() {
         let mut report = Report::new("growth", 3, 4);
@@ -272,7 +277,7 @@ mod tests {
         }
     }
 
-    /// Red when failed calls are forgiven without faults.
+    /// Fails if too many failed calls are tolerated although no node was killed.
     #[test]
     fn less_than_99_in_100_is_bad() {
         let mut report = Report::new("schedule", 3, 4);

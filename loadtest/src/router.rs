@@ -1,6 +1,6 @@
-//! Sends calls where a good client would: to the leader of the id's partition.
+//! Sends each call to the leader of its partition, as an efficient client does.
 //!
-//! Plain unary calls over one connection per node, as the client crate and any other client of gRPC makes them; nothing is coalesced.
+//! It makes plain unary calls over one connection per node, like any gRPC client. Calls are not coalesced.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -15,13 +15,13 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 
-/// How long one attempt may take.
+/// The timeout of one attempt.
 const ATTEMPT_WITHIN: Duration = Duration::from_secs(10);
 
-/// Who leads a partition: node index and term.
+/// The leader of each partition: its node index and term.
 type Leaders = BTreeMap<u32, (usize, u64)>;
 
-/// Channels to all nodes, and who leads what.
+/// Channels to all nodes, and the known leaders.
 #[derive(Debug)]
 pub struct Router {
     shared: Arc<Shared>,
@@ -39,11 +39,7 @@ struct Shared {
 }
 
 impl Router {
-    /// Asks the nodes who leads.
-    ///
-    /// # Errors
-    ///
-    /// When an endpoint is no URL, or none answers within 5 s.
+    /// Connects, and asks the nodes for the leaders. Fails if none responds within 5 s.
     pub async fn new(endpoints: &[String], unrouted: bool) -> anyhow::Result<Self> {
         let nodes = endpoints
             .iter()
@@ -71,19 +67,19 @@ impl Router {
         Ok(Self { shared, partitions, unrouted, next: AtomicUsize::new(0), follower })
     }
 
-    /// How many partitions there are.
+    /// Returns the number of partitions.
     #[must_use]
     pub fn partitions(&self) -> u32 {
         self.partitions
     }
 
-    /// The partition of an id in the default namespace.
+    /// Returns the partition of an id in the default namespace.
     #[must_use]
     pub fn partition(&self, id: &str) -> u32 {
         harness::route::partition("default", id, self.partitions)
     }
 
-    /// A channel to the leader of a partition; to any node when that is unknown or routing is off.
+    /// Returns a channel to a partition's leader, or to any node if the leader is unknown or routing is off.
     #[must_use]
     pub fn channel(&self, partition: u32) -> Channel {
         let turn = self.next.fetch_add(1, Ordering::Relaxed);
@@ -92,16 +88,13 @@ impl Router {
         channel.clone()
     }
 
-    /// Looks for the leaders again, soon.
+    /// Requests an early refresh of the leaders.
     pub fn kick(&self) {
         self.shared.kick.notify_one();
     }
 
-    /// Repeats a call until it gets a definite answer; `retried` hears of every other one.
-    ///
-    /// # Errors
-    ///
-    /// The refusal, or the last problem after `within`.
+    /// Retries a call until it succeeds, is rejected for good, or `within` has passed. Calls `retried` with the reason
+    /// for each retry.
     pub async fn call<T, F>(
         &self,
         partition: u32,
@@ -140,7 +133,7 @@ impl Shared {
         self.leaders.read().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
-    /// Asks all nodes; returns how many partitions have a known leader.
+    /// Asks all nodes for the leaders. Returns the number of partitions with a known leader.
     async fn refresh(&self) -> usize {
         let asked = self.nodes.iter().map(|(_, channel)| {
             let mut client = caller::executor(channel.clone());

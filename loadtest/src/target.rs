@@ -1,4 +1,4 @@
-//! What is measured: a cluster of our own, or one that is running.
+//! The cluster under load: either started by this program, or an external one.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,11 +15,10 @@ use crate::router::Router;
 /// A cluster under load.
 #[derive(Debug)]
 pub struct Target {
-    /// Ours to kill, when it is.
+    /// The cluster, if this program has started it.
     pub cluster: Option<Cluster>,
     /// Client endpoints.
     pub endpoints: Vec<String>,
-    /// Calls to them.
     pub router: Arc<Router>,
     before: Usage,
     written_before: u64,
@@ -29,20 +28,12 @@ pub struct Target {
 }
 
 impl Target {
-    /// Starts the nodes, or finds those that run.
-    ///
-    /// # Errors
-    ///
-    /// When there is no server binary, the nodes do not come up, or an endpoint does not answer.
+    /// Starts the nodes, or connects to those of `--endpoint`.
     pub async fn start(arguments: &Arguments) -> anyhow::Result<Self> {
         Self::start_with(arguments, &[]).await
     }
 
-    /// Like [`Self::start`], with further settings of nodes of our own, as TOML writes their values.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::start`].
+    /// Like [`Self::start`], with additional settings for started nodes. The values are in TOML syntax.
     pub async fn start_with(arguments: &Arguments, settings: &[(&str, String)]) -> anyhow::Result<Self> {
         let cluster = match arguments.nodes() {
             0 => None,
@@ -83,7 +74,7 @@ impl Target {
         })
     }
 
-    /// A report that says what it was measured on.
+    /// Creates a report that describes the cluster and its disk.
     #[must_use]
     pub fn report(&self, scenario: &str) -> Report {
         let mut report = Report::new(scenario, self.endpoints.len() as u64, self.router.partitions());
@@ -92,18 +83,18 @@ impl Target {
         report
     }
 
-    /// The median sync of the disk the nodes are on.
+    /// Returns the median sync time of the nodes' disk.
     #[must_use]
     pub fn sync_p50(&self) -> Duration {
         self.sync_p50
     }
 
-    /// Adds what the nodes used since the start.
+    /// Adds the nodes' resource usage since the start to the report.
     pub fn account(&self, report: &mut Report) {
         let Some(cluster) = &self.cluster else { return };
         let usage = cluster.usage();
         report.rss_bytes_max = usage.rss_bytes_max;
-        // A node that was killed takes its share with it.
+        // The CPU time of a killed process is missing from this sum.
         report.cpu_s = (usage.cpu_s - self.before.cpu_s).max(0.0);
         let written = proc_stat::disk_written_bytes(cluster.root()).saturating_sub(self.written_before);
         let shares = report.count * report.nodes;
@@ -113,30 +104,23 @@ impl Target {
         }
     }
 
-    /// The cluster, when it is ours.
-    ///
-    /// # Errors
-    ///
-    /// When it is not.
+    /// Returns the cluster, or fails if it is external.
     pub fn own(&mut self) -> anyhow::Result<&mut Cluster> {
-        self.cluster.as_mut().context("this takes a cluster of our own: --spawn")
+        self.cluster.as_mut().context("this scenario must start its own nodes: use --spawn")
     }
 }
 
-/// Names the file system and the median sync; on tmpfs a report is worth nothing.
-///
-/// # Errors
-///
-/// When the directory cannot be written, or lies in memory.
+/// Returns a directory's file system and median sync time. Fails if it is in memory, where results would be
+/// meaningless.
 pub fn disk(directory: &Path) -> anyhow::Result<(String, Duration)> {
     let file_system = proc_stat::file_system(directory);
     if file_system == "tmpfs" || file_system == "ramfs" {
-        bail!("{} lies on {file_system}, where syncs cost nothing: give --dir on a disk", directory.display());
+        bail!("{} is on {file_system}, where syncs are free: use --dir with a real disk", directory.display());
     }
     Ok((file_system, proc_stat::sync_p50(directory)?))
 }
 
-/// Adds file system and median sync to a report.
+/// Adds the file system and the median sync time to a report.
 pub fn describe_disk(report: &mut Report, file_system: &str, sync_p50: Duration) {
     report.add("file_system", file_system);
     report.add("sync_p50_ms", sync_p50.as_secs_f64() * 1_000.0);

@@ -1,4 +1,4 @@
-//! How memory, disk and lateness go over a long run: its first third beside its last.
+//! Compares memory, disk usage and lateness in the first and last thirds of a long run.
 
 use std::time::Duration;
 
@@ -6,20 +6,20 @@ use serde_json::Value;
 
 use crate::histogram::Times;
 
-/// One look.
+/// The measurements at one point of a run.
 #[derive(Clone, Debug)]
 pub struct Sample {
-    /// Since the beginning of the run.
+    /// The time since the start of the run.
     pub after: Duration,
-    /// Resident set of the largest node.
+    /// The largest resident set of any node.
     pub rss_bytes: u64,
-    /// Bytes a node keeps on disk, a mean.
+    /// The mean disk usage per node.
     pub disk_bytes: u64,
-    /// Of everything delivered so far.
+    /// The lateness of all deliveries so far.
     pub lateness: Times,
 }
 
-/// Looks of a run of known length, summed up by thirds.
+/// The samples of a run of known length, aggregated by thirds.
 #[derive(Clone, Debug)]
 pub struct Trend {
     length: Duration,
@@ -35,15 +35,14 @@ struct Third {
 }
 
 impl Trend {
-    /// Nothing has been looked at yet.
     #[must_use]
     pub fn new(length: Duration) -> Self {
         Self { length, thirds: Default::default() }
     }
 
-    /// Adds a look; in order.
+    /// Adds a sample. Samples must be added in order.
     pub fn add(&mut self, sample: Sample) {
-        // A look at the very end of a third belongs to it.
+        // A sample at the exact end of a third belongs to that third.
         let third = if sample.after * 3 <= self.length {
             0
         } else if sample.after * 3 <= self.length * 2 {
@@ -58,8 +57,9 @@ impl Trend {
         third.lateness_at_end = sample.lateness;
     }
 
-    /// The figures of a report: means of memory and disk in the first and the last third and the ratio of the two,
-    /// lateness of what was delivered in each. Without `nodes` of our own there is no memory or disk to look at.
+    /// Returns the values for the report: mean memory and disk usage in the first and last thirds with their ratios,
+    /// and the lateness in each. Memory and disk are included only with `nodes`, which is false for an external
+    /// cluster.
     #[must_use]
     pub fn figures(&self, nodes: bool) -> Vec<(&'static str, Value)> {
         let [first, second, last] = &self.thirds;
@@ -99,7 +99,7 @@ fn ratio((first, last): (u64, u64)) -> Value {
 mod tests {
     use super::*;
 
-    /// Turns red when the thirds are not those of the run, or what was late in one is counted in another.
+    /// Fails if the run is divided wrongly, or lateness is counted in the wrong third.
     #[test]
     fn the_first_third_stands_beside_the_last() {
         let mut trend = Trend::new(Duration::from_secs(9));

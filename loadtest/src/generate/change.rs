@@ -1,4 +1,4 @@
-//! Calls about triggers that exist: cancel, reschedule; what they are answered is told to the oracle.
+//! Cancels and reschedules triggers, and records the responses in the oracle.
 
 use harness::call::Problem;
 use harness::{caller, clock, record};
@@ -10,7 +10,7 @@ use crate::load::Load;
 use crate::oracle::Found;
 use crate::router::Router;
 
-/// Cancels a trigger, with repeats of the same request. Being told that it has fired is an answer too.
+/// Cancels a trigger, retrying with the same request id. A rejection because it has fired is also a valid result.
 pub async fn cancel(router: &Router, load: &Load, number: u64) {
     lock(&load.oracle).ask_to_cancel(number);
     let request = v1::CancelRequest {
@@ -40,7 +40,7 @@ pub async fn cancel(router: &Router, load: &Load, number: u64) {
     }
 }
 
-/// When a trigger fired, as the refusal of a cancel says; `None` when it says something else.
+/// Returns the fire time from a rejection, or `None` if the rejection has another reason.
 fn fired_ms(problem: &Problem) -> Option<i64> {
     if !matches!(problem.reason.as_str(), "ALREADY_FIRED" | "ALREADY_ENDED") {
         return None;
@@ -49,7 +49,7 @@ fn fired_ms(problem: &Problem) -> Option<i64> {
     Some(checkers::convert::millis(Some(fired)))
 }
 
-/// Moves a trigger to another due time, with repeats of the same request; whether it did.
+/// Changes a trigger's due time, retrying with the same request id. Returns whether it succeeded.
 pub async fn reschedule(router: &Router, load: &Load, number: u64, due_ms: i64) -> bool {
     let request = v1::RescheduleRequest {
         namespace: "default".into(),
@@ -76,7 +76,7 @@ pub async fn reschedule(router: &Router, load: &Load, number: u64, due_ms: i64) 
             lock(&load.oracle).reschedule(number, response.generation, due_ms);
             true
         }
-        // The call came too late, which is allowed; the trigger fires as it was.
+        // The call came too late, which is allowed. The trigger keeps its old due time.
         Err(problem) if fired_ms(&problem).is_some() => false,
         Err(problem) => {
             lock(&load.oracle).fail_change(&format!("reschedule {}", problem.label()));
@@ -85,11 +85,7 @@ pub async fn reschedule(router: &Router, load: &Load, number: u64, due_ms: i64) 
     }
 }
 
-/// Reads the triggers whose cancel got no definite answer, so that nobody waits for those that are cancelled.
-///
-/// # Errors
-///
-/// When the cluster does not answer.
+/// Reads the triggers whose cancel has an unknown outcome, so that the run does not wait for cancelled ones.
 pub async fn settle_cancels(caller: &caller::Caller, load: &Load) -> anyhow::Result<()> {
     let open = lock(&load.oracle).open_cancels();
     for number in open {
@@ -98,11 +94,7 @@ pub async fn settle_cancels(caller: &caller::Caller, load: &Load) -> anyhow::Res
     Ok(())
 }
 
-/// Reads one of them, unless its cancel got a definite answer.
-///
-/// # Errors
-///
-/// When the cluster does not answer.
+/// Reads one trigger if its cancel has an unknown outcome, and records its state.
 pub async fn settle_cancel(caller: &caller::Caller, load: &Load, number: u64) -> anyhow::Result<()> {
     if lock(&load.oracle).is_open(number) {
         let found = found(record::get(caller, "default", &load.id(number)).await)?;
@@ -111,11 +103,7 @@ pub async fn settle_cancel(caller: &caller::Caller, load: &Load, number: u64) ->
     Ok(())
 }
 
-/// What a read says about how a trigger is.
-///
-/// # Errors
-///
-/// The problem, unless it is that there is no such trigger.
+/// Converts the result of a read to the oracle's state. Any error except `NOT_FOUND` is returned.
 pub fn found(read: Result<v1::Trigger, Problem>) -> anyhow::Result<Found> {
     match read {
         Ok(trigger) => Ok(match trigger.state() {

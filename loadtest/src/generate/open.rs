@@ -1,14 +1,14 @@
-//! Open loop: what is to be done is done when its moment comes, whatever has become of what was done before.
+//! Open-loop load: each call starts at its planned time, whether or not earlier calls have finished.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
 
 use tokio::task::{JoinError, JoinSet};
 
-/// Starts a call at each moment after `start`, in order, without waiting for earlier ones; returns when all have ended.
+/// Starts a call at each offset after `start`, without waiting for earlier ones. Returns when all have ended.
 ///
-/// A call is given the moment it was meant for. Latency counted from there includes that it was started late: by up to a
-/// millisecond, which is as fine as the timer is, and by more when this process cannot keep up.
+/// Each call receives its planned start time. Latency that is measured from there includes a late start: up to a
+/// millisecond from the timer's resolution, and more if this process cannot keep up.
 pub async fn at_their_moments<T, F>(
     start: Instant,
     moments: impl IntoIterator<Item = (Duration, T)>,
@@ -32,7 +32,7 @@ pub async fn at_their_moments<T, F>(
     }
 }
 
-/// A call that panics is a mistake of ours, and the run is worth nothing.
+/// Propagates a call's panic. That is a bug in the load test, and makes the run invalid.
 fn passed_on(ended: Result<(), JoinError>) {
     if let Err(error) = ended
         && let Ok(panic) = error.try_into_panic()
@@ -47,7 +47,7 @@ mod tests {
 
     use super::*;
 
-    /// Turns red when a call waits for the answer to an earlier one, or is told another moment than its own.
+    /// Fails if a call waits for an earlier one, or receives the wrong start time.
     #[tokio::test]
     async fn calls_do_not_wait_for_answers() {
         let start = Instant::now();
@@ -58,7 +58,7 @@ mod tests {
             let (begun, all_begun) = (begun.clone(), all_begun.clone());
             async move {
                 begun.lock().unwrap().push((moment - start, what));
-                // Nothing is answered before the last call has been made.
+                // No call finishes before the last one has started.
                 all_begun.wait().await;
             }
         })

@@ -1,4 +1,4 @@
-//! Streams with an acknowledgement per item.
+//! Schedules triggers on streams, with an acknowledgement per item.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::load::Load;
 use crate::meter::Meter;
 use crate::router::Router;
 
-/// Streams to each partition's leader.
+/// The number of streams to each partition's leader.
 const STREAMS: u32 = 2;
 
-/// Streams to every leader, each keeping `window` items unanswered, until the meter is over.
+/// Runs streams to every leader, each with up to `window` items in flight, until the meter's period ends.
 pub async fn streams(
     router: &Arc<Router>,
     load: &Arc<Load>,
@@ -51,14 +51,14 @@ struct Stream {
     meter: Arc<Meter>,
     partition: u32,
     window: usize,
-    /// By sequence, which is the number: when it was asked for, and due.
+    /// The send time and due time of each item in flight, by trigger number. That number is also its sequence.
     unanswered: HashMap<u64, (Instant, i64)>,
     latency: Times,
 }
 
 impl Stream {
     async fn run(mut self, due_ms: impl Fn(u64) -> i64 + Sync) {
-        // Somebody has to give up on a cluster that does not come back.
+        // Stop eventually if the cluster does not recover.
         let give_up = self.meter.end() + Duration::from_secs(30);
         while Instant::now() < give_up && !(self.meter.is_over() && self.unanswered.is_empty()) {
             if let Err(problem) = self.once(&due_ms).await {
@@ -72,7 +72,7 @@ impl Stream {
         self.meter.keep(&self.latency);
     }
 
-    /// One stream, until it breaks or there is nothing more to do. What was unanswered before is sent again first.
+    /// Runs one stream until it breaks or the work is done. It first resends the items that are still in flight.
     async fn once(&mut self, due_ms: &(impl Fn(u64) -> i64 + Sync)) -> Result<(), Problem> {
         let (to_server, requests) = mpsc::channel(self.window.max(1));
         for (number, (_, due_ms)) in &self.unanswered {
@@ -82,7 +82,7 @@ impl Stream {
         let mut answers = client.schedule_stream(ReceiverStream::new(requests)).await?.into_inner();
         loop {
             if !self.meter.is_over() {
-                // In handfuls, so that drawing numbers does not cost a lock each.
+                // Take numbers in groups, so that each one does not need a lock.
                 let room = self.window.saturating_sub(self.unanswered.len());
                 if room >= self.window.div_ceil(8) {
                     let numbers = self.load.of(self.partition, room);

@@ -1,4 +1,4 @@
-//! How fast the providers are when nothing else is at work: what a run cannot be faster than.
+//! Measures the rate of the fake payment provider alone, which is an upper limit for a run.
 
 use std::time::{Duration, Instant};
 
@@ -11,20 +11,16 @@ use tokio::task::JoinSet;
 
 use super::providers::Providers;
 
-/// Calls of a calibration.
+/// The number of calls in a calibration.
 const CALLS: usize = 2_000;
-/// Connections they are made over.
+/// The number of connections that carry them.
 const CONNECTIONS: usize = 16;
-/// Won of each payment: the least a card takes.
+/// The amount of each payment, which is the minimum for cards.
 const WON: u64 = 100;
-/// What a calibration leaves in the provider's books.
+/// The total that a calibration adds to the provider's ledger.
 pub const WON_IN_ALL: u64 = CALLS as u64 * WON;
 
-/// Confirms payments of nobody's gifts, as the executors do; returns how many a second.
-///
-/// # Errors
-///
-/// When a provider does not do what it is there for.
+/// Confirms payments that belong to no gift, as the executors would. Returns the rate per second.
 pub async fn confirms_per_s(providers: &Providers) -> anyhow::Result<f64> {
     let address = providers.address(fakes::toss::NAME)?.to_owned();
     let mut payments = Vec::new();
@@ -45,10 +41,10 @@ pub async fn confirms_per_s(providers: &Providers) -> anyhow::Result<f64> {
     Ok(rate)
 }
 
-/// One connection, one payment after the other.
+/// Confirms payments one at a time on one connection.
 async fn confirm(address: String, payments: Vec<(String, String)>) -> anyhow::Result<()> {
     let mut stream = BufReader::new(TcpStream::connect(&address).await?);
-    // The key and a colon, as Toss Payments has it.
+    // Toss Payments expects the key followed by a colon.
     let authorization = BASE64_STANDARD.encode(format!("{}:", fakes::toss::SECRET_KEY));
     for (key, order) in payments {
         let body = serde_json::json!({ "paymentKey": key, "orderId": order, "amount": WON }).to_string();
@@ -64,7 +60,7 @@ async fn confirm(address: String, payments: Vec<(String, String)>) -> anyhow::Re
     Ok(())
 }
 
-/// Status and body of an answer with a length.
+/// Reads the status and body of a response that has a `Content-Length`.
 async fn answer(stream: &mut BufReader<TcpStream>) -> anyhow::Result<(u16, String)> {
     let (mut status, mut length) = (None, 0);
     loop {

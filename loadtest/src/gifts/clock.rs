@@ -1,8 +1,9 @@
-//! The cluster's clock: it runs behind the machine's, so that a midnight that is over is still to come, and is moved on to it.
+//! Controls the cluster's clock, so that a run can reach a midnight without waiting for one.
 //!
-//! A gift is reserved at least ten minutes ahead of the cluster's time. Waiting for that would make every run longer, and a clock
-//! that stands still could not be measured by. So the nodes begin at noon before the last midnight in Korea, and when everything is
-//! reserved, each of them is moved on by the same length to shortly before it. From then on time passes as ever.
+//! A gift must be reserved at least ten minutes ahead. Waiting for that would make every run longer, and a virtual
+//! clock cannot measure durations. So the nodes start behind the machine's clock, at the noon before the last midnight
+//! in Korea. When all gifts are reserved, every node is advanced by the same amount to shortly before that midnight.
+//! Their clocks always run at normal speed.
 
 use std::time::Duration;
 
@@ -12,23 +13,23 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use proto::admin::v1::{AdvanceClockRequest, advance_clock_request::Target};
 
-/// From where the cluster's clock begins to midnight.
+/// The time from the start of the cluster's clock to midnight.
 const NOON_TO_MIDNIGHT_MS: i64 = 12 * 3_600_000;
-/// Korea has had one offset since 1988.
+/// Korea's UTC offset, which has not changed since 1988.
 const KOREA_MS: i64 = 9 * 3_600_000;
 const DAY_MS: i64 = 24 * 3_600_000;
 
-/// The clock of a cluster of our own.
+/// The clock of a cluster that this program has started.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    /// The midnight that gifts are for, in the cluster's time.
+    /// The midnight at which the gifts are due, in the cluster's time.
     midnight_ms: i64,
     /// How far the nodes are behind the machine.
     behind_ms: i64,
 }
 
 impl Clock {
-    /// For nodes that start now.
+    /// Creates the clock for nodes that start now.
     #[must_use]
     pub fn now() -> Self {
         Self::at(clock::now_ms())
@@ -39,41 +40,30 @@ impl Clock {
         Self { midnight_ms, behind_ms: now_ms - (midnight_ms - NOON_TO_MIDNIGHT_MS) }
     }
 
-    /// What nodes are started with, as `clock.behind`.
+    /// Returns the value of the nodes' `clock.behind` setting.
     #[must_use]
     pub fn setting(&self) -> String {
         format!("\"{}ms\"", self.behind_ms)
     }
 
-    /// The day that begins at midnight, as `2027-02-14`.
-    ///
-    /// # Errors
-    ///
-    /// When the machine's clock is beyond every calendar.
+    /// Returns the date that begins at the midnight, such as `2027-02-14`.
     pub fn date(&self) -> anyhow::Result<String> {
         date(self.midnight_ms)
     }
 
-    /// The day after that one.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::date`].
+    /// Returns the date after [`Self::date`].
     pub fn date_after(&self) -> anyhow::Result<String> {
         date(self.midnight_ms + DAY_MS)
     }
 
-    /// Midnight in the cluster's time.
+    /// Returns the midnight in the cluster's time.
     #[must_use]
     pub fn midnight_ms(&self) -> i64 {
         self.midnight_ms
     }
 
-    /// Moves the nodes on, so that midnight comes at `moment_ms` of the machine's clock.
-    ///
-    /// # Errors
-    ///
-    /// When a node does not do so, or that would be past the machine's clock.
+    /// Advances the nodes so that their midnight falls on `moment_ms` of the machine's clock. Fails if they would pass
+    /// the machine's clock.
     pub async fn midnight_at(&mut self, moment_ms: i64, endpoints: &[String]) -> anyhow::Result<()> {
         let left_ms = moment_ms - self.midnight_ms;
         let by = Duration::from_millis(u64::try_from(self.behind_ms - left_ms).context("midnight is over")?);
@@ -87,7 +77,7 @@ impl Clock {
         Ok(())
     }
 
-    /// The cluster's time, in milliseconds.
+    /// Returns the cluster's current time.
     #[must_use]
     pub fn cluster_ms(&self) -> i64 {
         clock::now_ms() - self.behind_ms
@@ -103,7 +93,7 @@ fn date(midnight_ms: i64) -> anyhow::Result<String> {
 mod tests {
     use super::*;
 
-    /// Red when midnight is not Korea's, or less than half a day is left to reserve.
+    /// Fails if the midnight is not Korea's, or less than half a day is left for reserving.
     #[test]
     fn noon_before_the_last_midnight() {
         // 2027-02-14T10:00:00+09:00.

@@ -1,4 +1,4 @@
-//! The executors of gifts: `bosingak-executor --gift`, some for money and some for messages, so that neither waits for the other.
+//! Runs `bosingak-executor --gift`. Payments and messages have separate processes, so that neither waits for the other.
 
 use std::path::Path;
 
@@ -9,18 +9,14 @@ use harness::process::{Process, Program};
 use super::oracle::{GIFT, RESERVED, SENT};
 use super::providers::Providers;
 
-/// The processes; they end with this value.
+/// The executor processes. Dropping this kills them.
 #[derive(Debug)]
 pub struct Executors {
     processes: Vec<Process>,
 }
 
 impl Executors {
-    /// Starts one process for money and `count` for messages, each with `handlers` at once.
-    ///
-    /// # Errors
-    ///
-    /// When there is no binary, or one cannot be started.
+    /// Starts one process for payments and `count` for messages, each with `handlers` concurrent handlers.
     pub fn start(
         count: usize,
         handlers: usize,
@@ -49,7 +45,7 @@ impl Executors {
         Ok(Self { processes: processes.collect::<Result<_, _>>()? })
     }
 
-    /// What all of them have used.
+    /// Returns their total CPU time, and the largest resident set of any one of them.
     #[must_use]
     pub fn usage(&self) -> Usage {
         let one = |process: &Process| proc_stat::usage(process.pid());
@@ -60,11 +56,7 @@ impl Executors {
         })
     }
 
-    /// Refuses when a process has exited.
-    ///
-    /// # Errors
-    ///
-    /// How, and the end of its log.
+    /// Fails if a process has exited. The error includes the end of its log.
     pub fn none_exited(&mut self) -> anyhow::Result<()> {
         for process in &mut self.processes {
             if let Some(status) = process.exited()? {
@@ -74,7 +66,7 @@ impl Executors {
         Ok(())
     }
 
-    /// What the executors had to say, warnings and worse.
+    /// Returns the last warnings and errors that the executors have logged.
     #[must_use]
     pub fn warnings(&self) -> String {
         let tails: Vec<String> = self.processes.iter().map(|process| process.log_tail(2)).collect();
@@ -94,7 +86,7 @@ fn messages(solapi: &str) -> String {
         fakes::solapi::SENDER,
         fakes::solapi::PF_ID
     );
-    // The provider shows a message under the name of its template: by that we know it.
+    // The fake shows the id of an unknown template as the message's title. The oracle identifies messages by that.
     for subject in [GIFT, RESERVED, SENT, "received"] {
         text.push_str(&format!(
             "[templates.{subject}.ko]\nid = \"{subject}\"\n\

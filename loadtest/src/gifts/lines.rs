@@ -1,52 +1,40 @@
-//! What the process of the providers and the one that measures tell each other, a line each.
+//! The line protocol between the providers' process and the measuring process.
 
-/// One line of the providers.
+/// A line from the providers' process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Said<'a> {
-    /// Where a provider listens.
-    At {
-        /// Its name.
-        provider: &'a str,
-        /// `127.0.0.1:…`.
-        address: &'a str,
-    },
-    /// All addresses were told.
+    /// The address of a provider.
+    At { provider: &'a str, address: &'a str },
+    /// All addresses have been sent.
     Ready,
     /// A payment is ready to be confirmed.
     Payment {
-        /// Its order.
         order: &'a str,
-        /// What the provider's widget answers the payer.
+        /// The payment key, which the provider's widget returns to the payer.
         key: &'a str,
     },
-    /// A payment was not made.
-    NoPayment {
-        /// Its order.
-        order: &'a str,
-        /// Why.
-        reason: &'a str,
-    },
-    /// The provider's books.
+    /// A payment could not be created.
+    NoPayment { order: &'a str, reason: &'a str },
+    /// The payment provider's totals.
     Ledger(Ledger),
     /// A message arrived on a phone.
     Message {
         /// Microseconds since the Unix epoch, by the clock of the machine.
         at_us: i64,
-        /// The number, as it is dialled in Korea.
+        /// The phone number, as it is dialled in Korea.
         to: &'a str,
-        /// The template it was made of.
+        /// The id of its template.
         template: &'a str,
-        /// Where its button leads; empty when it has none.
+        /// The URL of its button, or empty if it has none.
         link: &'a str,
     },
 }
 
-/// What the payment provider's books say.
+/// The totals of the payment provider.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ledger {
-    /// Won that were captured, refunded ones included.
+    /// The captured amount, including refunded payments.
     pub captured_won: u64,
-    /// Won that were refunded.
     pub refunded_won: u64,
 }
 
@@ -64,7 +52,7 @@ impl std::fmt::Display for Said<'_> {
 }
 
 impl<'a> Said<'a> {
-    /// Understands a line; `None` when it is none of ours.
+    /// Parses a line. Returns `None` if it is not part of the protocol.
     #[must_use]
     pub fn read(line: &'a str) -> Option<Self> {
         let (kind, rest) = line.split_once(' ').unwrap_or((line, ""));
@@ -93,19 +81,17 @@ impl<'a> Said<'a> {
     }
 }
 
-/// What the providers are asked for.
+/// A request to the providers' process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Asked<'a> {
-    /// Somebody pays for an order in the browser.
+    /// Simulates a customer who pays for an order in the browser.
     Pay {
-        /// The order.
         order: &'a str,
-        /// How much.
         won: u64,
-        /// The card company will decline it.
+        /// Whether the card company will decline the payment.
         declined: bool,
     },
-    /// What the books say.
+    /// Requests the payment provider's totals.
     Ledger,
 }
 
@@ -120,7 +106,7 @@ impl std::fmt::Display for Asked<'_> {
 }
 
 impl<'a> Asked<'a> {
-    /// Understands a line; `None` when it is none of ours.
+    /// Parses a line. Returns `None` if it is not part of the protocol.
     #[must_use]
     pub fn read(line: &'a str) -> Option<Self> {
         let mut fields = line.split(' ');
@@ -138,14 +124,14 @@ impl<'a> Asked<'a> {
 mod tests {
     use super::*;
 
-    /// Red when a field is written and read in another order.
+    /// Fails if fields are written and parsed in different orders.
     #[test]
     fn lines_come_back() {
         for said in [
             Said::At { provider: "toss", address: "127.0.0.1:1" },
             Said::Ready,
             Said::Payment { order: "g-1", key: "k" },
-            Said::NoPayment { order: "g-1", reason: "the books are full" },
+            Said::NoPayment { order: "g-1", reason: "the limit is reached" },
             Said::Ledger(Ledger { captured_won: 1, refunded_won: 2 }),
             Said::Message { at_us: 1, to: "01012345678", template: "gift", link: "http://a/g/x" },
             Said::Message { at_us: 1, to: "01012345678", template: "sent", link: "" },

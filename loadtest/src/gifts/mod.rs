@@ -1,4 +1,4 @@
-//! Gifts under load: providers and executors in processes of their own, and what is known of every gift.
+//! The parts of the gift scenarios: providers and executors as child processes, and an oracle that tracks every gift.
 
 mod calibrate;
 mod clock;
@@ -20,10 +20,10 @@ pub use read::{accept_some, books, ledger, settle};
 pub use reserve::{Patience, reserve};
 pub use world::{Spent, World};
 
-/// What is known of the gifts of a run, shared by callers and readers.
+/// The gift oracle of a run, shared by the callers and the thread that reads the providers' output.
 pub type SharedGifts = Arc<Mutex<Gifts>>;
 
-/// Locks it.
+/// Locks the oracle.
 pub fn lock(gifts: &SharedGifts) -> MutexGuard<'_, Gifts> {
     gifts.lock().unwrap_or_else(PoisonError::into_inner)
 }

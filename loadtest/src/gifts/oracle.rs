@@ -1,7 +1,8 @@
-//! Keeps every gift of a run, and its fate.
+//! The oracle for gifts, which tracks what happens to every gift of a run.
 //!
-//! Independent of the product: numbers, prices and phones are made here, messages come from the providers' process with the clock of
-//! the machine, and what the cluster says about gifts and money is compared with both.
+//! It is independent of the product. Gift numbers, prices and phone numbers are generated here, and messages are
+//! reported by the providers' process with the machine's time. The cluster's gift states and ledger are compared with
+//! both.
 
 #[cfg(test)]
 mod tests;
@@ -14,72 +15,69 @@ use super::lines::Ledger;
 use super::wish;
 use crate::histogram::Times;
 
-/// Templates of the messages, as the executors are configured with.
+/// The template id of the gift message, as configured in the executors.
 pub const GIFT: &str = "gift";
-/// To the sender: it is reserved.
+/// The template id of the sender's notification that the gift is reserved.
 pub const RESERVED: &str = "reserved";
-/// To the sender: it was sent.
+/// The template id of the sender's notification that the gift was sent.
 pub const SENT: &str = "sent";
 
-/// What became of one gift.
+/// The observations about one gift.
 #[derive(Clone, Copy, Debug, Default)]
 struct Fate {
     asked: bool,
-    /// Somebody was told that it is reserved.
+    /// Whether the reservation was acknowledged.
     reserved: bool,
-    /// It is sent within the run.
+    /// Whether it is due within the run.
     due: bool,
-    /// As a read says; 0 before.
+    /// The state from the last read, or 0 before the first.
     state: i32,
-    /// Gift messages on the recipient's phone.
+    /// The number of gift messages on the recipient's phone.
     messages: u16,
-    /// Came before its moment.
+    /// Whether it was sent before its due time.
     early: bool,
-    /// Hash of the link in the first of them.
+    /// The hash of the link in the first message.
     link: u64,
-    /// Another one came with another link.
+    /// Whether a message had a different link, or none.
     second_link: bool,
-    /// News on the sender's phone.
+    /// The number of each notification on the sender's phone.
     told_reserved: u8,
     told_sent: u8,
 }
 
-/// How a gift is, as a read says.
+/// The result of reading a gift.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// Its state.
     pub state: GiftState,
-    /// Milliseconds from its moment to when it was SENT, in replicated time.
+    /// The time from its due time until it became SENT, in replicated time.
     pub sent_after_ms: Option<i64>,
 }
 
-/// What the cluster's books say, in won.
+/// The totals of the cluster's ledger, in won.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Balance {
-    /// Taken.
     pub captured: i64,
-    /// For gifts that are not sent yet.
+    /// The money for gifts that are not sent yet.
     pub held: i64,
-    /// Neither held, nor delivered, nor refunded.
+    /// The money that is neither held, delivered nor refunded.
     pub in_transit: i64,
-    /// For gifts that were sent.
+    /// The money for gifts that were sent.
     pub delivered: i64,
-    /// Given back.
     pub refunded: i64,
-    /// What the report itself finds made or lost.
+    /// The imbalance that the cluster's own reconciliation reports.
     pub difference: i64,
 }
 
-/// Everything that is known about a run.
+/// The observations about all gifts of a run.
 #[derive(Debug)]
 pub struct Gifts {
     fates: Vec<Fate>,
-    /// When those that are due are to be sent, in microseconds of the machine's clock; none may be before it is known.
+    /// The due time by the machine's clock. While it is unknown, every gift message counts as early.
     moment_us: Option<i64>,
-    /// Every so many-th gift's link is kept, to be opened at the end.
+    /// The link of one in this many gifts is kept, to be opened at the end.
     sample: u64,
     links: HashMap<u64, String>,
-    /// Codes seen, and whose.
+    /// The codes that recipients saw, with the number of each one's gift.
     codes: HashMap<String, u64>,
     asked: u64,
     reserved: u64,
@@ -100,27 +98,27 @@ pub struct Gifts {
     findings: Vec<String>,
 }
 
-/// What a run comes to.
+/// The final counts of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Reservations tried.
+    /// Attempted reservations.
     pub count: u64,
-    /// Reservations that were answered with RESERVED.
+    /// Acknowledged reservations.
     pub reserved: u64,
-    /// Those of them that ended as they should: sent once at their moment, or RESERVED when they are due later.
+    /// Reserved gifts that ended correctly: sent once and not early, or still RESERVED if they are due later.
     pub ok: u64,
-    /// Reserved, and neither sent nor waiting.
+    /// Reserved gifts that are neither sent nor waiting for a later due time.
     pub lost: u64,
-    /// Gift messages beyond the first of each, and second links and codes.
+    /// Gift messages beyond the first of each gift, second links, and shared codes.
     pub duplicates: u64,
-    /// Messages before their moment.
+    /// Gifts that were sent before their due time.
     pub early: u64,
-    /// Messages about gifts that nobody reserved, and gifts sent that are due later.
+    /// Messages and reads of unknown gifts, and sent gifts that are due later.
     pub contradicted: u64,
 }
 
 impl Gifts {
-    /// Keeps the links of about `sample` of `expected` gifts.
+    /// Creates an oracle that keeps the links of about `sample` of the `expected` gifts.
     #[must_use]
     pub fn new(expected: u64, sample: u64) -> Self {
         Self {
@@ -149,14 +147,14 @@ impl Gifts {
         }
     }
 
-    /// A gift is about to be reserved; `due`: it is to be sent within the run. Returns its number.
+    /// Registers a gift before its reservation, and returns its number. `due` is whether it is due within the run.
     pub fn ask(&mut self, due: bool) -> u64 {
         self.fates.push(Fate { asked: true, due, ..Fate::default() });
         self.asked += 1;
         self.asked - 1
     }
 
-    /// Its sender was told that it is reserved, so long after asking; `None`: not to be measured.
+    /// Records an acknowledged reservation. A latency of `None` is left out of the measurement.
     pub fn reserve(&mut self, number: u64, latency_us: Option<i64>) {
         let Some(fate) = self.fate(number) else { return };
         let due = fate.due;
@@ -169,27 +167,27 @@ impl Gifts {
         }
     }
 
-    /// The reservation failed for good, or nobody knows.
+    /// Records a reservation that failed for good, or whose outcome is unknown.
     pub fn fail(&mut self, reason: &str) {
         *self.errors.entry(reason.to_owned()).or_default() += 1;
     }
 
-    /// An attempt failed and is made again.
+    /// Records a failed attempt that will be retried.
     pub fn retry(&mut self, reason: &str) {
         *self.retries.entry(reason.to_owned()).or_default() += 1;
     }
 
-    /// From this moment of the machine's clock on, in microseconds, gifts that are due may be sent.
+    /// Sets the time, by the machine's clock, from which due gifts may be sent.
     pub fn begin(&mut self, moment_us: i64) {
         self.moment_us = Some(moment_us);
     }
 
-    /// A message arrived on a phone.
+    /// Records a message that arrived on a phone.
     pub fn hear(&mut self, at_us: i64, to: &str, template: &str, link: &str) {
         let number = match template {
             GIFT => wish::number_of_recipient(to),
             RESERVED | SENT => wish::number_of_sender(to),
-            // News of what is not measured.
+            // Other notifications are not measured.
             _ => return,
         };
         let moment_us = self.moment_us;
@@ -233,7 +231,7 @@ impl Gifts {
         }
     }
 
-    /// How it is at the end.
+    /// Records the result of reading a gift.
     pub fn find(&mut self, number: u64, found: Found) {
         let Some(fate) = self.fate(number) else {
             self.strangers += 1;
@@ -248,13 +246,14 @@ impl Gifts {
         }
     }
 
-    /// Its recipient saw this code.
+    /// Records the code that a gift's recipient saw.
     pub fn see_code(&mut self, number: u64, code: &str) {
         let owner = *self.codes.entry(code.to_owned()).or_insert(number);
         self.shared_codes += u64::from(owner != number);
     }
 
-    /// Compares the cluster's books with the provider's, and both with what became of the gifts. Returns the won that differ.
+    /// Compares the cluster's ledger with the provider's, and with the prices of the gifts in each state. Returns the
+    /// sum of the differences in won.
     pub fn compare(&mut self, balance: &Balance, provider: &Ledger) -> u64 {
         let price = |state: GiftState| {
             let of =
@@ -291,37 +290,37 @@ impl Gifts {
         apart
     }
 
-    /// Something else that must not be.
+    /// Records another violation.
     pub fn note(&mut self, finding: String) {
         self.findings.push(finding);
     }
 
-    /// What must not be, in words.
+    /// Returns the descriptions of the violations.
     #[must_use]
     pub fn findings(&self) -> &[String] {
         &self.findings
     }
 
-    /// Gifts that are due and reserved, and of which no message has arrived.
+    /// Counts the reserved, due gifts whose message has not arrived.
     #[must_use]
     pub fn outstanding(&self) -> u64 {
         self.reserved_due.saturating_sub(self.arrived)
     }
 
-    /// Numbers whose state is not known to be one they stay in for the rest of the run.
+    /// Returns the numbers of the gifts whose state may still change during the run.
     #[must_use]
     pub fn unsettled(&self) -> Vec<u64> {
         let waits = |fate: &Fate| match GiftState::try_from(fate.state) {
             Ok(GiftState::Sent | GiftState::Refunded) => false,
             Ok(GiftState::Reserved) => fate.due,
-            // It was withdrawn, or never was.
+            // No read has found it. That is final unless its reservation was acknowledged.
             Ok(GiftState::Unspecified) => fate.reserved,
             _ => true,
         };
         (0..).zip(&self.fates).filter(|(_, fate)| waits(fate)).map(|(number, _)| number).collect()
     }
 
-    /// Links to be opened, by number.
+    /// Returns the sampled links, sorted by gift number.
     #[must_use]
     pub fn links(&self) -> Vec<(u64, String)> {
         let mut links: Vec<_> = self.links.iter().map(|(number, link)| (*number, link.clone())).collect();
@@ -329,7 +328,7 @@ impl Gifts {
         links
     }
 
-    /// What it all comes to.
+    /// Computes the final counts.
     #[must_use]
     pub fn tally(&self) -> Tally {
         let sent = i32::from(GiftState::Sent);
@@ -353,42 +352,43 @@ impl Gifts {
         tally
     }
 
-    /// Reservations that failed, by reason.
+    /// Returns the failed reservations, by reason.
     #[must_use]
     pub fn errors(&self) -> &BTreeMap<String, u64> {
         &self.errors
     }
 
-    /// From now on latency is measured anew.
+    /// Resets the latency measurement.
     pub fn forget_latency(&mut self) {
         self.latency = Times::default();
     }
 
-    /// Attempts that were made again, by reason.
+    /// Returns the retried attempts, by reason.
     #[must_use]
     pub fn retries(&self) -> &BTreeMap<String, u64> {
         &self.retries
     }
 
-    /// Reserved, arrived; senders told that it is reserved, that it was sent; told twice.
+    /// Returns the counts of reserved gifts, arrived gifts, "reserved" notifications, "sent" notifications, and
+    /// duplicate notifications.
     #[must_use]
     pub fn progress(&self) -> [u64; 5] {
         [self.reserved, self.arrived, self.told_reserved, self.told_sent, self.told_twice]
     }
 
-    /// Reservations, from asking to RESERVED.
+    /// Returns the latencies of reservations, from the request to RESERVED.
     #[must_use]
     pub fn latency(&self) -> &Times {
         &self.latency
     }
 
-    /// Messages, from the moment to the provider; and gifts, from the moment to SENT in the log.
+    /// Returns the times from the due time until the provider had the message, and until the gift was SENT in the log.
     #[must_use]
     pub fn lateness(&self) -> (&Times, &Times) {
         (&self.lateness, &self.sent_after)
     }
 
-    /// Seconds from the moment to the last message, and to the last gift SENT in the log.
+    /// Returns the seconds from the due time to the last message, and to the last gift that became SENT in the log.
     #[must_use]
     pub fn drained_s(&self) -> (f64, f64) {
         let message_us = self.moment_us.map_or(0, |moment_us| self.last_message_us - moment_us);

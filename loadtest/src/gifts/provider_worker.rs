@@ -1,4 +1,4 @@
-//! The role of a process that stands in for the providers outside, and tells of every message and payment on standard output.
+//! The child process that runs the fake providers. It reports every message and payment on standard output.
 
 use std::io::{BufRead, BufWriter, Write};
 use std::sync::mpsc;
@@ -9,17 +9,13 @@ use fakes::{Fakes, Options};
 
 use super::lines::{Asked, Ledger, Said};
 
-/// The argument that makes this binary the providers.
+/// The first argument that selects this role.
 pub const ROLE: &str = "gift-providers";
 
-/// Lines that wait to be written; beyond that providers answer later.
+/// The maximum number of queued lines. When the queue is full, the providers delay their responses.
 const LINES_MAX: usize = 65_536;
 
 /// Serves until standard input ends.
-///
-/// # Errors
-///
-/// When there are no ports.
 pub async fn run(_arguments: &[String]) -> anyhow::Result<()> {
     let fakes = Fakes::start(Options::default()).await?;
     let (lines, outbox) = mpsc::sync_channel::<String>(LINES_MAX);
@@ -29,7 +25,7 @@ pub async fn run(_arguments: &[String]) -> anyhow::Result<()> {
         let said = Said::Message {
             at_us: message.at.as_microsecond(),
             to: &message.to,
-            // A template of ours is one word; a text message has no title.
+            // The load test's template ids are single words. A text message has no title.
             template: message.title.as_deref().filter(|title| !title.contains(' ')).unwrap_or("-"),
             link: message.links.first().map_or("", |link| &link.url),
         };
@@ -65,12 +61,12 @@ pub async fn run(_arguments: &[String]) -> anyhow::Result<()> {
     });
     asked.await?;
     fakes.shutdown().await;
-    // The listener lives in the inbox, which connections may hold; whoever started us is gone anyway.
+    // Do not join the writer: open connections may keep the inbox's listener alive, and the parent has gone anyway.
     drop((lines, writer));
     Ok(())
 }
 
-/// Writes lines in large pieces while they come, and at once when they stop.
+/// Writes lines in large chunks, and flushes as soon as no more arrive.
 fn write(outbox: &mpsc::Receiver<String>) {
     let mut out = BufWriter::with_capacity(256 << 10, std::io::stdout().lock());
     loop {

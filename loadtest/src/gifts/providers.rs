@@ -1,4 +1,4 @@
-//! The process of the providers, from the outside: it is told who pays, and tells what arrived on whose phone.
+//! The parent's side of the providers' process: it requests payments, and feeds delivered messages to the oracle.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io::{Read, Write};
@@ -16,10 +16,10 @@ use super::SharedGifts;
 use super::lines::{Asked, Ledger, Said};
 use super::provider_worker::ROLE;
 
-/// Nothing that is asked of the providers takes as long.
+/// The timeout of requests to the providers' process.
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// The providers; the process ends with this value.
+/// The providers' process. Dropping this kills it.
 #[derive(Debug)]
 pub struct Providers {
     process: Process,
@@ -35,11 +35,7 @@ struct Waiting {
 }
 
 impl Providers {
-    /// Starts the process and waits until it listens. Messages are told to `gifts`.
-    ///
-    /// # Errors
-    ///
-    /// When it cannot be started or does not say where it listens.
+    /// Starts the process, and waits until it listens. Delivered messages are recorded in `gifts`.
     pub async fn start(log_in: &Path, gifts: &SharedGifts) -> anyhow::Result<Self> {
         let mut process = Process::start(Program {
             name: "providers".into(),
@@ -64,29 +60,17 @@ impl Providers {
         Ok(Self { process, stdin: Mutex::new(stdin), waiting, addresses })
     }
 
-    /// Where a provider is, as `127.0.0.1:…`.
-    ///
-    /// # Errors
-    ///
-    /// When there is none of this name.
+    /// Returns a provider's address, as `127.0.0.1:…`.
     pub fn address(&self, provider: &str) -> anyhow::Result<&str> {
         self.addresses.get(provider).map(String::as_str).with_context(|| format!("no provider {provider}"))
     }
 
-    /// Somebody pays for an order in the browser; returns the key that the merchant confirms.
-    ///
-    /// # Errors
-    ///
-    /// What the provider says, or that it does not answer.
+    /// Simulates a customer who pays for an order in the browser. Returns the payment key for the merchant to confirm.
     pub async fn pay(&self, order: &str, won: u64) -> anyhow::Result<String> {
         self.pay_as(order, won, false).await
     }
 
-    /// The same; `declined` when the card company will not have it.
-    ///
-    /// # Errors
-    ///
-    /// As [`pay`](Self::pay).
+    /// Like [`pay`](Self::pay). With `declined`, the card company will decline the payment.
     pub async fn pay_as(&self, order: &str, won: u64, declined: bool) -> anyhow::Result<String> {
         let (told, answer) = oneshot::channel();
         lock(&self.waiting).payments.insert(order.to_owned(), told);
@@ -95,11 +79,7 @@ impl Providers {
         answer.context("the providers are gone")?.map_err(|reason| anyhow!("payment of {order}: {reason}"))
     }
 
-    /// What the payment provider's books say.
-    ///
-    /// # Errors
-    ///
-    /// When it does not answer.
+    /// Returns the payment provider's totals.
     pub async fn ledger(&self) -> anyhow::Result<Ledger> {
         let (told, answer) = oneshot::channel();
         lock(&self.waiting).ledgers.push_back(told);
@@ -108,17 +88,13 @@ impl Providers {
         answer.context("the providers are gone")
     }
 
-    /// What the process has used.
+    /// Returns the resource usage of the process.
     #[must_use]
     pub fn usage(&self) -> Usage {
         proc_stat::usage(self.process.pid())
     }
 
-    /// Refuses when the process has exited.
-    ///
-    /// # Errors
-    ///
-    /// How, and the end of its log.
+    /// Fails if the process has exited. The error includes the end of its log.
     pub fn none_exited(&mut self) -> anyhow::Result<()> {
         match self.process.exited()? {
             Some(status) => bail!("the providers exited, {status}: {}", self.process.log_tail(5)),
@@ -136,7 +112,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Reads lines until the process is gone; gifts are locked once per piece that arrived.
+/// Reads lines until the process exits. The oracle is locked once per chunk, not once per line.
 fn listen(
     mut stdout: ChildStdout,
     waiting: &Mutex<Waiting>,
@@ -160,7 +136,7 @@ fn listen(
                 Said::Ledger(ledger) => {
                     let told = lock(waiting).ledgers.pop_front();
                     if let Some(told) = told {
-                        // Whoever asked may have given up.
+                        // The requester may have timed out.
                         let _ = told.send(ledger);
                     }
                 }

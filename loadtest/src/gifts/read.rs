@@ -1,4 +1,4 @@
-//! What the cluster says at the end: about every gift, about the money, and behind the links.
+//! The final reads of a run: every gift, the ledgers, and a sample of the links.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -15,16 +15,12 @@ use super::oracle::{Balance, Found};
 use super::world::World;
 use super::{lock, wish};
 
-/// Nothing moved for so long means that nothing will.
+/// The run stops waiting after this long without progress.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two looks at what is not settled yet.
+/// The polling interval.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Reads every gift, again and again those that are on their way, until none is or nothing moves any more.
-///
-/// # Errors
-///
-/// When the cluster does not answer.
+/// Reads every gift, and keeps reading those that are in progress until none is left or progress stops.
 pub async fn settle(world: &World) -> anyhow::Result<()> {
     let caller = world.caller()?;
     let count = lock(&world.gifts).tally().count;
@@ -86,11 +82,8 @@ fn found(gift: &Gift, midnight_ms: i64) -> Found {
     Found { state: gift.state(), sent_after_ms }
 }
 
-/// What the cluster's books say, as of a time after everything that has happened.
-///
-/// # Errors
-///
-/// When it does not answer, or a partition's time does not go on.
+/// Returns the totals of the cluster's ledger, as of a time after this call. Fails if a partition's time does not
+/// advance.
 pub async fn books(world: &World) -> anyhow::Result<Balance> {
     let caller = world.caller()?;
     let from_ms = world.clock.cluster_ms();
@@ -103,7 +96,7 @@ pub async fn books(world: &World) -> anyhow::Result<Balance> {
                 })
                 .await?;
         let as_of_ms = checkers::convert::millis(answer.as_of.as_ref());
-        // A partition where nothing happens comes to know the time with its next canary.
+        // The time of an idle partition advances only with its next canary.
         if as_of_ms >= from_ms {
             let total = answer.total.unwrap_or_default();
             return Ok(Balance {
@@ -120,22 +113,15 @@ pub async fn books(world: &World) -> anyhow::Result<Balance> {
     }
 }
 
-/// What the payment provider's books say of gifts: without what was captured to see how fast it is.
-///
-/// # Errors
-///
-/// When it does not answer.
+/// Returns the payment provider's totals, without the payments of the calibration.
 pub async fn ledger(world: &World) -> anyhow::Result<Ledger> {
     let ledger = world.providers().ledger().await?;
     let captured_won = ledger.captured_won.saturating_sub(super::calibrate::WON_IN_ALL);
     Ok(Ledger { captured_won, ..ledger })
 }
 
-/// Opens some of the links as their recipients would, accepts the gifts, and tells what codes they saw. Returns how many.
-///
-/// # Errors
-///
-/// When the cluster does not answer.
+/// Opens the sampled links and accepts the gifts, as their recipients would, and records the codes. Returns the number
+/// of accepted gifts.
 pub async fn accept_some(world: &World) -> anyhow::Result<u64> {
     let caller = world.caller()?;
     let links = lock(&world.gifts).links();

@@ -1,4 +1,4 @@
-//! Reserving: what an app does when somebody has paid.
+//! Pays for and reserves a gift, as a sender's app does.
 
 use std::time::{Duration, Instant};
 
@@ -8,12 +8,12 @@ use proto::gift::v1::gift_service_client::GiftServiceClient;
 use super::world::World;
 use super::{lock, wish};
 
-/// How long a reservation is tried.
+/// How long a reservation is retried.
 #[derive(Clone, Copy, Debug)]
 pub enum Patience {
-    /// A caller that stays until it is done.
+    /// A caller that waits up to a minute.
     Patient,
-    /// Somebody with a phone in the hand.
+    /// A person at a phone, who waits up to ten seconds.
     Person,
 }
 
@@ -26,15 +26,14 @@ impl Patience {
     }
 }
 
-/// Before a reservation whose payment was not reached, or whose fate is not known yet, is asked for again.
+/// The delay before retrying a reservation whose payment did not reach the provider or is still pending.
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
-/// Pays and reserves one gift, and tells what came of it. `asked`: when it was to be done, where arrival is open loop; then
-/// paying, which is the customer's and the provider's, counts as part of it. `measured`: it counts in the latency.
+/// Pays for and reserves one gift, records the result, and returns whether it succeeded. Fails if the providers'
+/// process does not respond.
 ///
-/// # Errors
-///
-/// When the providers are gone, so that nothing can be measured.
+/// `due` is whether the gift is due within the run. With `measured`, the time from the end of the payment to the
+/// acknowledgement counts as latency.
 pub async fn reserve(world: &World, date: &str, due: bool, patience: Patience, measured: bool) -> anyhow::Result<bool> {
     let number = lock(&world.gifts).ask(due);
     let id = world.id(number);
@@ -60,7 +59,7 @@ pub async fn reserve(world: &World, date: &str, due: bool, patience: Patience, m
         let trouble = match answer {
             Ok(answer) => match answer.gift.map(|gift| gift.state()) {
                 Some(GiftState::PendingPayment) => "PENDING_PAYMENT".to_owned(),
-                // Sent already, when this is the repetition of a call that was made long before midnight.
+                // The gift may be sent already, if this is a retry of a call from long before midnight.
                 Some(GiftState::Reserved | GiftState::Sending | GiftState::Sent) => {
                     let us = i64::try_from(asked.elapsed().as_micros()).unwrap_or(i64::MAX);
                     lock(&world.gifts).reserve(number, measured.then_some(us));

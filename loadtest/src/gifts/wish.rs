@@ -1,23 +1,23 @@
-//! What a gift of a number looks like: who sends it to whom, what it is, what it costs.
+//! Derives a gift's sender, recipient, product and price from its number.
 
 use proto::gift::v1::{Party, PaymentRequest, ReserveRequest, SendTime, send_time};
 use proto::product::v1::Product;
 use proto::v1::LocalTime;
 
-/// Ids and prices in won of what can be given.
+/// The id, name and price in won of each product.
 pub const PRODUCTS: [(&str, &str, u64); 3] =
     [("americano", "아메리카노 Tall", 4_500), ("cake", "딸기 생크림 케이크", 32_000), ("voucher", "상품권", 50_000)];
 
-/// Gifts of one sender: a page of a list.
+/// The number of gifts per sender. They fit on one page of a list.
 pub const PER_SENDER: u64 = 100;
-/// Numbers that have a phone.
+/// The number of distinct phone numbers.
 pub const NUMBERS_MAX: u64 = 10_000_000;
 
-/// Phones of recipients and senders begin so; seven digits of the number follow.
+/// The prefixes of phone numbers. The gift's number follows in seven digits.
 const RECIPIENTS: &str = "0102";
 const SENDERS: &str = "0103";
 
-/// A product as it is put on sale.
+/// Builds a product that is on sale.
 #[must_use]
 pub fn product((id, name, price_won): (&str, &str, u64)) -> Product {
     Product {
@@ -30,37 +30,37 @@ pub fn product((id, name, price_won): (&str, &str, u64)) -> Product {
     }
 }
 
-/// What the gift of this number costs, in won.
+/// Returns the price of a gift, in won.
 #[must_use]
 pub fn price(number: u64) -> u64 {
     of(number).2
 }
 
-/// Who gives it.
+/// Returns the id of a gift's sender.
 #[must_use]
 pub fn sender(number: u64) -> String {
     format!("sender-{}", number / PER_SENDER)
 }
 
-/// The number of a gift, from the id it was given.
+/// Extracts the number from a gift's id.
 #[must_use]
 pub fn number(prefix: &str, id: &str) -> Option<u64> {
     id.strip_prefix(prefix)?.strip_prefix('-')?.parse().ok()
 }
 
-/// The number whose recipient has this phone.
+/// Returns the number of the gift whose recipient has this phone number.
 #[must_use]
 pub fn number_of_recipient(phone: &str) -> Option<u64> {
     phone.strip_prefix(RECIPIENTS)?.parse().ok()
 }
 
-/// The number whose sender has this phone.
+/// Returns the number of the gift whose sender has this phone number.
 #[must_use]
 pub fn number_of_sender(phone: &str) -> Option<u64> {
     phone.strip_prefix(SENDERS)?.parse().ok()
 }
 
-/// The wish, to be sent at 00:00 of `date` in Korea, paid with `payment_key`.
+/// Builds the reservation of a gift for 00:00 of `date` in Korea.
 #[must_use]
 pub fn request(id: &str, number: u64, date: &str, payment_key: &str) -> ReserveRequest {
     let (product, _, price_won) = of(number);
@@ -91,7 +91,7 @@ fn of(number: u64) -> (&'static str, &'static str, u64) {
 mod tests {
     use super::*;
 
-    /// Red when a message cannot be told to be about the gift it is about.
+    /// Fails if a phone number does not identify its gift.
     #[test]
     fn phones_are_of_one_gift() {
         for number in [0, 7, 199_999, NUMBERS_MAX - 1] {

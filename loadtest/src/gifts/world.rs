@@ -1,4 +1,4 @@
-//! Everything a run is about: nodes, providers, executors, and what is known of the gifts.
+//! The whole setup of a gift scenario: nodes, providers, executors and the oracle.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -19,32 +19,33 @@ use crate::arguments::Arguments;
 use crate::report::Report;
 use crate::target::Target;
 
-/// Processes of executors for messages, unless told.
+/// The default number of executor processes for messages.
 const MESSAGE_EXECUTORS: usize = 2;
-/// Handlers at once in each process of executors, unless told. They wait most of the time: for their turn, for the provider, for the report.
+/// The default number of concurrent handlers per executor. They mostly wait: to begin a send attempt, for the provider,
+/// and for their report.
 const HANDLERS: usize = 512;
-/// Gifts whose links are opened at the end.
+/// The number of gifts whose links are opened at the end.
 const SAMPLE: u64 = 200;
-/// Counts what leaders have put into the log.
+/// The metric that counts the commands that leaders have appended to the log.
 const COMMANDS: &str = "bosingak_commands_total";
 
-/// Nodes, providers and executors of a run. All end with this value.
+/// The nodes, providers and executors of a run. Dropping this kills them.
 #[derive(Debug)]
 pub struct World {
     /// The cluster.
     pub target: Target,
-    /// What is known of the gifts.
+    /// The oracle.
     pub gifts: SharedGifts,
     /// The cluster's time.
     pub clock: Clock,
     executors: Executors,
     providers: Providers,
     prefix: String,
-    // Last: processes must be gone before their directory.
+    // Declared last, so that the processes are dropped before their directory.
     _place: tempfile::TempDir,
 }
 
-/// What was used at a moment, to be compared with a later one.
+/// A snapshot of CPU times and of the command count, for comparison with a later one.
 #[derive(Clone, Copy, Debug)]
 pub struct Spent {
     at: Instant,
@@ -57,11 +58,7 @@ pub struct Spent {
 }
 
 impl World {
-    /// Starts everything, and puts what can be given on sale.
-    ///
-    /// # Errors
-    ///
-    /// When something is missing, or does not come up.
+    /// Starts everything, and puts the products on sale.
     pub async fn start(arguments: &Arguments, expected: u64) -> anyhow::Result<Self> {
         let place = tempfile::Builder::new().prefix("bosingak-gifts-").tempdir_in(&arguments.dir)?;
         let place_path = place.path().canonicalize()?;
@@ -93,38 +90,29 @@ impl World {
         Ok(world)
     }
 
-    /// The id of a gift.
+    /// Returns the id of a gift.
     #[must_use]
     pub fn id(&self, number: u64) -> String {
         format!("{}-{number}", self.prefix)
     }
 
-    /// The number of a gift of ours.
+    /// Returns the number of a gift, or `None` if the id is not from this run.
     #[must_use]
     pub fn number(&self, id: &str) -> Option<u64> {
         wish::number(&self.prefix, id)
     }
 
-    /// The providers outside.
     #[must_use]
     pub fn providers(&self) -> &Providers {
         &self.providers
     }
 
-    /// Calls any node until something definite is said.
-    ///
-    /// # Errors
-    ///
-    /// When an endpoint is no URL.
+    /// Returns a caller that retries on any node.
     pub fn caller(&self) -> anyhow::Result<harness::caller::Caller> {
         Ok(harness::caller::Caller::new(&self.target.endpoints)?)
     }
 
-    /// Refuses when an executor or the providers have exited.
-    ///
-    /// # Errors
-    ///
-    /// Which one, and the end of its log.
+    /// Fails if an executor, a node or the providers' process has exited.
     pub fn none_exited(&mut self) -> anyhow::Result<()> {
         self.executors.none_exited()?;
         self.providers.none_exited()?;
@@ -134,24 +122,20 @@ impl World {
         Ok(())
     }
 
-    /// What executors warned of last.
+    /// Returns the executors' last warnings.
     #[must_use]
     pub fn warnings(&self) -> String {
         self.executors.warnings()
     }
 
-    /// Adds what the processes beside the nodes used.
+    /// Adds the resource usage of all processes to the report.
     pub fn account(&self, report: &mut Report) {
         self.target.account(report);
         report.add("memory_bytes_of_an_executor", self.executors.usage().rss_bytes_max);
         report.add("memory_bytes_of_the_providers", self.providers.usage().rss_bytes_max);
     }
 
-    /// What was used so far.
-    ///
-    /// # Errors
-    ///
-    /// When a node does not answer.
+    /// Takes a snapshot of the usage so far.
     pub async fn spent(&self) -> anyhow::Result<Spent> {
         let mut commands = 0;
         for node in self.target.cluster.iter().flat_map(|cluster| cluster.nodes()) {
@@ -184,19 +168,19 @@ impl World {
 }
 
 impl Spent {
-    /// Seconds that have passed since `before`.
+    /// Returns the seconds since `before`.
     #[must_use]
     pub fn seconds_since(&self, before: &Self) -> f64 {
         (self.at - before.at).max(Duration::from_millis(1)).as_secs_f64()
     }
 
-    /// Commands put into the log since `before`.
+    /// Returns the number of commands appended since `before`.
     #[must_use]
     pub fn commands_since(&self, before: &Self) -> u64 {
         self.commands.saturating_sub(before.commands)
     }
 
-    /// Processors kept busy since `before`, by whom.
+    /// Returns the mean number of cores that each part has used since `before`.
     #[must_use]
     pub fn processors_since(&self, before: &Self) -> Value {
         let seconds = self.seconds_since(before);
@@ -211,7 +195,7 @@ impl Spent {
         })
     }
 
-    /// What most likely kept it from being faster since `before`, by the figures there are.
+    /// Describes the most likely bottleneck since `before`, judging by CPU usage.
     #[must_use]
     pub fn limit_since(&self, before: &Self, sync_p50: Duration) -> String {
         let seconds = self.seconds_since(before);
@@ -241,7 +225,7 @@ impl Spent {
     }
 }
 
-/// The sum of a counter of a node.
+/// Returns a node's counter, summed over its labels.
 async fn counter(admin: &str, name: &str) -> anyhow::Result<u64> {
     let mut stream = tokio::net::TcpStream::connect(admin).await?;
     let request = format!("GET /metrics HTTP/1.1\r\nhost: {admin}\r\nconnection: close\r\n\r\n");

@@ -11,7 +11,7 @@ fn completed(id: &str, verdict: Verdict) -> Said<'_> {
     Said::Answered { id, generation: 5, verdict, partition: 0, stream_term: 1, answered_us: DUE_MS * 1_000 + 900 }
 }
 
-/// Ten triggers whose life `live` tells.
+/// Schedules ten triggers, and lets `live` decide what happens to each.
 fn run(live: impl Fn(&mut Oracle, u64, &str)) -> Tally {
     let mut oracle = Oracle::new("x");
     for number in 0..10 {
@@ -41,7 +41,6 @@ fn a_good_run_is_good() {
     assert!(verdict(&tally).is_empty(), "{tally:?}");
 }
 
-/// Red when an acknowledged trigger may go missing.
 #[test]
 fn a_dropped_trigger_turns_the_verdict_red() {
     let tally = run(|oracle, number, id| {
@@ -53,7 +52,7 @@ fn a_dropped_trigger_turns_the_verdict_red() {
     assert!(!verdict(&tally).is_empty());
 }
 
-/// Red when a second deciding completion passes; a second delivery alone is allowed.
+/// Fails if a second accepted completion goes unnoticed. A second delivery alone is allowed.
 #[test]
 fn a_doubled_trigger_turns_the_verdict_red() {
     let twice = run(|oracle, number, id| {
@@ -76,7 +75,7 @@ fn a_doubled_trigger_turns_the_verdict_red() {
     assert!(verdict(&again).is_empty());
 }
 
-/// Red when arrival is not compared with the due time, to the microsecond.
+/// Fails unless the arrival is compared with the due time to the microsecond.
 #[test]
 fn an_early_trigger_turns_the_verdict_red() {
     let tally = run(|oracle, number, id| {
@@ -91,7 +90,7 @@ fn an_early_trigger_turns_the_verdict_red() {
     assert!(!verdict(&tally).is_empty());
 }
 
-/// Red when deliveries of ids nobody asked for pass.
+/// Fails if the delivery of an id that was never scheduled goes unnoticed.
 #[test]
 fn an_unasked_trigger_turns_the_verdict_red() {
     let tally = run(|oracle, number, id| {
@@ -105,7 +104,7 @@ fn an_unasked_trigger_turns_the_verdict_red() {
     assert!(!verdict(&tally).is_empty());
 }
 
-/// Red when the old leader's last answers are taken for the new leader's first.
+/// Fails if the old leader's last responses are mistaken for the new leader's first.
 #[test]
 fn failover_ends_with_a_newer_term() {
     let mut oracle = Oracle::new("x");
@@ -126,7 +125,7 @@ fn failover_ends_with_a_newer_term() {
     assert_eq!(oracle.probed_us(), Some(vec![600]));
 }
 
-/// Half of the triggers are cancelled; `wrong` tells what else happens to number 3, which is one of them.
+/// Cancels half of the triggers, including number 3. `wrong` adds further events for that one.
 fn churn(wrong: impl Fn(&mut Oracle, &str)) -> Tally {
     run(|oracle, number, id| {
         oracle.ask_to_cancel(number);
@@ -144,7 +143,7 @@ fn churn(wrong: impl Fn(&mut Oracle, &str)) -> Tally {
     })
 }
 
-/// Turns red when what is cancelled counts as lost, or not as done.
+/// Fails if a cancelled trigger counts as lost, or not as ended.
 #[test]
 fn a_good_churn_is_good() {
     let tally = churn(|_, _| {});
@@ -152,7 +151,7 @@ fn a_good_churn_is_good() {
     assert!(verdict(&tally).is_empty(), "{tally:?}");
 }
 
-/// Turns red when a delivery, a completion or a read of what is cancelled passes, in either order.
+/// Fails if the oracle misses that a cancelled trigger was delivered, completed or read as fired, in either order.
 #[test]
 fn cancelled_and_fired_turns_the_verdict_red() {
     let late = DUE_MS * 1_000 + 400;
@@ -178,8 +177,8 @@ fn cancelled_and_fired_turns_the_verdict_red() {
     assert_eq!(delivered_first.contradicted, 1);
 }
 
-/// Turns red when "too late" is believed of what did not fire: it is cancelled after all, it never fires, or the answer
-/// comes before the due time.
+/// Fails if the oracle believes "too late" for a trigger that had not fired: it is cancelled after all, it never fires,
+/// or the response comes before its due time.
 #[test]
 fn too_late_and_not_fired_turns_the_verdict_red() {
     let told = |then: fn(&mut Oracle, &str)| {
@@ -207,7 +206,7 @@ fn too_late_and_not_fired_turns_the_verdict_red() {
     assert_eq!(early.early, 1);
 }
 
-/// Turns red when an unanswered cancel leaves a trigger lost that a read finds cancelled.
+/// Fails if a trigger counts as lost although a read shows that its unanswered cancel succeeded.
 #[test]
 fn a_read_settles_a_cancel_without_an_answer() {
     let mut oracle = Oracle::new("x");
@@ -225,7 +224,7 @@ fn a_read_settles_a_cancel_without_an_answer() {
     assert_eq!((tally.ended, tally.lost, tally.contradicted), (2, 0, 0));
 }
 
-/// Turns red when a trigger that was moved may still fire at its old due time, or as its old generation.
+/// Fails if a rescheduled trigger may fire at its old due time, or with its old generation.
 #[test]
 fn a_moved_trigger_fires_at_its_new_time_only() {
     let moved = |generation: u64, received_ms: i64, told_first: bool| {
@@ -252,7 +251,7 @@ fn a_moved_trigger_fires_at_its_new_time_only() {
     };
     assert_eq!(moved(6, 2 * DUE_MS, true), 0);
     assert_eq!(moved(6, 2 * DUE_MS - 1, true), 1);
-    // The answer to the caller may be slower than the delivery.
+    // The response to the caller may arrive after the delivery.
     assert_eq!(moved(6, 2 * DUE_MS, false), 0);
     assert_eq!(moved(5, DUE_MS, false), 1);
 }

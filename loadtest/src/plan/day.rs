@@ -1,4 +1,4 @@
-//! A day of a shop, compressed into a run: when triggers arrive, and when they are due.
+//! The arrival times and due times of a shop's day, compressed into one run.
 
 use std::time::Duration;
 
@@ -6,36 +6,36 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
-/// A shorter day leaves no time between arrival and due.
+/// The shortest day. A shorter one leaves no time between arrivals and due times.
 pub const SECONDS_MIN: u64 = 5;
 
-/// Times the base rate at the higher peak.
+/// The rate of the higher peak, as a multiple of the base rate.
 pub const PEAKS_MAX: u64 = 50;
 
 const HOUR: f64 = 1.0 / 24.0;
 
-/// From when to when arrivals come how many times as often as at the base rate; in days, in order.
+/// The arrival peaks in order: start and end as fractions of the day, and the multiple of the base rate.
 ///
-/// Both lie around a moment at which many are due, so that what fires meets what arrives.
+/// Each surrounds a burst, so that firing and scheduling compete.
 const PEAKS: [(f64, f64, u64); 2] = [(8.5 * HOUR, 9.5 * HOUR, 10), (19.875 * HOUR, 20.125 * HOUR, PEAKS_MAX)];
 
-/// Moments at which many are due, in days, and their shares in percent. 00:00 is the midnight that ends the day.
+/// The bursts: the due time as a fraction of the day, and the percentage of all triggers. 1.0 is the final midnight.
 const BURSTS: [(f64, u64); 3] = [(9.0 * HOUR, 15), (20.0 * HOUR, 10), (1.0, 30)];
 
-/// How many times the base rate an arrival came at.
+/// The arrival rate, as a multiple of the base rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RateTimes(pub u64);
 
 /// One trigger of the day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
-    /// From the beginning of the run until it is to be scheduled.
+    /// The time to schedule it, from the start of the run.
     pub at: Duration,
-    /// From the beginning of the run until it is due.
+    /// The due time, from the start of the run.
     pub due_ms: i64,
-    /// Due at a moment it shares with many.
+    /// Whether it belongs to a burst.
     pub burst: bool,
-    /// The rate it came at.
+    /// The arrival rate at that time.
     pub times: RateTimes,
 }
 
@@ -44,12 +44,12 @@ pub struct Arrival {
 pub struct Day {
     /// In order of arrival.
     pub arrivals: Vec<Arrival>,
-    /// From the beginning of the run until midnight.
+    /// The final midnight, from the start of the run.
     pub midnight_ms: i64,
 }
 
 impl Day {
-    /// How many triggers a day of `seconds` has when outside of the peaks `rate` arrive per second.
+    /// Returns the number of triggers in a day of `seconds` with a base rate of `rate` per second.
     #[must_use]
     pub fn count(rate: u64, seconds: u64) -> usize {
         #[expect(
@@ -62,13 +62,11 @@ impl Day {
         count
     }
 
-    /// A day compressed into `seconds`: 30 % of its triggers are due at 00:00, 15 % at 09:00, 10 % at 20:00, the others
-    /// at times of their own; they arrive at `rate` per second, ten times that from 08:30 to 09:30, and fifty times from
-    /// 19:52:30 to 20:07:30. Within these rates arrivals are random. The same seed gives the same day.
+    /// Plans a day that is compressed into `seconds`. Panics if that is less than [`SECONDS_MIN`].
     ///
-    /// # Panics
-    ///
-    /// If the day is shorter than [`SECONDS_MIN`].
+    /// 30 % of the triggers are due at 00:00, 15 % at 09:00, 10 % at 20:00, and the others at random times. They arrive
+    /// at random with a mean of `rate` per second, ten times that from 08:30 to 09:30, and fifty times from 19:52:30 to
+    /// 20:07:30. The same seed gives the same day.
     #[must_use]
     pub fn new(rate: u64, seconds: u64, seed: u64) -> Self {
         assert!(seconds >= SECONDS_MIN, "a day of {seconds} s is shorter than {SECONDS_MIN} s");
@@ -78,7 +76,7 @@ impl Day {
         let count = Self::count(rate, seconds);
         let mut moments: Vec<f64> = (0..count).map(|_| moment(random.random::<f64>() * weight_until(1.0))).collect();
         moments.sort_unstable_by(f64::total_cmp);
-        // A trigger is scheduled this long before it is due, or longer.
+        // The minimum time between a trigger's arrival and its due time.
         let lead_ms = (day_ms / 50.0).clamp(100.0, 1_000.0);
         let mut dues: Vec<Option<f64>> = vec![None; count];
         let in_time = |number: &usize, at: f64| moments[*number] * day_ms + lead_ms <= at * day_ms;
@@ -86,10 +84,11 @@ impl Day {
         open.shuffle(&mut random);
         let [morning, evening, midnight] = BURSTS;
         let wanted = |(_, percent): (f64, u64)| usize::try_from(count as u64 * percent / 100).unwrap_or(0);
-        // First those that few can be for; then, at random from all others, those with a time of their own, whoever is too
-        // late for midnight among them; so that these arrive like everybody.
+        // Fill the morning burst first, because few triggers arrive early enough for it. Then choose those with
+        // individual due times: all that arrive too late for midnight, and random others, so that they arrive like the
+        // rest.
         give(&mut dues, &mut open, morning.0, wanted(morning), |number| in_time(number, morning.0));
-        // Those that were passed over stand at the end now.
+        // Shuffle again: those that arrive too late for the morning burst now fill the front.
         open.shuffle(&mut random);
         let spread = open.len().saturating_sub(wanted(evening) + wanted(midnight));
         open.sort_by_key(|number| in_time(number, midnight.0));
@@ -117,7 +116,7 @@ impl Day {
     }
 }
 
-/// Makes the first `wanted` of those that are open and fit due at a moment.
+/// Assigns the due time `at` to the first `wanted` triggers of `open` that fit, and removes them from it.
 fn give(dues: &mut [Option<f64>], open: &mut Vec<usize>, at: f64, wanted: usize, fits: impl Fn(&usize) -> bool) {
     let mut given = 0;
     open.retain(|number| {
@@ -130,13 +129,13 @@ fn give(dues: &mut [Option<f64>], open: &mut Vec<usize>, at: f64, wanted: usize,
     });
 }
 
-/// Arrivals until a moment of the day, in units of those of a whole day at the base rate.
+/// Returns the expected arrivals up to a time of day. The unit is a whole day at the base rate.
 fn weight_until(moment: f64) -> f64 {
     let beyond: f64 = PEAKS.iter().map(|(from, to, times)| (moment.min(*to) - from).max(0.0) * extra(*times)).sum();
     moment + beyond
 }
 
-/// The moment until which so much has arrived: undoes [`weight_until`].
+/// Computes the inverse of [`weight_until`].
 fn moment(mut weight: f64) -> f64 {
     let mut at = 0.0;
     for (from, to, times) in PEAKS {
@@ -169,7 +168,7 @@ mod tests {
         Day::new(1_000, 60, seed)
     }
 
-    /// Turns red when another share falls due at one of the three moments, or 00:00 is the beginning of the day.
+    /// Fails if a burst has the wrong share, or if 00:00 is taken as the start of the day.
     #[test]
     fn a_day_has_its_shares() {
         for (rate, seconds) in [(1_000, 60), (100, 5), (200, 10)] {
@@ -185,7 +184,7 @@ mod tests {
         }
     }
 
-    /// Turns red when a peak is higher or lower than ten and fifty times what comes otherwise, or lies elsewhere.
+    /// Fails if a peak has the wrong height or time.
     #[test]
     fn a_day_has_its_peaks() {
         let day = day(7);
@@ -207,7 +206,7 @@ mod tests {
         assert!(named(10) > 20_000 && named(50) > 20_000);
     }
 
-    /// Turns red when something is due before it can be scheduled, or all the rest at one moment.
+    /// Fails if a trigger is due before it can be scheduled, or those outside the bursts are not spread out.
     #[test]
     fn everything_arrives_before_it_is_due() {
         let day = day(7);
@@ -222,7 +221,6 @@ mod tests {
         assert!(hours[1..24].iter().all(|count| *count > 0 && *count < rest / 4), "{hours:?}");
     }
 
-    /// Turns red when a day depends on anything but rate, length and seed.
     #[test]
     fn the_same_seed_is_the_same_day() {
         assert_eq!(day(7), day(7));

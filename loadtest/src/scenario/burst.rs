@@ -1,4 +1,4 @@
-//! Many triggers due at one millisecond: how long until the last completion is durable.
+//! Measures how long many triggers that are due at one millisecond take until the last completion is durable.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use crate::load::Load;
 use crate::report::{Report, grouped};
 use crate::target::Target;
 
-/// Nothing completed for so long means that nothing will.
+/// The run stops waiting after this long without a completion.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -24,7 +24,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// Preloads, waits for the moment, and returns the seconds from due to the last completion.
+/// Stores a burst and waits for it. Returns the seconds from its due time to the last completion.
 pub async fn measure(run: &Run, target: &Target, report: &mut Report, count: u64) -> anyhow::Result<f64> {
     let load = run.load("burst", target.router.partitions());
     let logs = tempfile::tempdir()?;
@@ -58,7 +58,7 @@ pub async fn measure(run: &Run, target: &Target, report: &mut Report, count: u64
     Ok(drain_s)
 }
 
-/// Processor time so far, by who used it.
+/// Returns the CPU time of each part so far.
 fn cpu_s(target: &Target, executors: &Executors) -> [(&'static str, f64); 3] {
     [
         ("nodes", target.cluster.as_ref().map_or(0.0, |cluster| cluster.usage().cpu_s)),
@@ -72,11 +72,8 @@ pub fn default_lead_s(count: u64) -> u64 {
     4 + count / 10_000
 }
 
-/// Stores `count` triggers that are due at one millisecond, `--lead` seconds from now. Returns that millisecond.
-///
-/// # Errors
-///
-/// When storing takes longer than the time left until they are due.
+/// Stores `count` triggers that are due at one millisecond, `--lead` seconds from now. Returns that millisecond. Fails
+/// if they are due before all are stored.
 pub async fn store(run: &Run, target: &Target, load: &Arc<Load>, count: u64) -> anyhow::Result<i64> {
     store_within(run, target, load, count, run.arguments.lead.unwrap_or(default_lead_s(count))).await
 }
@@ -90,7 +87,7 @@ pub async fn store_within(
     lead_s: u64,
 ) -> anyhow::Result<i64> {
     let due_ms = harness::clock::now_ms() + i64::try_from(lead_s).unwrap_or(0) * 1_000;
-    run.progress.say(&format!("storing {} triggers due at one millisecond", grouped(count)));
+    run.progress.say(&format!("storing a burst of {} triggers, all due at the same millisecond", grouped(count)));
     let bar = run.progress.bar("stored", count);
     let began = Instant::now();
     generate::preload(&target.router, load, count, true, move |_| due_ms, {
@@ -103,13 +100,13 @@ pub async fn store_within(
     run.progress.say(&format!("stored in {:.1} s", began.elapsed().as_secs_f64()));
     ensure!(
         stored_ms < due_ms,
-        "storing took {:.1} s, longer than the {lead_s} s until they are due: give a larger --lead",
+        "storing took {:.1} s, longer than the {lead_s} s until they are due: use a larger --lead",
         began.elapsed().as_secs_f64()
     );
     Ok(due_ms)
 }
 
-/// Says what has become of a few of those that did not complete.
+/// Prints the state of the first few triggers that did not complete.
 pub async fn report_missing(run: &Run, target: &Target, load: &Load) {
     let missing = lock(&load.oracle).missing(harness::clock::now_ms());
     run.progress.say(&format!("{} triggers did not complete; the first of them:", grouped(missing.len() as u64)));

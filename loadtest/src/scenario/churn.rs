@@ -1,5 +1,5 @@
-//! Seat holds: most are cancelled before they run out, the others fire and complete. Every answer to a cancel is compared
-//! with what happened: cancelled or fired, never both.
+//! Simulates seat holds: most are cancelled before they expire, and the others fire and complete. The response to every
+//! cancel is checked: a hold is either cancelled or fired, never both.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use crate::plan::{self, HoldEnd};
 use crate::report::Report;
 use crate::target::Target;
 
-/// Triggers read at the end; of more, as many are read at equal distances.
+/// The maximum number of final reads. With more triggers, an evenly spaced sample is read.
 const READ_MAX: usize = 50_000;
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -31,7 +31,8 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
             .await?;
     let (rate, seconds) = (run.arguments.rate.unwrap_or(500), run.arguments.seconds);
-    run.progress.say(&format!("{rate} holds per second for {seconds} s, 95 of 100 cancelled before they run out"));
+    run.progress
+        .say(&format!("{rate} holds per second for {seconds} s, of which 95 % are cancelled before they expire"));
     let live = run.progress.live(&load.oracle);
     let (start, start_ms) = (Instant::now(), harness::clock::now_ms());
     let latency: Arc<Latency> = Arc::default();
@@ -74,7 +75,7 @@ struct Latency {
     cancel: Mutex<Times>,
 }
 
-/// One hold: scheduled when it arrives, cancelled when its owner thinks better of it.
+/// Schedules one hold, and cancels it if its plan says so.
 async fn hold(
     router: Arc<crate::router::Router>,
     load: Arc<Load>,
@@ -93,7 +94,7 @@ async fn hold(
     }
     let thinks_better = asked + Duration::from_millis(u64::try_from(after_ms).unwrap_or(0));
     tokio::time::sleep_until(thinks_better.into()).await;
-    // When the answer to the schedule came later than that, nobody could cancel before.
+    // A cancel cannot start before the response to the schedule call, so its latency counts from the later time.
     let meant = thinks_better.max(answered);
     generate::cancel(&router, &load, number).await;
     add(&latency.cancel, meant);
@@ -108,11 +109,11 @@ fn ms(length: Duration) -> i64 {
     i64::try_from(length.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Reads what there is at the end, so that the oracle can compare it with what owners were told; how many it read.
+/// Reads the final states, so that the oracle can compare them with the responses. Returns the number of reads.
 async fn read_all(run: &Run, caller: &Caller, load: &Load) -> anyhow::Result<u64> {
     let acknowledged: Vec<u64> = lock(&load.oracle).acknowledged().collect();
     let step = acknowledged.len().div_ceil(READ_MAX).max(1);
-    run.progress.say("reading how every hold has ended");
+    run.progress.say("reading the final state of the holds");
     let mut reads = stream::iter(acknowledged.into_iter().step_by(step))
         .map(|number| async move { (number, record::get(caller, "default", &load.id(number)).await) })
         .buffer_unordered(64);

@@ -1,5 +1,5 @@
-//! What `./dev demo` shows: three processes, two executors, a stream of triggers, 100,000 due at one millisecond, a
-//! leader killed in the middle, and a verdict.
+//! The scenario of `./dev demo`: three nodes and two executors handle a steady load and a burst of 100,000 triggers,
+//! while a leader is killed.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use crate::target::Target;
 const QUIET_BEFORE_MS: i64 = 200;
 /// The leader is killed this long after the burst has begun.
 const KILL_AFTER_MS: i64 = 150;
-/// The stream goes on for this long after the kill.
+/// The steady load continues for this long after the kill.
 const STREAM_AFTER_KILL_S: u64 = 6;
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -27,6 +27,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let mut target = Target::start(&run.arguments).await?;
     let mut report = target.report("demo");
     report.faults = true;
+    run.progress.say("measuring this machine's speed to choose the load");
     let pace = Pace::of(count, measure_stored_per_s(run, &target).await);
     let rate = run.arguments.rate.unwrap_or(pace.stream_per_s);
     let lead_s = run.arguments.lead.unwrap_or(pace.lead_s);
@@ -37,10 +38,10 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
             .await?;
     run.progress.say(&format!("{processes} executors connected"));
-    // The stream starts afterwards: on two cores it would make the time for storing unpredictable.
+    // The steady load starts afterwards: on two cores it would make the time for storing unpredictable.
     let due_ms = store_within(run, &target, &load, count, lead_s).await?;
     let wait_s = u64::try_from(due_ms - harness::clock::now_ms()).unwrap_or(0).div_ceil(1_000);
-    run.progress.say(&format!("they are due in {wait_s} s; a stream of {rate} triggers per second begins"));
+    run.progress.say(&format!("the burst is due in {wait_s} s; starting a steady load of {rate} triggers per second"));
     let live = run.progress.live(&load.oracle);
     let meter = Arc::new(Meter::new(Duration::ZERO, wait_s + STREAM_AFTER_KILL_S));
     let stream = tokio::spawn({
@@ -60,14 +61,18 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     until_ms(due_ms + KILL_AFTER_MS).await;
     let oracle = load.oracle.clone();
     let killed = kill_leader(target.own()?, &oracle).await?;
-    run.progress.say(&format!("node {killed} was killed (SIGKILL)"));
+    run.progress.say(&format!("killed node {killed} with SIGKILL; it led the most partitions"));
     let mut failover = Times::default();
     for took_us in new_leaders(&oracle).await? {
         failover.add_us(took_us);
     }
-    run.progress.say(&format!("new leaders are at work after {:.2} s", failover.percentiles().max / 1_000.0));
+    run.progress.say(&format!(
+        "new leaders completed their first triggers after {:.2} s",
+        failover.percentiles().max / 1_000.0
+    ));
     let cluster = target.own()?;
     cluster.spawn(killed)?;
+    run.progress.say(&format!("restarting node {killed}, and waiting for all triggers to complete"));
     stream.await?;
     let complete = drained(&load.oracle, PATIENCE).await;
     drop(live);

@@ -1,4 +1,4 @@
-//! The ceiling: what the transport alone does in the same process layout.
+//! Measures the upper limit of the transport, with the same processes and calls but servers that do no work.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
             log: directory.path().join(format!("echo-{number}.log")),
             piped: false,
         })?);
-        // One connection each, as the router makes them.
+        // Use one connection per server, as the router does.
         channels.push(caller::channel(&address.to_string())?);
     }
     let load = run.load("echo", run.arguments.partitions);

@@ -1,4 +1,5 @@
-//! The same load on etcd: single puts, then transactions of a batch, at its leader, of as many nodes on the same disk.
+//! Runs a comparable load on etcd, with as many nodes on the same disk: single puts to its leader, then transactions of
+//! one batch each.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -24,7 +25,7 @@ use crate::meter::Meter;
 use crate::report::Report;
 use crate::target;
 
-/// Connections to the leader, as many as the router makes to a node.
+/// The number of connections to the leader.
 const CONNECTIONS: usize = 4;
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -38,7 +39,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
                 return Ok(endpoint.clone());
             }
         }
-        Err("nobody leads".to_owned())
+        Err("no leader".to_owned())
     })
     .await?;
     let channels = (0..CONNECTIONS).map(|_| caller::channel(&leader)).collect::<Result<Vec<_>, _>>()?;
@@ -92,7 +93,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// The trigger of this number as somebody would keep it in etcd: its id, and its payload.
+/// Builds the put that stores a trigger in etcd: its payload under its id.
 fn put(load: &Load, number: u64) -> PutRequest {
     let request = load.request(number, 0);
     PutRequest { key: Bytes::from(request.id), value: request.payload }

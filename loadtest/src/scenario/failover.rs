@@ -1,4 +1,4 @@
-//! Bursts whose leader is killed with SIGKILL, again and again: how long until a new leader completes something.
+//! Kills a leader with SIGKILL during repeated bursts, and measures the time until a new leader completes a trigger.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use crate::load::Load;
 use crate::report::Report;
 use crate::target::Target;
 
-/// Triggers that fall due one after the other behind each burst, so that there is something to complete whenever the
-/// new leader is ready: one per partition in each of these.
+/// After each burst, one more trigger per partition falls due at this interval. A new leader therefore always has
+/// something to complete.
 const TRICKLE_EVERY_MS: i64 = 10;
-/// How long they go on.
+/// The period over which those triggers fall due.
 const TRICKLE_FOR_MS: i64 = 8_000;
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -75,7 +75,7 @@ async fn trickle(target: &Target, load: &Arc<Load>, due_ms: i64) {
     }
 }
 
-/// Kills the node that leads most, and has the oracle look for completions by its successors.
+/// Kills the node that leads the most partitions, and makes the oracle watch for completions under new leaders.
 pub async fn kill_leader(cluster: &mut Cluster, oracle: &SharedOracle) -> anyhow::Result<u64> {
     let leader = cluster.busiest_leader().await?;
     let status = cluster.status(leader).await.context("status of the leader")?;
@@ -92,7 +92,7 @@ pub async fn kill_leader(cluster: &mut Cluster, oracle: &SharedOracle) -> anyhow
     Ok(leader)
 }
 
-/// Waits for a completion of every partition that lost its leader; microseconds since the kill.
+/// Waits for a completion in every partition that lost its leader. Returns the microseconds since the kill for each.
 pub async fn new_leaders(oracle: &SharedOracle) -> anyhow::Result<Vec<i64>> {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {

@@ -1,4 +1,5 @@
-//! Many gifts due at one midnight: how long a reservation takes, how late the last gift is, and whether each was sent once.
+//! Sends many gifts at one midnight. Measures the latency of reservations and the lateness of the last gift, and checks
+//! that each was sent once.
 
 use super::{Run, gifts};
 use crate::report::{Report, grouped};
@@ -15,7 +16,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let told = gifts::all_told(&world).await;
     let after = world.spent().await?;
     if !complete || !told {
-        run.progress.say("not everything arrived; nothing has moved for a minute");
+        run.progress.say("some messages did not arrive; there was no progress for a minute");
     }
     gifts::judge(run, &mut world, &mut report).await?;
     report.throughput_per_s = eve.per_s;

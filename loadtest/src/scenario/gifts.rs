@@ -1,4 +1,4 @@
-//! What the scenarios about gifts share: reserving before midnight, the midnight, and what is true at the end.
+//! The common steps of the gift scenarios: reserving, advancing to midnight, and the final checks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,26 +11,26 @@ use super::{Run, until_ms};
 use crate::gifts::{self, Patience, SharedGifts, Spent, World, lock};
 use crate::report::{Report, grouped};
 
-/// Reservations under way at once before midnight, unless told.
+/// The default number of concurrent reservations before midnight.
 const CALLERS: usize = 64;
-/// Reservations before it is measured: connections are made, the executors find their leaders.
+/// The number of unmeasured reservations, during which connections open and executors find their leaders.
 const WARM_UP: u64 = 32;
-/// From moving the clocks to midnight: time enough for the nodes to agree on the time again.
+/// The time from advancing the clocks to midnight. It lets the nodes agree on the time again.
 const LEAD_MS: i64 = 6_000;
-/// Nothing moved for so long means that nothing will.
+/// The run stops waiting after this long without progress.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Of 1,000 reservations so many have to do well.
+/// The required number of successes per 1,000 reservations.
 const SUCCESS_PER_MILLE: u64 = 999;
 
-/// What reserving before midnight came to.
+/// The measurements of the reservations before midnight.
 pub struct Eve {
-    /// Before the first reservation, and after the last news of one.
+    /// The usage before the first reservation, and after the last notification of one.
     pub spent: (Spent, Spent),
     /// Reservations per second.
     pub per_s: f64,
 }
 
-/// Starts the world, and says how fast the providers are alone.
+/// Starts all processes, and reports the rate of the providers alone.
 pub async fn start(run: &Run, expected: u64, scenario: &str) -> anyhow::Result<(Arc<World>, Report)> {
     run.progress.say(&format!("starting {} nodes, executors and providers", run.arguments.nodes()));
     let world = World::start(&run.arguments, expected).await?;
@@ -41,7 +41,7 @@ pub async fn start(run: &Run, expected: u64, scenario: &str) -> anyhow::Result<(
     Ok((Arc::new(world), report))
 }
 
-/// Reserves `count` gifts for midnight and waits until all senders were told.
+/// Reserves `count` gifts for midnight, and waits until all senders have been notified.
 pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Result<Eve> {
     let date = world.clock.date()?;
     run.progress.say(&format!("reserving {} gifts for 00:00 of {date}", grouped(count)));
@@ -57,7 +57,7 @@ pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Resul
                 if number >= count {
                     return anyhow::Ok(());
                 }
-                // A run of a few has nothing to spare for warming up.
+                // A small run has no reservations to spare for warming up.
                 let measured = number >= WARM_UP || count < 4 * WARM_UP;
                 gifts::reserve(&world, &date, true, Patience::Patient, measured).await?;
                 bar.inc(1);
@@ -72,7 +72,7 @@ pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Resul
     told(&world.gifts, |[reserved, _, told_reserved, ..]| reserved.saturating_sub(told_reserved)).await;
     let after = world.spent().await?;
     run.progress.say(&format!(
-        "reserved in {took:.1} s; all senders told {:.1} s after the first",
+        "reserved in {took:.1} s; all senders were notified after {:.1} s",
         after.seconds_since(&before)
     ));
     #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
@@ -80,8 +80,8 @@ pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Resul
     Ok(Eve { spent: (before, after), per_s })
 }
 
-/// Moves the clocks to shortly before midnight, and returns when that is by the machine's clock, in milliseconds. Nobody else may hold
-/// the world meanwhile.
+/// Advances the clocks to shortly before midnight, and waits for it. Returns that time by the machine's clock. Fails if
+/// `world` is shared.
 pub async fn to_midnight(world: &mut Arc<World>) -> anyhow::Result<i64> {
     let world = Arc::get_mut(world).context("the world is in use")?;
     world.none_exited()?;
@@ -93,17 +93,17 @@ pub async fn to_midnight(world: &mut Arc<World>) -> anyhow::Result<i64> {
     Ok(moment_ms)
 }
 
-/// Waits until every gift that is due has arrived; gives up when nothing moves any more.
+/// Waits until every due gift has arrived. Returns false if progress stops.
 pub async fn arrived(world: &World) -> bool {
     told(&world.gifts, |_| lock(&world.gifts).outstanding()).await
 }
 
-/// Waits until all senders were told that their gifts were sent; gives up when nothing moves any more.
+/// Waits until all senders have been notified that their gifts were sent. Returns false if progress stops.
 pub async fn all_told(world: &World) -> bool {
     told(&world.gifts, |[_, arrived, _, told_sent, _]| arrived.saturating_sub(told_sent)).await
 }
 
-/// Waits until nothing is left; gives up when that has not become less for [`PATIENCE`].
+/// Waits until `left` returns zero. Returns false if its value has not decreased for [`PATIENCE`].
 async fn told(gifts: &SharedGifts, left: impl Fn([u64; 5]) -> u64) -> bool {
     let (mut least, mut moved) = (u64::MAX, Instant::now());
     loop {
@@ -122,9 +122,9 @@ async fn told(gifts: &SharedGifts, left: impl Fn([u64; 5]) -> u64) -> bool {
     }
 }
 
-/// Asks the cluster and the providers what is true, and writes everything into the report.
+/// Reads the final state from the cluster and the providers, checks it, and fills in the report.
 pub async fn judge(run: &Run, world: &mut Arc<World>, report: &mut Report) -> anyhow::Result<()> {
-    run.progress.say("reading every gift, the books and some links");
+    run.progress.say("checking every gift, the ledgers and a sample of links");
     gifts::settle(world).await?;
     let balance = gifts::books(world).await?;
     let provider = gifts::ledger(world).await?;
@@ -132,7 +132,7 @@ pub async fn judge(run: &Run, world: &mut Arc<World>, report: &mut Report) -> an
     let accepted = gifts::accept_some(world).await?;
     let warnings = world.warnings();
     if !warnings.is_empty() {
-        run.progress.say(&format!("executors said last:\n{warnings}"));
+        run.progress.say(&format!("last warnings of the executors:\n{warnings}"));
     }
     {
         let gifts = lock(&world.gifts);

@@ -1,4 +1,4 @@
-//! Schedule rate, burst, memory and restart with many pending, beside an empty twin.
+//! Compares a cluster with many pending triggers to an empty one: schedule rate, burst, memory and restart time.
 
 use std::time::{Duration, Instant};
 
@@ -13,18 +13,18 @@ use crate::load::far;
 use crate::report::{Report, grouped};
 use crate::target::Target;
 
-/// What one cluster, empty or full, can do.
+/// The measurements of one cluster, empty or full.
 struct Twin {
     schedule_per_s: f64,
     drain_s: f64,
     rss_bytes: u64,
-    /// Triggers it was given.
+    /// The number of triggers that the measurement has stored.
     stored: u64,
 }
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let count = run.arguments.count.unwrap_or(100_000);
-    run.progress.say("the empty twin");
+    run.progress.say("measuring an empty cluster");
     let empty = {
         let target = Target::start(&run.arguments).await?;
         let mut report = target.report("growth");
@@ -39,7 +39,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     report.add("memory_bytes_full", rss_after);
     report.add("memory_bytes_per_pending", slope(rss_before, rss_after, run.arguments.pending));
     report.add("pending", run.arguments.pending);
-    // The question is what many pending triggers cost, not what storing them did.
+    // Measure the cost of having many pending triggers, not the background work of storing them.
     report.add("settle_s", rest::wait(run, &mut target).await?);
     let full = twin(run, &target, &mut report, count).await?;
     report.add("schedule_per_s_empty", empty.schedule_per_s);
@@ -47,11 +47,11 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     report.add("schedule_ratio", full.schedule_per_s / empty.schedule_per_s);
     report.add("burst_s_empty", empty.drain_s);
     report.add("burst_s_full", full.drain_s);
-    // A ratio of rates, so that less than one is slower here too.
+    // This is a ratio of rates, so a value below 1 means slower here too.
     report.add("burst_ratio", empty.drain_s / full.drain_s);
     report.add("memory_bytes_under_load_empty", empty.rss_bytes);
     report.add("memory_bytes_under_load_full", full.rss_bytes);
-    // Per trigger stored, not per trigger of the burst alone.
+    // Divide the written bytes by all stored triggers, not only by those of the burst.
     let burst = std::mem::replace(&mut report.count, run.arguments.pending + full.stored);
     target.account(&mut report);
     report.count = burst;
@@ -70,7 +70,7 @@ async fn twin(run: &Run, target: &Target, report: &mut Report, count: u64) -> an
     anyhow::ensure!(errors == 0, "{errors} schedules failed: {:?}", lock(&load.oracle).errors());
     let (scheduled, ..) = lock(&load.oracle).progress();
     let drain_s = burst::measure(run, target, report, count).await?;
-    let cluster = target.cluster.as_ref().context("a cluster of our own")?;
+    let cluster = target.cluster.as_ref().context("the cluster is external")?;
     Ok(Twin {
         schedule_per_s: meter.sustained(),
         drain_s,
@@ -82,7 +82,7 @@ async fn twin(run: &Run, target: &Target, report: &mut Report, count: u64) -> an
 /// Stores the pending triggers.
 async fn fill(run: &Run, target: &Target, report: &mut Report) -> anyhow::Result<()> {
     let pending = run.arguments.pending;
-    run.progress.say(&format!("storing {} pending", grouped(pending)));
+    run.progress.say(&format!("storing {} pending triggers", grouped(pending)));
     let load = run.load("pending", target.router.partitions());
     let bar = run.progress.bar("pending", pending);
     let began = Instant::now();
@@ -99,7 +99,8 @@ async fn fill(run: &Run, target: &Target, report: &mut Report) -> anyhow::Result
     Ok(())
 }
 
-/// Kills one node and starts it again: seconds until it has applied what was committed and answers a linearizable read.
+/// Kills and restarts one node. Returns the seconds until it has applied all committed entries and answers a
+/// linearizable read.
 async fn restart(run: &Run, target: &mut Target) -> anyhow::Result<f64> {
     run.progress.say("restarting a node");
     let endpoints = target.endpoints.clone();
@@ -136,7 +137,7 @@ async fn restart(run: &Run, target: &mut Target) -> anyhow::Result<f64> {
     match harness::record::get(&caller, "default", "nobody").await {
         Err(problem) if problem.reason == "NOT_FOUND" => Ok(began.elapsed().as_secs_f64()),
         Err(problem) => Err(problem.into()),
-        Ok(_) => anyhow::bail!("a trigger nobody made"),
+        Ok(_) => anyhow::bail!("found a trigger that was never scheduled"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! How late single triggers are delivered when little else goes on.
+//! Measures how late single triggers are delivered by an almost idle cluster.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     run.progress.say(&format!("{rate} triggers per second for {} s", run.arguments.seconds));
     let meter = Arc::new(Meter::new(WARM_UP, run.arguments.seconds));
     let live = run.progress.live(&load.oracle);
-    // One to two seconds ahead, at milliseconds of their own.
+    // Spread the due times between one and two seconds ahead.
     let due_ms = |number: u64| {
         let spread = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
         harness::clock::now_ms() + 1_000 + i64::try_from(spread % 1_000).unwrap_or(0)

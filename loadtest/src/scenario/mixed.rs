@@ -1,4 +1,4 @@
-//! A day of a shop within the run: arrivals at a base rate with two peaks, much of it due at three moments.
+//! Compresses a shop's day into the run: arrivals at a base rate with two peaks, and three bursts.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,7 +13,7 @@ use crate::plan::{Day, RateTimes};
 use crate::report::{Report, grouped};
 use crate::target::Target;
 
-/// Before the first arrival, so that none is late because the run is only beginning.
+/// The delay before the first arrival, so that starting the run does not make it late.
 const LEAD_IN_MS: u32 = 200;
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -70,7 +70,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         let last_us = oracle.last_burst_completion_us();
         #[expect(clippy::cast_precision_loss, reason = "some seconds in microseconds")]
         let drain_s = (last_us - (start_ms + day.midnight_ms) * 1_000) as f64 / 1e6;
-        // A day so small that nothing was due at midnight has no burst to drain.
+        // A very small day may have nothing due at midnight, and so no burst to drain.
         report.drain_s = drain_s.max(0.0);
     }
     #[expect(clippy::cast_precision_loss, reason = "a rate for people")]

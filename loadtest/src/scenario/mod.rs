@@ -1,4 +1,4 @@
-//! The scenarios, one file each, and what they share.
+//! The scenarios, one module each, and their common helpers.
 
 mod burst;
 mod churn;
@@ -28,11 +28,7 @@ use crate::load::Load;
 use crate::progress::Progress;
 use crate::report::Report;
 
-/// Runs the scenario of the arguments.
-///
-/// # Errors
-///
-/// When it cannot be measured; a bad verdict is no error but in the report.
+/// Runs the selected scenario. An error means that it could not be measured; a bad verdict is part of the report.
 pub async fn run(arguments: &Arguments) -> anyhow::Result<Report> {
     let run = Run { arguments: arguments.clone(), progress: Progress::default() };
     match arguments.scenario {
@@ -58,7 +54,7 @@ pub async fn run(arguments: &Arguments) -> anyhow::Result<Report> {
     }
 }
 
-/// What every scenario has.
+/// The context of a scenario.
 #[derive(Debug)]
 struct Run {
     arguments: Arguments,
@@ -71,10 +67,10 @@ impl Run {
     }
 }
 
-/// Before the run is measured: connections are made, memory is touched.
+/// The unmeasured time in which connections open and memory is first used.
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// Waits until nothing is outstanding; gives up when nothing has moved for `patience`.
+/// Waits until every acknowledged trigger has ended. Returns false after `patience` without progress.
 async fn drained(oracle: &SharedOracle, patience: Duration) -> bool {
     let mut least = u64::MAX;
     let mut moved = Instant::now();
@@ -94,7 +90,7 @@ async fn drained(oracle: &SharedOracle, patience: Duration) -> bool {
     }
 }
 
-/// Sleeps until a moment of the machine's clock.
+/// Sleeps until a time of the machine's clock.
 async fn until_ms(at_ms: i64) {
     while harness::clock::now_ms() < at_ms {
         let left = u64::try_from(at_ms - harness::clock::now_ms()).unwrap_or(0);
@@ -102,7 +98,7 @@ async fn until_ms(at_ms: i64) {
     }
 }
 
-/// Takes over what the oracle of `load` knows, for all triggers that were to fire by now.
+/// Copies the oracle's results to the report. Triggers that are not due yet do not count as lost.
 fn take(report: &mut Report, load: &Load) {
     let oracle = lock(&load.oracle);
     report.take(&oracle.tally(harness::clock::now_ms()));

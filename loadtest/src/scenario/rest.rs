@@ -1,24 +1,21 @@
-//! Nodes at rest: what was stored is put away, merged and synced.
+//! Waits until the nodes are idle, which means that they have flushed, compacted and synced what was stored.
 
 use std::time::{Duration, Instant};
 
 use super::Run;
 use crate::target::Target;
 
-/// How often it is looked,
+/// The polling interval.
 const LOOK_EVERY: Duration = Duration::from_secs(3);
-/// how much of a core a node may use then: some 0.02 are used while nothing happens, and several times as much by a debug build,
+/// The CPU usage, in cores, below which a node counts as idle. An idle node uses about 0.02, and a debug build several
+/// times as much.
 const RESTING_CORES: f64 = 0.15;
-/// and how long that may take.
+/// The time limit for becoming idle.
 const WITHIN: Duration = Duration::from_secs(600);
 
-/// Waits until the nodes are at rest. Returns how long that took, in seconds.
-///
-/// # Errors
-///
-/// When they are not ours, or still at work after ten minutes.
+/// Waits until the nodes are idle, and returns how many seconds that took. Fails for an external cluster.
 pub async fn wait(run: &Run, target: &mut Target) -> anyhow::Result<f64> {
-    run.progress.say("waiting until the nodes are at rest");
+    run.progress.say("waiting until the nodes are idle");
     let cluster = target.own()?;
     let began = Instant::now();
     let nodes = f64::from(u32::try_from(cluster.ids().len())?);
@@ -30,7 +27,7 @@ pub async fn wait(run: &Run, target: &mut Target) -> anyhow::Result<f64> {
         if now - before < resting_s {
             return Ok(began.elapsed().as_secs_f64());
         }
-        anyhow::ensure!(began.elapsed() < WITHIN, "the nodes are still at work {WITHIN:?} after the last call");
+        anyhow::ensure!(began.elapsed() < WITHIN, "the nodes are still busy {WITHIN:?} after the last call");
         before = now;
     }
 }

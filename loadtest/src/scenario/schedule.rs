@@ -1,4 +1,4 @@
-//! Schedule rate: single calls, streams, batches.
+//! Measures the rate of scheduling with single calls, streams or batches.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// Schedules triggers of the far future for as long as the arguments say.
+/// Schedules triggers for `--seconds`. They are due one to two hours later.
 pub async fn measure(run: &Run, router: &Arc<Router>, load: &Arc<Load>, way: Scenario) -> Arc<Meter> {
     let meter = Arc::new(Meter::new(WARM_UP, run.arguments.seconds));
     let from_ms = harness::clock::now_ms();

@@ -1,4 +1,4 @@
-//! Many daily series with the same moment: how long until the work of the last one is completed.
+//! Measures how long many daily series that are due together take until the last trigger is completed.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use crate::load::Load;
 use crate::report::{Report, grouped};
 use crate::target::Target;
 
-/// How long a put is repeated before it counts as failed.
+/// How long a put is retried before it counts as failed.
 const CALL_WITHIN: Duration = Duration::from_secs(30);
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -28,15 +28,15 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
             .await?;
 
-    // A guess at a slow machine; --lead for a slower one.
+    // The default is an estimate for a slow machine. A slower one needs --lead.
     let lead_s = run.arguments.lead.unwrap_or(6 + count / 4_000);
     let due_ms = (harness::clock::now_ms() / 1_000 + 1 + lead_s.cast_signed()) * 1_000;
-    run.progress.say(&format!("storing {} daily series with the same moment", grouped(count)));
+    run.progress.say(&format!("storing {} daily series that are due together", grouped(count)));
     let stored_s = store(run, &target, &load, count, due_ms).await?;
     run.progress.say(&format!("stored in {stored_s:.1} s"));
     ensure!(
         harness::clock::now_ms() < due_ms,
-        "storing took {stored_s:.1} s, longer than the {lead_s} s until they are due: give a larger --lead"
+        "storing took {stored_s:.1} s, longer than the {lead_s} s until they are due: use a larger --lead"
     );
 
     let live = run.progress.live(&load.oracle);
@@ -55,9 +55,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// Puts the series, and answers how many seconds that took.
+/// Creates the series, and returns how many seconds that took.
 async fn store(run: &Run, target: &Target, load: &Load, count: u64, due_ms: i64) -> anyhow::Result<f64> {
-    // A cron rule could only name a whole minute.
+    // Use an RRULE with a start time, because a cron rule can only name a whole minute.
     let start = jiff::tz::offset(9).to_datetime(jiff::Timestamp::from_millisecond(due_ms)?).to_string();
     let (bar, began) = (run.progress.bar("stored", count), Instant::now());
     let put = async |number: u64| {

@@ -1,4 +1,5 @@
-//! A steady rate of schedules, cancels, reschedules and completions for a long time: does anything grow, or slow down?
+//! Schedules, cancels, reschedules and completes triggers at a steady rate for a long time, to detect growth or
+//! slowdown.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -19,11 +20,11 @@ use crate::report::Report;
 use crate::target::Target;
 use crate::trend::{Sample, Trend};
 
-/// What has ended is kept so long: short, so that a run reaches the state in which as much is forgotten as comes in; longer
-/// than a cancel without an answer is tried.
+/// The retention of ended triggers. It is short, so that a run reaches the state in which as many are removed as added.
+/// It is longer than a cancel is retried.
 const RETENTION: Duration = Duration::from_secs(45);
 
-/// Between two looks at memory and disk, unless that would be more than [`SAMPLES_MAX`] of them.
+/// The interval of memory and disk samples, unless that would give more than [`SAMPLES_MAX`].
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 const SAMPLES_MAX: u32 = 3_600;
 
@@ -92,7 +93,7 @@ async fn forget_soon(target: &Target, load: &Load) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// One trigger, and what is done with it half-way.
+/// Schedules one trigger, and performs its planned action halfway to the due time.
 async fn one(
     router: Arc<crate::router::Router>,
     caller: Arc<Caller>,
@@ -114,7 +115,7 @@ async fn one(
     match then {
         Then::Cancel => {
             generate::cancel(&router, &load, number).await;
-            // Now, while it can still be read: what has ended is soon forgotten here.
+            // Read it now, because its retention ends before the run does.
             if let Err(problem) = generate::settle_cancel(&caller, &load, number).await {
                 lock(&load.oracle).retry(&format!("read after a cancel: {problem}"));
             }
@@ -126,7 +127,7 @@ async fn one(
     }
 }
 
-/// Looks at memory, disk and lateness now and then, until `length` after `start`.
+/// Samples memory, disk usage and lateness periodically, until `length` after `start`.
 async fn watch(target: &Target, load: &Load, start: Instant, length: Duration) -> Trend {
     let every = SAMPLE_EVERY.max(length / SAMPLES_MAX);
     let mut trend = Trend::new(length);

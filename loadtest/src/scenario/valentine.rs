@@ -1,5 +1,5 @@
-//! The first seconds of 14 February: a share of the gifts that are due at 00:00 is sent while people go on reserving, at ten or fifty
-//! times the rate of a day.
+//! Simulates the first seconds of 14 February. A share of the gifts that are due at 00:00 is sent while more are
+//! reserved, at a multiple of the usual rate.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,9 +12,9 @@ use crate::gifts::{Patience, lock, reserve};
 use crate::plan;
 use crate::report::{Report, grouped};
 
-/// Of 100 gifts of a day so many are due at midnight.
+/// The percentage of a day's gifts that are due at midnight.
 const AT_MIDNIGHT_PERCENT: u64 = 30;
-/// Gifts that are due in the run, unless told.
+/// The default number of gifts that are due in the run.
 const DUE: u64 = 20_000;
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -24,7 +24,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let (mut world, mut report) = gifts::start(run, due, "valentine").await?;
     let eve = gifts::reserve(run, &world, due).await?;
     lock(&world.gifts).forget_latency();
-    // Those are for the next midnight, and wait.
+    // The new reservations are for the next midnight, so they are not sent in this run.
     let date = world.clock.date_after()?;
     let midnight_ms = gifts::to_midnight(&mut world).await?;
     let arrivals = plan::gifts_within(factor, seconds);
@@ -55,7 +55,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let at_the_end = world.spent().await?;
     let sent_within = lock(&world.gifts).progress()[1];
     if !gifts::arrived(&world).await || !gifts::all_told(&world).await {
-        run.progress.say("not everything arrived; nothing has moved for a minute");
+        run.progress.say("some messages did not arrive; there was no progress for a minute");
     }
     gifts::judge(run, &mut world, &mut report).await?;
     report.throughput_per_s = eve.per_s;

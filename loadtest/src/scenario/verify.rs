@@ -1,4 +1,4 @@
-//! Looks whether acknowledged triggers that do not fire during the run are there at the end.
+//! Checks that acknowledged triggers that do not fire during the run still exist at its end.
 
 use futures::{StreamExt, stream};
 use harness::caller::{self, Caller};
@@ -9,16 +9,12 @@ use crate::executors::lock;
 use crate::load::Load;
 use crate::report::Report;
 
-/// More than this is not listed but sampled.
+/// The maximum number of triggers to check by listing. Above it, a sample is read.
 const LISTED_MAX: usize = 1_000_000;
-/// How many are read of those.
+/// The size of that sample.
 const SAMPLED: usize = 50_000;
 
-/// Marks what is there; what is acknowledged and not there counts as lost. The report says how it was found out.
-///
-/// # Errors
-///
-/// When the cluster does not answer.
+/// Counts acknowledged triggers that are missing as lost, and notes the method of checking in the report.
 pub async fn all_there(endpoints: &[String], load: &Load, report: &mut Report) -> anyhow::Result<()> {
     let caller = Caller::new(endpoints)?;
     let acknowledged: Vec<u64> = lock(&load.oracle).acknowledged().collect();

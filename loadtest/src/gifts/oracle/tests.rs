@@ -1,4 +1,4 @@
-//! Each kind of mistake is planted once: what does not turn the verdict red proves nothing.
+//! Injects each kind of error once, to show that the oracle detects it.
 
 use proto::gift::v1::GiftState;
 
@@ -6,7 +6,7 @@ use super::*;
 
 const MOMENT_US: i64 = 1_000_000_000;
 
-/// Ten gifts for midnight, all sent once, a second after it.
+/// Returns ten gifts for midnight, each sent once, a second after it.
 fn good() -> Gifts {
     let mut gifts = Gifts::new(10, 10);
     for number in 0..10 {
@@ -59,7 +59,6 @@ fn what_went_well_is_found_good() {
     assert!(gifts.findings().is_empty());
 }
 
-/// Red when a second message is not noticed.
 #[test]
 fn a_doubled_message_is_a_duplicate() {
     let mut gifts = good();
@@ -69,7 +68,7 @@ fn a_doubled_message_is_a_duplicate() {
     assert_eq!(gifts.lateness().0.len(), 10, "lateness is that of the first");
 }
 
-/// Red when two links, which are two gifts, pass for one; or a message without any.
+/// Fails if a second, different link goes unnoticed, or a message without a link.
 #[test]
 fn a_second_link_is_a_duplicate() {
     let mut gifts = good();
@@ -83,7 +82,6 @@ fn a_second_link_is_a_duplicate() {
     assert_eq!((gifts.tally().duplicates, gifts.tally().ok), (1, 10));
 }
 
-/// Red when one code that opens two gifts is not noticed.
 #[test]
 fn a_shared_code_is_a_duplicate() {
     let mut gifts = good();
@@ -95,7 +93,7 @@ fn a_shared_code_is_a_duplicate() {
     assert_eq!(gifts.tally().duplicates, 1);
 }
 
-/// Red when a gift that was reserved and not sent is not missed, whatever it is that is missing.
+/// Fails if a reserved gift that was not sent goes unnoticed, whichever step is missing.
 #[test]
 fn a_lost_gift_is_lost() {
     let mut gifts = good();
@@ -103,21 +101,20 @@ fn a_lost_gift_is_lost() {
     assert_eq!(gifts.ask(true), 10);
     gifts.reserve(10, None);
     assert_eq!((gifts.tally().lost, gifts.outstanding(), gifts.unsettled()), (1, 1, vec![10]));
-    // The cluster says that it was sent, the phone says nothing.
+    // The cluster reports it as sent, but no message has arrived.
     sent(&mut gifts, 10, 5);
     assert_eq!((gifts.tally().lost, gifts.outstanding(), gifts.unsettled()), (1, 1, vec![]));
-    // The phone has it, the cluster does not know.
+    // The message has arrived, but the cluster has not recorded that.
     assert_eq!(gifts.ask(true), 11);
     gifts.reserve(11, None);
     message(&mut gifts, 11, MOMENT_US + 5);
     gifts.find(11, Found { state: GiftState::Sending, sent_after_ms: None });
     assert_eq!((gifts.tally().lost, gifts.tally().ok), (2, 10));
-    // Given up.
+    // The cluster gave up and refunded it.
     gifts.find(11, Found { state: GiftState::Refunded, sent_after_ms: None });
     assert_eq!((gifts.tally().lost, gifts.unsettled()), (2, vec![]));
 }
 
-/// Red when a reservation that failed counts as lost, or as done.
 #[test]
 fn what_was_not_reserved_is_neither_lost_nor_done() {
     let mut gifts = good();
@@ -129,7 +126,7 @@ fn what_was_not_reserved_is_neither_lost_nor_done() {
     assert_eq!((gifts.outstanding(), gifts.unsettled()), (0, Vec::new()));
 }
 
-/// Red when a message, or the log, may be before midnight.
+/// Fails if a message or a log entry before midnight goes unnoticed.
 #[test]
 fn before_its_moment_is_early() {
     let mut gifts = good();
@@ -150,7 +147,7 @@ fn before_its_moment_is_early() {
     assert_eq!(night.tally().early, 1, "while the night has not begun, everything is");
 }
 
-/// Red when a message to somebody whom nobody gave anything is overlooked, or a gift for later that was sent.
+/// Fails if a message for an unknown gift goes unnoticed, or a sent gift that is due later.
 #[test]
 fn strangers_and_gifts_for_later_contradict() {
     let mut gifts = good();
@@ -165,7 +162,7 @@ fn strangers_and_gifts_for_later_contradict() {
     assert_eq!((gifts.tally().contradicted, gifts.tally().ok), (3, 10));
 }
 
-/// Red when any of the books may be a won too high or too low.
+/// Fails if an error of one won in any total goes unnoticed.
 #[test]
 fn a_won_too_much_is_noticed() {
     type Change = fn(&mut Balance, &mut Ledger);
@@ -188,7 +185,7 @@ fn a_won_too_much_is_noticed() {
     }
 }
 
-/// Red when news that came twice, or not, looks like news that came.
+/// Fails if a duplicate or unrelated notification counts as a first one.
 #[test]
 fn news_are_counted_apart() {
     let mut gifts = good();

@@ -36,11 +36,8 @@ fn decide(delivery: &Delivery) -> Act {
     }
 }
 
-/// Waits for the decision about a new order. Returns the order if it was approved.
-///
-/// # Errors
-///
-/// No decision came in time, or the order does not show the decision that the executor made.
+/// Waits for the decision about a new order. Returns the order if it was approved. Fails if there is no decision in
+/// time, or the order does not show the executor's decision.
 pub async fn approved(shop: &Shop, placed: Order) -> Result<Option<Order>> {
     ensure!(placed.awaits_approval, "NO_APPROVAL_ASKED");
     let request = GetOrderRequest { sale_id: placed.sale_id, order_id: placed.id, ..Default::default() };

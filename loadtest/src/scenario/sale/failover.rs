@@ -1,4 +1,4 @@
-//! Flash sales in a loop, all in one partition, whose leader is killed again and again: nothing is lost or sold twice.
+//! Runs flash sales in a loop in one partition, and kills its leader repeatedly. Nothing may be lost or sold twice.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,7 +42,7 @@ pub async fn run(run: &Run) -> Result<Report> {
     Ok(report)
 }
 
-/// Sales of partition 0.
+/// Returns an endless sequence of sales whose ids belong to partition 0.
 fn shops(router: &Arc<Router>, name: &str) -> impl Iterator<Item = Shop> {
     (0_u64..)
         .map(move |number| format!("{name}-{number}"))
@@ -65,7 +65,7 @@ async fn sell(rush: Rush, router: &Arc<Router>, is_over: &AtomicBool) -> Result<
     Ok((all, done))
 }
 
-/// Answers how long it took from each kill to a new order.
+/// Kills the leader repeatedly. Returns the times from each kill to the next successful order.
 async fn kill(run: &Run, cluster: &mut Cluster, router: &Arc<Router>) -> Result<Times> {
     let (probe, mut times) = (shops(router, "probe").next().context("no sale in partition 0")?, Times::default());
     probe.put(shop::open_sale(&probe.id, vec![shop::hall(run.arguments.kills + 1)])).await?;

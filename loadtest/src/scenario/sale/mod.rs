@@ -1,4 +1,4 @@
-//! The scenarios of sales, and their rates beside those of `echo` and `schedule`.
+//! The sale scenarios, and the comparison of their rates with those of `echo` and `schedule`.
 
 mod approval;
 mod failover;
@@ -14,7 +14,7 @@ use super::Run;
 use crate::arguments::{Arguments, Scenario};
 use crate::report::Report;
 
-/// What costs an entry of the log is compared with `schedule`, and what does not with `echo`.
+/// Calls that write a log entry are compared with `schedule`, and the others with `echo`.
 const COMPARED: [(Scenario, [&str; 2]); 2] =
     [(Scenario::Echo, ["refusals", "position_reads"]), (Scenario::Schedule, ["orders", "joins"])];
 

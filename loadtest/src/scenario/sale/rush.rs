@@ -1,5 +1,5 @@
-//! Many users want few units: every one is given out, none twice, and the statistics of the sale agree with what callers were told. With a price
-//! the orders are paid, and the money of the units, and no other, is the business's.
+//! Many users compete for few units. Every unit must be sold exactly once, and the sale's statistics must match the
+//! responses. With a price, the provider must keep exactly the price of the sold units.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,14 +25,14 @@ use crate::target::Target;
 
 /// The statistics of a sale are complete this long after its last request.
 const COUNTED_WITHIN: Duration = Duration::from_secs(5);
-/// Answers of the domain that are no failures.
+/// The rejections that do not count as failures.
 const EXPECTED: [&str; 2] = ["SOLD_OUT", "LIMIT_REACHED"];
-/// After this long a user asks again for units that others have not paid yet.
+/// The delay before a user retries while unpaid orders hold the last units.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
-/// Of so many payments one is declined.
+/// One in this many payments is declined.
 const DECLINED_OF: u64 = 10;
 
-/// Who wants what.
+/// The size and options of a rush.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rush {
     pub requests: u64,
@@ -40,13 +40,13 @@ pub(super) struct Rush {
     items: u64,
     stock: u32,
     pub callers: usize,
-    /// Of three requests one repeats the first.
+    /// Whether every third request is a duplicate of the request two before it.
     repeats: bool,
     price_won: u64,
     needs_approval: bool,
 }
 
-/// Where it happens: with a price there are executors and a payment provider too.
+/// The processes of a run. With a price they include executors and a payment provider.
 enum Stage {
     Free(Box<Target>, #[expect(dead_code, reason = "the file with the key is in it")] tempfile::TempDir),
     Paid(Box<World>),
@@ -95,7 +95,7 @@ impl Rush {
             },
         };
         let requests = arguments.count.unwrap_or(rush.requests);
-        // A smaller rush has users and stock to match.
+        // Scale the users and the stock with the number of requests.
         let share = |whole: u64| (whole * requests).div_ceil(rush.requests).max(1);
         Rush {
             requests,
@@ -106,7 +106,7 @@ impl Rush {
         }
     }
 
-    /// The n-th request.
+    /// Builds the request with this number.
     pub fn request(&self, sale: &str, number: u64) -> PlaceOrderRequest {
         let order = match (self.repeats, number / 3, number % 3) {
             (true, triple, 0 | 2) => triple * 2,
@@ -134,26 +134,26 @@ impl Rush {
     }
 }
 
-/// What callers were told.
+/// The responses that callers have received.
 #[derive(Debug, Default)]
 struct Told {
-    /// Item and user of every new order.
+    /// The item and user of every successful purchase.
     won: Mutex<HashSet<(String, String)>>,
     twice: AtomicU64,
-    /// Requests to place an order.
+    /// The number of requests to place an order.
     asked: AtomicU64,
     repeated: AtomicU64,
-    /// Calls that were made again, whose first try may have been counted too.
+    /// The number of retries. The sale may have counted their first attempts too.
     retried: AtomicU64,
     refused: Mutex<BTreeMap<String, u64>>,
     failed: Mutex<BTreeMap<String, u64>>,
-    /// Calls that place an order, and with a price also until it is paid.
+    /// The latencies of successful purchases, including any approval and payment.
     orders: Mutex<Times>,
     declined: AtomicU64,
     /// Orders that the executor of the approval topic rejected.
     rejected: AtomicU64,
     refusals: Mutex<Times>,
-    /// When the last unit went, and how many requests were made until then.
+    /// The time at which the last unit was sold, and the number of requests until then.
     last: Mutex<Option<(Instant, u64)>>,
 }
 
@@ -162,7 +162,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let target = stage.target();
     let mut report = target.report(run.arguments.scenario.name());
     let rush = Rush::of(run);
-    // At most 24 characters, and another one for every run against a cluster.
+    // The id has at most 24 characters, and differs for every run against a cluster.
     let sale = format!("load-{:x}", harness::clock::now_ms());
     let shop = Shop::new(&target.router, &sale);
     shop.put(rush.sale(&sale)).await?;
@@ -283,7 +283,7 @@ async fn place(
     router.call(router.partition(&request.sale_id), CALL_WITHIN, retried, call).await
 }
 
-/// Pays for an order, as the user does in the browser and the business after that. Whether it is complete then.
+/// Pays for an order: first as the user in the browser, then as the business. Returns whether the order is complete.
 async fn pay(world: &World, order: Order, number: u64, told: &Told) -> bool {
     let declined = number.is_multiple_of(DECLINED_OF);
     let key = match world.providers().pay_as(&order.payment_order_id, order.price_won, declined).await {
@@ -320,7 +320,7 @@ fn count(counts: &Mutex<BTreeMap<String, u64>>, name: &str) {
     *lock(counts).entry(name.to_owned()).or_default() += 1;
 }
 
-/// What callers were told, as figures and findings.
+/// Adds the measurements and violations from the callers' responses to the report.
 #[expect(clippy::cast_precision_loss, reason = "rates for people")]
 fn judge(report: &mut Report, rush: &Rush, told: &Told, (start, end): (Instant, Instant)) {
     report.count = rush.requests;
@@ -354,7 +354,7 @@ fn judge(report: &mut Report, rush: &Rush, told: &Told, (start, end): (Instant, 
     }
 }
 
-/// The statistics of the sale are what callers were told.
+/// Checks that the sale's statistics match the callers' responses.
 async fn compare(report: &mut Report, router: &Router, told: &Told, id: &str) -> anyhow::Result<()> {
     let asked = told.asked.load(Ordering::Relaxed);
     let (since, mut requests, mut sold, mut rejected) = (Instant::now(), 0, 0, 0);
@@ -382,7 +382,7 @@ async fn compare(report: &mut Report, router: &Router, told: &Told, id: &str) ->
     Ok(())
 }
 
-/// What the provider took and kept is the price of what was given out.
+/// Checks that the provider has kept exactly the price of the sold units.
 async fn books(report: &mut Report, world: &World, rush: &Rush, told: &Told) -> anyhow::Result<()> {
     let ledger = world.providers().ledger().await?;
     let (kept, sold) = (ledger.captured_won - ledger.refunded_won, lock(&told.won).len() as u64 * rush.price_won);
@@ -398,7 +398,7 @@ async fn books(report: &mut Report, world: &World, rush: &Rush, told: &Told) -> 
 mod tests {
     use super::*;
 
-    /// Red when a repeat is another order, or a user asks for another item than the one meant.
+    /// Fails if a duplicate gets another order id, or the requests do not cover all items.
     #[test]
     fn a_third_of_a_rush_repeats() {
         let rush = Rush {

@@ -1,4 +1,5 @@
-//! Users order random seats. One in twenty pays, from a wallet; the others' seats return after ten seconds, and are ordered again.
+//! Users order random seats. One in twenty pays from a wallet. The other seats are released after ten seconds, and
+//! ordered again.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -29,7 +30,7 @@ pub async fn run(run: &Run) -> Result<Report> {
     let phase = shop.crowd(0..requests, callers, move |shop, number| want(shop, number, seat(number))).await?;
     phase.headline(&mut report);
 
-    run.progress.say("the last unpaid orders end");
+    run.progress.say("waiting for the last unpaid orders to expire");
     let none_held = || async {
         let held: u32 = shop.sale().await?.items.iter().map(|item| item.held).sum();
         ensure!(held == 0, "{held} seats are held");
@@ -83,7 +84,7 @@ async fn read_wallet(shop: Shop, payer: u64) -> Result<()> {
     Ok(())
 }
 
-/// Orders that got a seat before the order that had it had ended.
+/// Describes each order that got a seat while an earlier order still held it.
 fn overlaps(orders: &[Order]) -> Vec<String> {
     let sorted: BTreeMap<_, _> = orders.iter().map(|order| ((&order.seats, order.number), order)).collect();
     let at = |moment: Option<prost_types::Timestamp>| moment.map(|moment| (moment.seconds, moment.nanos));

@@ -1,4 +1,5 @@
-//! What the scenarios of sales share: a cluster that can sell, calls about one sale, many callers, and the checkers' verdict.
+//! The common parts of the sale scenarios: starting a cluster, calling one sale from many callers, and running the
+//! checkers.
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,11 +21,11 @@ use crate::report::Report;
 use crate::router::Router;
 use crate::target::Target;
 
-/// How long a call is repeated before it counts as failed.
+/// How long a call is retried before it counts as failed.
 pub const CALL_WITHIN: Duration = Duration::from_secs(30);
 const SEATS_PER_ROW: u64 = 100;
 
-/// A cluster with a key for codes and with wallets, and the directory of the key.
+/// Starts a cluster with wallets and a key for codes. Also returns the key's directory, which must be kept.
 pub async fn start(run: &Run) -> Result<(Target, tempfile::TempDir)> {
     let directory = tempfile::tempdir()?;
     let key_file = directory.path().join("gift.key");
@@ -34,20 +35,20 @@ pub async fn start(run: &Run) -> Result<(Target, tempfile::TempDir)> {
     Ok((Target::start_with(&run.arguments, &settings).await?, directory))
 }
 
-/// From 2001 to 2096: whatever time the cluster has.
+/// Builds a sale that is open from 2001 to 2096, so that the cluster's time does not matter.
 pub fn open_sale(id: &str, items: Vec<Item>) -> Sale {
     let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
     Sale { id: id.to_owned(), opens_at: at(1_000_000_000), closes_at: at(4_000_000_000), items, ..Sale::default() }
 }
 
-/// An item with at least so many seats, and at most 100,000.
+/// Builds an item with at least this many seats, up to a limit of 100,000.
 pub fn hall(seats: u64) -> Item {
     let rows = seats.div_ceil(SEATS_PER_ROW).min(1_000) as u32;
     let block = SeatBlock { section: "A".into(), rows, seats_per_row: SEATS_PER_ROW as u32, first_row: 1 };
     Item { id: "show".into(), seats: vec![block], ..Item::default() }
 }
 
-/// One sale, and what its callers saw; cheap to clone.
+/// One sale, and the responses that its callers have seen. Cheap to clone.
 #[derive(Clone)]
 pub struct Shop {
     router: Arc<Router>,
@@ -61,12 +62,12 @@ impl Shop {
         Shop { router: router.clone(), partition: router.partition(id), id: id.to_owned(), seen: Arc::default() }
     }
 
-    /// Asks the leader of the sale's partition, again if that is safe.
+    /// Calls the leader of the sale's partition, and retries temporary errors.
     pub async fn ask<R: Request>(&self, request: R) -> Result<R::Response, Problem> {
         self.router.call(self.partition, CALL_WITHIN, |_| {}, |channel| send(channel, request.clone())).await
     }
 
-    /// Creates the sale, once the leader knows that all nodes are of this release.
+    /// Creates the sale. Retries until the leader knows that all nodes support sales.
     pub async fn put(&self, sale: Sale) -> Result<()> {
         let request = PutSaleRequest { sale: Some(sale), ..Default::default() };
         harness::wait::until("a sale", CALL_WITHIN, || self.ask(request.clone())).await?;
@@ -77,14 +78,14 @@ impl Shop {
         Ok(self.ask(GetSaleRequest { sale_id: self.id.clone(), ..Default::default() }).await?.sale.unwrap_or_default())
     }
 
-    /// The order of a user for a seat of the [`hall`], counted from 0.
+    /// Builds a user's order for a seat of the [`hall`]. Seats are numbered from 0.
     pub fn wish(&self, user: &str, seat: u64) -> PlaceOrderRequest {
         let seats = vec![format!("A-{}-{}", seat / SEATS_PER_ROW + 1, seat % SEATS_PER_ROW + 1)];
         let (sale_id, id) = (self.id.clone(), format!("order-{user}"));
         PlaceOrderRequest { sale_id, id, item_id: "show".into(), user_id: user.into(), seats, ..Default::default() }
     }
 
-    /// Places an order; `None`: it was refused for one of these reasons.
+    /// Places an order. Returns `None` if it is rejected for one of the `expected` reasons.
     pub async fn order(&self, request: PlaceOrderRequest, expected: &[&str]) -> Result<Option<Order>> {
         match self.ask(request).await {
             Ok(answer) => Ok(answer.order.inspect(|order| lock(&self.seen).order(order))),
@@ -93,7 +94,7 @@ impl Shop {
         }
     }
 
-    /// Reads all orders, which must be at rest, and adds what the checkers find.
+    /// Reads all orders, which must no longer change, and adds the checkers' findings to the report.
     pub async fn judge(&self, report: &mut Report) -> Result<Snapshot> {
         let mut end = Snapshot { sale: self.sale().await?, orders: Vec::new() };
         let mut request = ListOrdersRequest { sale_id: self.id.clone(), page_size: 1_000, ..Default::default() };
@@ -108,7 +109,7 @@ impl Shop {
         }
     }
 
-    /// Has so many callers work off the numbers, in order. The first error ends the run.
+    /// Calls `each` for all numbers in order, from `callers` concurrent tasks. The first error ends the run.
     pub async fn crowd<F>(
         &self,
         numbers: Range<u64>,
@@ -139,7 +140,7 @@ impl Shop {
     }
 }
 
-/// How long a crowd took, and each of its numbers.
+/// The duration of one [`Shop::crowd`], and the latencies of its calls.
 #[derive(Default)]
 pub struct Phase {
     pub times: Times,
@@ -147,14 +148,14 @@ pub struct Phase {
 }
 
 impl Phase {
-    /// Reports it under a name.
+    /// Adds the phase's measurements to the report under a name.
     pub fn tell(&self, report: &mut Report, name: &str) {
         report.add(name, self.times.len());
         report.add(&format!("{name}_per_s"), self.times.len() as f64 / self.seconds);
         report.add(&format!("latency_ms_of_{name}"), serde_json::json!(self.times.percentiles()));
     }
 
-    /// Reports it as the main figures.
+    /// Makes the phase's measurements the main ones of the report.
     pub fn headline(&self, report: &mut Report) {
         (report.count, report.ok) = (self.times.len(), self.times.len());
         report.throughput_per_s = self.times.len() as f64 / self.seconds;
@@ -162,7 +163,7 @@ impl Phase {
     }
 }
 
-/// Makes a call at one node, once.
+/// Makes one call to one node, without retries.
 pub async fn send<R: Request>(channel: Channel, request: R) -> Result<tonic::Response<R::Response>, tonic::Status> {
     let mut node = tonic::client::Grpc::new(channel);
     node.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string()))?;

@@ -1,5 +1,7 @@
-//! A ticket opening, one kind of call after the other so that each has a rate: 110,000 users join, 890,000 find the line full, everybody
-//! polls all nodes in turn, and then 100,000 enter and take a seat. Seats are free of charge: `seat-churn` and `flash-sale` pay.
+//! Simulates a ticket opening in phases, so that each kind of call has its own rate. 110,000 users join the line, and
+//! 890,000 find it full. Those in the line poll all nodes in turn, and then 100,000 enter and take a seat.
+//!
+//! Seats are free of charge here. `seat-churn` and `flash-sale` cover payments.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,10 +18,10 @@ use super::shop::{self, CALL_WITHIN, Phase, Shop, lock};
 use crate::report::Report;
 
 const USERS: u64 = 1_000_000;
-/// How often each user asks for the position.
+/// The number of times that each user polls for their position.
 const POLLS: u64 = 3;
 
-/// Tokens, in the order of the line.
+/// The users' tokens, in the order of the line.
 type Tokens = Arc<Vec<String>>;
 
 pub async fn run(run: &Run) -> Result<Report> {
@@ -31,7 +33,7 @@ pub async fn run(run: &Run) -> Result<Report> {
     let opens_at = Some(prost_types::Timestamp { seconds: 3_000_000_000, nanos: 0 });
     shop.put(Sale { line, opens_at, ..shop::open_sale(&shop.id, vec![shop::hall(seats)]) }).await?;
 
-    run.progress.say(&format!("{users} users come to a line for {waiting}"));
+    run.progress.say(&format!("{users} users try to join a line that holds {waiting}"));
     let (mut arrivals, tokens) = line_up(&shop, waiting, callers).await?;
     arrivals.tell(&mut report, "joins");
     let refusals = shop.crowd(waiting..users, callers, |shop, user| async move {
@@ -47,7 +49,7 @@ pub async fn run(run: &Run) -> Result<Report> {
     arrivals.headline(&mut report);
     report.add("seconds_until_all_are_answered", arrivals.seconds);
 
-    run.progress.say("they ask for their positions");
+    run.progress.say("users poll for their positions");
     poll(&shop, &target.endpoints, tokens.clone(), callers).await?.tell(&mut report, "position_reads");
 
     run.progress.say(&format!("the sale of {seats} seats opens"));
@@ -117,7 +119,7 @@ async fn buy(shop: Shop, token: String, seat: u64) -> Result<()> {
     shop.order(shop.wish(&user, seat), &[]).await.map(drop)
 }
 
-/// Keeps the highest number of users who were inside or had an offer. Ends only with an error.
+/// Tracks the highest number of users who were admitted or had an offer. Returns only with an error.
 async fn watch(shop: &Shop, most: &mut u32) -> Result<()> {
     loop {
         let line = shop.sale().await?.line.unwrap_or_default();

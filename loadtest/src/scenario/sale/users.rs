@@ -12,14 +12,15 @@ use super::shop::{CALL_WITHIN, Shop};
 
 const SIGN_UPS_AT_ONCE: usize = 128;
 
-/// The `authorization` of each user, by the name that the scenario has for the user.
+/// The `authorization` header of each user, by the user's name in the scenario.
 pub(super) struct Users(HashMap<String, AsciiMetadataValue>);
 
 impl Users {
-    /// Signs up `user-0` and those after it. Without passwords, because hashing is not what is measured.
+    /// Signs up `count` users, starting with `user-0`. They have no passwords, so that hashing does not affect the
+    /// measurement.
     pub async fn sign_up(shop: &Shop, count: u64) -> anyhow::Result<Users> {
         let users = stream::iter(0..count).map(|number| async move {
-            // A new login for every try: the first one may have been taken after all.
+            // Use a new login for every attempt, because an earlier one may have succeeded after all.
             let request = || SignUpRequest {
                 login: format!("user-{number}-{}", harness::clock::now_ms()),
                 without_password: true,
@@ -34,7 +35,7 @@ impl Users {
         Ok(Users(users.buffer_unordered(SIGN_UPS_AT_ONCE).try_collect().await?))
     }
 
-    /// The order as its user sends it. Without a token the business sends it.
+    /// Builds the request with the user's session token. If the user has none, the business sends the order.
     pub fn request(&self, order: PlaceOrderRequest) -> Request<PlaceOrderRequest> {
         let Some(token) = self.0.get(&order.user_id) else { return Request::new(order) };
         let mut request = Request::new(PlaceOrderRequest { user_id: String::new(), ..order });
