@@ -3,13 +3,13 @@
 mod calibrate;
 mod clock;
 mod executors;
+mod fixtures;
 mod lines;
 mod oracle;
 pub mod provider_worker;
 mod providers;
 mod read;
 mod reserve;
-mod wish;
 mod world;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

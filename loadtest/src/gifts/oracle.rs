@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use proto::gift::v1::GiftState;
 
+use super::fixtures;
 use super::lines::Ledger;
-use super::wish;
 use crate::histogram::Times;
 
 /// The template id of the gift message, as configured in the executors.
@@ -185,8 +185,8 @@ impl Gifts {
     /// Records a message that arrived on a phone.
     pub fn hear(&mut self, at_us: i64, to: &str, template: &str, link: &str) {
         let number = match template {
-            GIFT => wish::number_of_recipient(to),
-            RESERVED | SENT => wish::number_of_sender(to),
+            GIFT => fixtures::number_of_recipient(to),
+            RESERVED | SENT => fixtures::number_of_sender(to),
             // Other notifications are not measured.
             _ => return,
         };
@@ -257,7 +257,7 @@ impl Gifts {
     pub fn compare(&mut self, balance: &Balance, provider: &Ledger) -> u64 {
         let price = |state: GiftState| {
             let of =
-                |(number, fate): (u64, &Fate)| if fate.state == i32::from(state) { wish::price(number) } else { 0 };
+                |(number, fate): (u64, &Fate)| if fate.state == i32::from(state) { fixtures::price(number) } else { 0 };
             i64::try_from((0..).zip(&self.fates).map(of).sum::<u64>()).unwrap_or(i64::MAX)
         };
         let signed = |won: u64| i64::try_from(won).unwrap_or(i64::MAX);

@@ -13,7 +13,7 @@ use proto::payment::v1::payment_service_client::PaymentServiceClient;
 use super::lines::Ledger;
 use super::oracle::{Balance, Found};
 use super::world::World;
-use super::{lock, wish};
+use super::{fixtures, lock};
 
 /// The run stops waiting after this long without progress.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 pub async fn settle(world: &World) -> anyhow::Result<()> {
     let caller = world.caller()?;
     let count = lock(&world.gifts).tally().count;
-    let senders = (0..count).step_by(usize::try_from(wish::PER_SENDER)?).map(wish::sender);
+    let senders = (0..count).step_by(usize::try_from(fixtures::PER_SENDER)?).map(fixtures::sender);
     read(world, &caller, senders.collect()).await?;
     let (mut least, mut moved) = (u64::MAX, Instant::now());
     loop {
@@ -36,7 +36,7 @@ pub async fn settle(world: &World) -> anyhow::Result<()> {
             return Ok(());
         }
         tokio::time::sleep(LOOK_EVERY).await;
-        read(world, &caller, unsettled.into_iter().map(wish::sender).collect()).await?;
+        read(world, &caller, unsettled.into_iter().map(fixtures::sender).collect()).await?;
     }
 }
 

@@ -6,7 +6,7 @@ use proto::gift::v1::GiftState;
 use proto::gift::v1::gift_service_client::GiftServiceClient;
 
 use super::world::World;
-use super::{lock, wish};
+use super::{fixtures, lock};
 
 /// How long a reservation is retried.
 #[derive(Clone, Copy, Debug)]
@@ -37,8 +37,8 @@ const AGAIN_AFTER: Duration = Duration::from_millis(50);
 pub async fn reserve(world: &World, date: &str, due: bool, patience: Patience, measured: bool) -> anyhow::Result<bool> {
     let number = lock(&world.gifts).ask(due);
     let id = world.id(number);
-    let key = world.providers().pay(&id, wish::price(number)).await?;
-    let request = wish::request(&id, number, date, &key);
+    let key = world.providers().pay(&id, fixtures::price(number)).await?;
+    let request = fixtures::request(&id, number, date, &key);
     let partition = world.target.router.partition(&id);
     let asked = Instant::now();
     loop {

@@ -14,7 +14,7 @@ use super::clock::Clock;
 use super::executors::Executors;
 use super::oracle::Gifts;
 use super::providers::Providers;
-use super::{SharedGifts, wish};
+use super::{SharedGifts, fixtures};
 use crate::arguments::Arguments;
 use crate::report::Report;
 use crate::target::Target;
@@ -99,7 +99,7 @@ impl World {
     /// Returns the number of a gift, or `None` if the id is not from this run.
     #[must_use]
     pub fn number(&self, id: &str) -> Option<u64> {
-        wish::number(&self.prefix, id)
+        fixtures::number(&self.prefix, id)
     }
 
     #[must_use]
@@ -154,8 +154,8 @@ impl World {
 
     async fn put_products(&self) -> anyhow::Result<()> {
         let caller = self.caller()?;
-        for product in wish::PRODUCTS {
-            let request = PutProductRequest { product: Some(wish::product(product)), ..Default::default() };
+        for product in fixtures::PRODUCTS {
+            let request = PutProductRequest { product: Some(fixtures::product(product)), ..Default::default() };
             caller
                 .call(|channel| {
                     let request = request.clone();

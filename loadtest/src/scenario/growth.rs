@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use harness::caller::Caller;
 
-use super::{Run, burst, rest, schedule};
+use super::{Run, burst, idle, schedule};
 use crate::arguments::Scenario;
 use crate::executors::lock;
 use crate::generate;
@@ -40,7 +40,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     report.add("memory_bytes_per_pending", slope(rss_before, rss_after, run.arguments.pending));
     report.add("pending", run.arguments.pending);
     // Measure the cost of having many pending triggers, not the background work of storing them.
-    report.add("settle_s", rest::wait(run, &mut target).await?);
+    report.add("settle_s", idle::wait(run, &mut target).await?);
     let full = twin(run, &target, &mut report, count).await?;
     report.add("schedule_per_s_empty", empty.schedule_per_s);
     report.add("schedule_per_s_full", full.schedule_per_s);

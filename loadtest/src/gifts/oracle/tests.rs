@@ -36,7 +36,7 @@ fn sent(gifts: &mut Gifts, number: u64, after_ms: i64) {
 }
 
 fn in_all() -> i64 {
-    i64::try_from((0..10).map(wish::price).sum::<u64>()).unwrap()
+    i64::try_from((0..10).map(fixtures::price).sum::<u64>()).unwrap()
 }
 
 fn books() -> (Balance, Ledger) {
