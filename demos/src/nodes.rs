@@ -21,18 +21,18 @@ const END_WITHIN: Duration = Duration::from_secs(30);
 /// The nodes of a cluster.
 pub enum Nodes {
     /// `bosingakd dev --clock virtual`.
-    Together(Together),
+    OneProcess(OneProcess),
     /// `bosingakd serve`, once per node.
-    Apart(Box<Apart>),
+    ProcessPerNode(Box<ProcessPerNode>),
     /// Nodes that the caller starts and stops.
-    Elsewhere(Vec<SocketAddr>),
+    External(Vec<SocketAddr>),
 }
 
 /// The error for an attempt to control external nodes.
 const NOT_OURS: &str = "cannot control nodes that were started elsewhere";
 
 /// All nodes in one process.
-pub struct Together {
+pub struct OneProcess {
     nodes: u64,
     settings: Vec<(String, String)>,
     directory: PathBuf,
@@ -44,7 +44,7 @@ pub struct Together {
 }
 
 /// A process per node.
-pub struct Apart {
+pub struct ProcessPerNode {
     cluster: Cluster,
     link_base: String,
     key_file: PathBuf,
@@ -53,46 +53,46 @@ pub struct Apart {
 impl Nodes {
     pub async fn start(options: &Options, directory: &Path) -> Result<Self> {
         match options.time {
-            Time::Virtual => Ok(Nodes::Together(Together::start(options, directory).await?)),
-            Time::Real => Ok(Nodes::Apart(Box::new(Apart::start(options, directory).await?))),
+            Time::Virtual => Ok(Nodes::OneProcess(OneProcess::start(options, directory).await?)),
+            Time::Real => Ok(Nodes::ProcessPerNode(Box::new(ProcessPerNode::start(options, directory).await?))),
         }
     }
 
     /// Returns the client addresses.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         match self {
-            Nodes::Together(nodes) => nodes.addresses.clone(),
-            Nodes::Apart(nodes) => nodes.cluster.nodes().iter().map(|node| node.client).collect(),
-            Nodes::Elsewhere(addresses) => addresses.clone(),
+            Nodes::OneProcess(nodes) => nodes.addresses.clone(),
+            Nodes::ProcessPerNode(nodes) => nodes.cluster.nodes().iter().map(|node| node.client).collect(),
+            Nodes::External(addresses) => addresses.clone(),
         }
     }
 
     /// Returns the harness's cluster, if the nodes were started here on real time.
     pub fn cluster(&mut self) -> Option<&mut Cluster> {
         match self {
-            Nodes::Together(_) | Nodes::Elsewhere(_) => None,
-            Nodes::Apart(nodes) => Some(&mut nodes.cluster),
+            Nodes::OneProcess(_) | Nodes::External(_) => None,
+            Nodes::ProcessPerNode(nodes) => Some(&mut nodes.cluster),
         }
     }
 
     /// Sends SIGKILL to all nodes.
     pub fn kill(&mut self) -> Result<()> {
         match self {
-            Nodes::Together(nodes) => match nodes.process.take() {
+            Nodes::OneProcess(nodes) => match nodes.process.take() {
                 Some(mut process) => Ok(process.kill()?),
                 None => Ok(()),
             },
-            Nodes::Apart(nodes) => Ok(nodes.cluster.kill_all()?),
-            Nodes::Elsewhere(_) => bail!(NOT_OURS),
+            Nodes::ProcessPerNode(nodes) => Ok(nodes.cluster.kill_all()?),
+            Nodes::External(_) => bail!(NOT_OURS),
         }
     }
 
     /// Restarts the stopped nodes with their existing data, and waits until they are ready.
     pub async fn restart(&mut self) -> Result<()> {
         match self {
-            Nodes::Together(nodes) if nodes.process.is_none() => nodes.spawn().await,
-            Nodes::Together(_) => Ok(()),
-            Nodes::Apart(nodes) => {
+            Nodes::OneProcess(nodes) if nodes.process.is_none() => nodes.spawn().await,
+            Nodes::OneProcess(_) => Ok(()),
+            Nodes::ProcessPerNode(nodes) => {
                 for id in nodes.cluster.ids() {
                     if nodes.cluster.node(id).pid().is_none() {
                         nodes.spawn(id)?;
@@ -100,47 +100,47 @@ impl Nodes {
                 }
                 Ok(nodes.cluster.ready().await?)
             }
-            Nodes::Elsewhere(_) => bail!(NOT_OURS),
+            Nodes::External(_) => bail!(NOT_OURS),
         }
     }
 
     /// Restarts one node without waiting for it. Requires a process per node.
     pub fn spawn(&mut self, id: u64) -> Result<()> {
         match self {
-            Nodes::Together(_) => bail!("nodes on a virtual clock are one process: start all of them"),
-            Nodes::Apart(nodes) => nodes.spawn(id),
-            Nodes::Elsewhere(_) => bail!(NOT_OURS),
+            Nodes::OneProcess(_) => bail!("nodes on a virtual clock are one process: start all of them"),
+            Nodes::ProcessPerNode(nodes) => nodes.spawn(id),
+            Nodes::External(_) => bail!(NOT_OURS),
         }
     }
 
     /// Returns the last lines of their logs.
     pub fn logs(&self, lines: usize) -> String {
         match self {
-            Nodes::Together(nodes) => harness::process::tail(&nodes.log(), lines),
-            Nodes::Apart(nodes) => nodes.cluster.logs(lines),
-            Nodes::Elsewhere(_) => String::new(),
+            Nodes::OneProcess(nodes) => harness::process::tail(&nodes.log(), lines),
+            Nodes::ProcessPerNode(nodes) => nodes.cluster.logs(lines),
+            Nodes::External(_) => String::new(),
         }
     }
 
     /// Shuts the nodes down gracefully, and waits for them.
     pub fn end(mut self) -> Result<()> {
         match &mut self {
-            Nodes::Together(nodes) => match nodes.process.take() {
+            Nodes::OneProcess(nodes) => match nodes.process.take() {
                 Some(mut process) => process.terminate(END_WITHIN).map(drop).map_err(Into::into),
                 None => Ok(()),
             },
-            Nodes::Apart(nodes) => {
+            Nodes::ProcessPerNode(nodes) => {
                 for id in nodes.cluster.ids() {
                     nodes.cluster.terminate(id)?;
                 }
                 Ok(())
             }
-            Nodes::Elsewhere(_) => Ok(()),
+            Nodes::External(_) => Ok(()),
         }
     }
 }
 
-impl Together {
+impl OneProcess {
     async fn start(options: &Options, directory: &Path) -> Result<Self> {
         // The ports are reserved here and not chosen by the system, because they must be the same after a restart. Each
         // node uses three ports, and the nodes are ten ports apart.
@@ -152,7 +152,7 @@ impl Together {
         if let Some(partitions) = options.partitions {
             settings.push(("cluster.partitions".to_owned(), partitions.to_string()));
         }
-        let mut nodes = Together {
+        let mut nodes = OneProcess {
             nodes: options.nodes,
             settings,
             directory: directory.to_owned(),
@@ -222,7 +222,7 @@ pub fn write_key(directory: &Path) -> Result<PathBuf> {
     Ok(file)
 }
 
-impl Apart {
+impl ProcessPerNode {
     async fn start(options: &Options, directory: &Path) -> Result<Self> {
         let key_file = write_key(directory)?;
         let settings = harness::cluster::Options {
@@ -235,7 +235,7 @@ impl Apart {
         let link_base = format!("http://{}/g/", cluster.node(1).client);
         let ids = cluster.ids();
         cluster.none_exited()?;
-        let mut nodes = Apart { cluster, link_base, key_file };
+        let mut nodes = ProcessPerNode { cluster, link_base, key_file };
         for id in ids {
             nodes.spawn(id)?;
         }

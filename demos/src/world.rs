@@ -110,7 +110,7 @@ impl World {
     /// ignored.
     pub async fn around(addresses: Vec<SocketAddr>, options: &Options) -> Result<World> {
         let directory = tempfile::Builder::new().prefix("bosingak-gifts-").tempdir()?;
-        World::on(Nodes::Elsewhere(addresses), directory, &Options { time: Time::Real, ..options.clone() }).await
+        World::on(Nodes::External(addresses), directory, &Options { time: Time::Real, ..options.clone() }).await
     }
 
     async fn on(nodes: Nodes, directory: tempfile::TempDir, options: &Options) -> Result<World> {

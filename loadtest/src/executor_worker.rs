@@ -8,7 +8,7 @@ use anyhow::Context;
 use harness::worker::{Act, Reported, Setup, Sink, Worker};
 use proto::v1;
 
-use crate::lines::{Said, Verdict};
+use crate::lines::{Event, Verdict};
 
 /// The first argument that selects this role.
 pub const ROLE: &str = "executor-worker";
@@ -34,7 +34,7 @@ pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
         sink: lines.clone(),
     })
     .await?;
-    lines.add(&Said::Ready);
+    lines.add(&Event::Ready);
     // Run until the parent closes this process's standard input.
     let closed = tokio::task::spawn_blocking(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
     drop(closed.await);
@@ -52,14 +52,14 @@ impl Lines {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, said: &Said<'_>) {
-        drop(writeln!(self.lock(), "{said}"));
+    fn add(&self, event: &Event<'_>) {
+        drop(writeln!(self.lock(), "{event}"));
     }
 }
 
 impl Sink for Lines {
     fn delivered(&self, _executor: &str, delivery: &v1::Delivery, received_us: i64) {
-        let said = Said::Delivered {
+        let event = Event::Delivered {
             id: &delivery.id,
             generation: delivery.generation,
             attempt: delivery.attempt,
@@ -68,7 +68,7 @@ impl Sink for Lines {
             fired_ms: checkers::convert::millis(delivery.fired.as_ref()),
             received_us,
         };
-        self.add(&said);
+        self.add(&event);
     }
 
     fn answered(&self, _executor: &str, reported: &Reported, result: &v1::OutcomeResult, answered_us: i64) {
@@ -79,7 +79,7 @@ impl Sink for Lines {
             v1::OutcomeVerdict::AlreadyDecided if completed => Verdict::Already,
             _ => Verdict::Other,
         };
-        let said = Said::Answered {
+        let event = Event::Answered {
             id: &reported.id,
             generation: reported.generation,
             verdict,
@@ -87,7 +87,7 @@ impl Sink for Lines {
             stream_term: reported.stream_term,
             answered_us,
         };
-        self.add(&said);
+        self.add(&event);
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use harness::process::{Process, Program};
 
 use crate::executor_worker::ROLE;
-use crate::lines::Said;
+use crate::lines::Event;
 use crate::oracle::Oracle;
 
 /// The executor processes. Dropping this kills them.
@@ -98,11 +98,11 @@ fn listen(mut stdout: ChildStdout, oracle: &SharedOracle, ready: &AtomicUsize) {
             return;
         };
         let mut oracle = lock(oracle);
-        for said in lines.lines().filter_map(Said::read) {
-            if said == Said::Ready {
+        for event in lines.lines().filter_map(Event::read) {
+            if event == Event::Ready {
                 ready.fetch_add(1, Ordering::Release);
             } else {
-                oracle.hear(&said);
+                oracle.record(&event);
             }
         }
         rest.drain(..=end);

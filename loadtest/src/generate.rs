@@ -13,7 +13,7 @@ use proto::v1;
 use tokio::task::JoinSet;
 
 pub use change::{cancel, found, reschedule, settle_cancel, settle_cancels};
-pub use open::at_their_moments;
+pub use open::at_planned_times;
 pub use stream::streams;
 
 use crate::executors::lock;
@@ -239,7 +239,7 @@ pub async fn open_loop(
     let start = Instant::now();
     let left = meter.end().saturating_duration_since(start).as_millis();
     let seconds = u64::try_from(left.div_ceil(1_000)).unwrap_or(0);
-    at_their_moments(start, plan::steady(rate, seconds), |asked, _| {
+    at_planned_times(start, plan::steady(rate, seconds), |asked, _| {
         let number = load.any();
         let due_ms = due_ms(number);
         let (router, load, meter) = (router.clone(), load.clone(), meter.clone());

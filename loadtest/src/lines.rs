@@ -2,7 +2,7 @@
 
 /// A line from an executor process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Said<'a> {
+pub enum Event<'a> {
     /// The executor has a stream to every leader.
     Ready,
     /// The executor received a delivery.
@@ -43,7 +43,7 @@ pub enum Verdict {
     Other,
 }
 
-impl std::fmt::Display for Said<'_> {
+impl std::fmt::Display for Event<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Ready => write!(f, "R"),
@@ -62,12 +62,12 @@ impl std::fmt::Display for Said<'_> {
     }
 }
 
-impl<'a> Said<'a> {
+impl<'a> Event<'a> {
     /// Parses a line. Returns `None` if it is not part of the protocol.
     #[must_use]
     pub fn read(line: &'a str) -> Option<Self> {
         let mut fields = line.split(' ');
-        let said = match fields.next()? {
+        let event = match fields.next()? {
             "R" => Self::Ready,
             "D" => Self::Delivered {
                 id: fields.next()?,
@@ -93,7 +93,7 @@ impl<'a> Said<'a> {
             },
             _ => return None,
         };
-        fields.next().is_none().then_some(said)
+        fields.next().is_none().then_some(event)
     }
 }
 
@@ -104,7 +104,7 @@ mod tests {
     /// Fails if fields are written and parsed in different orders.
     #[test]
     fn lines_come_back() {
-        let delivered = Said::Delivered {
+        let delivered = Event::Delivered {
             id: "a-1",
             generation: 2,
             attempt: 3,
@@ -113,7 +113,7 @@ mod tests {
             fired_ms: 6,
             received_us: 7,
         };
-        let answered = Said::Answered {
+        let answered = Event::Answered {
             id: "a-1",
             generation: 2,
             verdict: Verdict::Already,
@@ -121,11 +121,11 @@ mod tests {
             stream_term: 5,
             answered_us: 6,
         };
-        for said in [Said::Ready, delivered, answered] {
-            assert_eq!(Said::read(&said.to_string()), Some(said));
+        for event in [Event::Ready, delivered, answered] {
+            assert_eq!(Event::read(&event.to_string()), Some(event));
         }
         for line in ["", "X", "D a-1 2", "C a 1 Z 1 1 1", "R R"] {
-            assert_eq!(Said::read(line), None, "{line}");
+            assert_eq!(Event::read(line), None, "{line}");
         }
     }
 }

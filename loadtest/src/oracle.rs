@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::histogram::Times;
-use crate::lines::{Said, Verdict};
+use crate::lines::{Event, Verdict};
 
 /// The observations about one trigger.
 #[derive(Clone, Copy, Debug, Default)]
@@ -264,13 +264,13 @@ impl Oracle {
     }
 
     /// Records a line from an executor process.
-    pub fn hear(&mut self, said: &Said<'_>) {
-        match said {
-            Said::Ready => {}
-            Said::Delivered { id, generation, due_ms, fired_ms, received_us, .. } => {
+    pub fn record(&mut self, event: &Event<'_>) {
+        match event {
+            Event::Ready => {}
+            Event::Delivered { id, generation, due_ms, fired_ms, received_us, .. } => {
                 self.deliver(id, *generation, *due_ms, *fired_ms, *received_us);
             }
-            Said::Answered { id, verdict, partition, stream_term, answered_us, .. } => {
+            Event::Answered { id, verdict, partition, stream_term, answered_us, .. } => {
                 self.complete(id, *verdict, *partition, *stream_term, *answered_us);
             }
         }

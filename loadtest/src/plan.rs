@@ -55,11 +55,11 @@ pub const HOLD_MARGIN_MS: i64 = 500;
 /// its due time, and four expire.
 #[must_use]
 pub fn hold(number: u64) -> Hold {
-    let dice = mixed(number);
-    let length_ms = 1_500 + below(dice, 2_000);
+    let hash = mixed(number);
+    let length_ms = 1_500 + below(hash, 2_000);
     let end = match number % 100 {
-        0..95 => HoldEnd::Cancel(below(dice >> 20, length_ms - HOLD_MARGIN_MS)),
-        95 => HoldEnd::Race(length_ms - 5 + below(dice >> 20, 10)),
+        0..95 => HoldEnd::Cancel(below(hash >> 20, length_ms - HOLD_MARGIN_MS)),
+        95 => HoldEnd::Race(length_ms - 5 + below(hash >> 20, 10)),
         _ => HoldEnd::Fire,
     };
     Hold { length_ms, end }
@@ -87,13 +87,13 @@ pub enum Then {
 /// Returns the plan of a trigger in a soak test.
 #[must_use]
 pub fn turn(number: u64) -> Turn {
-    let dice = mixed(number);
+    let hash = mixed(number);
     let then = match number % 5 {
         3 => Then::Cancel,
-        4 => Then::Later(1_000 + below(dice >> 20, 2_000)),
+        4 => Then::Later(1_000 + below(hash >> 20, 2_000)),
         _ => Then::Wait,
     };
-    Turn { length_ms: 1_000 + below(dice, 2_000), then }
+    Turn { length_ms: 1_000 + below(hash, 2_000), then }
 }
 
 /// Hashes a number.
@@ -103,8 +103,8 @@ fn mixed(number: u64) -> u64 {
     mixed ^ mixed >> 31
 }
 
-fn below(dice: u64, limit: i64) -> i64 {
-    i64::try_from(dice & 0xf_ffff).unwrap_or(0) % limit.max(1)
+fn below(hash: u64, limit: i64) -> i64 {
+    i64::try_from(hash & 0xf_ffff).unwrap_or(0) % limit.max(1)
 }
 
 #[cfg(test)]

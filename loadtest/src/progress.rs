@@ -40,16 +40,16 @@ impl Progress {
         let task = tokio::spawn({
             let (line, oracle, hidden) = (line.clone(), oracle.clone(), self.bars.is_hidden());
             async move {
-                let mut said = Instant::now();
+                let mut printed = Instant::now();
                 loop {
                     tokio::time::sleep(Duration::from_millis(250)).await;
                     let text = describe(&oracle);
                     line.set_message(text.clone());
                     line.tick();
                     // In a file, a line every five seconds is enough to show progress.
-                    if hidden && said.elapsed() > Duration::from_secs(5) {
+                    if hidden && printed.elapsed() > Duration::from_secs(5) {
                         eprintln!("  {text}");
-                        said = Instant::now();
+                        printed = Instant::now();
                     }
                 }
             }

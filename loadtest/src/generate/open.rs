@@ -9,7 +9,7 @@ use tokio::task::{JoinError, JoinSet};
 ///
 /// Each call receives its planned start time. Latency that is measured from there includes a late start: up to a
 /// millisecond from the timer's resolution, and more if this process cannot keep up.
-pub async fn at_their_moments<T, F>(
+pub async fn at_planned_times<T, F>(
     start: Instant,
     moments: impl IntoIterator<Item = (Duration, T)>,
     call: impl Fn(Instant, T) -> F,
@@ -24,16 +24,16 @@ pub async fn at_their_moments<T, F>(
         }
         calls.spawn(call(moment, what));
         while let Some(ended) = calls.try_join_next() {
-            passed_on(ended);
+            propagate_panic(ended);
         }
     }
     while let Some(ended) = calls.join_next().await {
-        passed_on(ended);
+        propagate_panic(ended);
     }
 }
 
 /// Propagates a call's panic. That is a bug in the load test, and makes the run invalid.
-fn passed_on(ended: Result<(), JoinError>) {
+fn propagate_panic(ended: Result<(), JoinError>) {
     if let Err(error) = ended
         && let Ok(panic) = error.try_into_panic()
     {
@@ -54,7 +54,7 @@ mod tests {
         let begun: Arc<Mutex<Vec<(Duration, u64)>>> = Arc::default();
         let all_begun = Arc::new(tokio::sync::Barrier::new(3));
         let moments = [(Duration::ZERO, 0), (Duration::from_millis(2), 1), (Duration::from_millis(5), 2)];
-        at_their_moments(start, moments, |moment, what| {
+        at_planned_times(start, moments, |moment, what| {
             let (begun, all_begun) = (begun.clone(), all_begun.clone());
             async move {
                 begun.lock().unwrap().push((moment - start, what));

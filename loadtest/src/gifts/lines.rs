@@ -2,7 +2,7 @@
 
 /// A line from the providers' process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Said<'a> {
+pub enum Event<'a> {
     /// The address of a provider.
     At { provider: &'a str, address: &'a str },
     /// All addresses have been sent.
@@ -38,7 +38,7 @@ pub struct Ledger {
     pub refunded_won: u64,
 }
 
-impl std::fmt::Display for Said<'_> {
+impl std::fmt::Display for Event<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::At { provider, address } => write!(f, "A {provider} {address}"),
@@ -51,13 +51,13 @@ impl std::fmt::Display for Said<'_> {
     }
 }
 
-impl<'a> Said<'a> {
+impl<'a> Event<'a> {
     /// Parses a line. Returns `None` if it is not part of the protocol.
     #[must_use]
     pub fn read(line: &'a str) -> Option<Self> {
         let (kind, rest) = line.split_once(' ').unwrap_or((line, ""));
         let mut fields = rest.split(' ');
-        let said = match kind {
+        let event = match kind {
             "A" => Self::At { provider: fields.next()?, address: fields.next()? },
             "R" => Self::Ready,
             "K" => Self::Payment { order: fields.next()?, key: fields.next()? },
@@ -77,13 +77,13 @@ impl<'a> Said<'a> {
             },
             _ => return None,
         };
-        Some(said)
+        Some(event)
     }
 }
 
 /// A request to the providers' process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Asked<'a> {
+pub enum Request<'a> {
     /// Simulates a customer who pays for an order in the browser.
     Pay {
         order: &'a str,
@@ -95,7 +95,7 @@ pub enum Asked<'a> {
     Ledger,
 }
 
-impl std::fmt::Display for Asked<'_> {
+impl std::fmt::Display for Request<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Pay { order, won, declined: false } => write!(f, "P {order} {won}"),
@@ -105,7 +105,7 @@ impl std::fmt::Display for Asked<'_> {
     }
 }
 
-impl<'a> Asked<'a> {
+impl<'a> Request<'a> {
     /// Parses a line. Returns `None` if it is not part of the protocol.
     #[must_use]
     pub fn read(line: &'a str) -> Option<Self> {
@@ -127,27 +127,27 @@ mod tests {
     /// Fails if fields are written and parsed in different orders.
     #[test]
     fn lines_come_back() {
-        for said in [
-            Said::At { provider: "toss", address: "127.0.0.1:1" },
-            Said::Ready,
-            Said::Payment { order: "g-1", key: "k" },
-            Said::NoPayment { order: "g-1", reason: "the limit is reached" },
-            Said::Ledger(Ledger { captured_won: 1, refunded_won: 2 }),
-            Said::Message { at_us: 1, to: "01012345678", template: "gift", link: "http://a/g/x" },
-            Said::Message { at_us: 1, to: "01012345678", template: "sent", link: "" },
+        for event in [
+            Event::At { provider: "toss", address: "127.0.0.1:1" },
+            Event::Ready,
+            Event::Payment { order: "g-1", key: "k" },
+            Event::NoPayment { order: "g-1", reason: "the limit is reached" },
+            Event::Ledger(Ledger { captured_won: 1, refunded_won: 2 }),
+            Event::Message { at_us: 1, to: "01012345678", template: "gift", link: "http://a/g/x" },
+            Event::Message { at_us: 1, to: "01012345678", template: "sent", link: "" },
         ] {
-            assert_eq!(Said::read(&said.to_string()), Some(said));
+            assert_eq!(Event::read(&event.to_string()), Some(event));
         }
         for asked in [false, true]
-            .map(|declined| Asked::Pay { order: "g-1", won: 5, declined })
+            .map(|declined| Request::Pay { order: "g-1", won: 5, declined })
             .into_iter()
-            .chain([Asked::Ledger])
+            .chain([Request::Ledger])
         {
-            assert_eq!(Asked::read(&asked.to_string()), Some(asked));
+            assert_eq!(Request::read(&asked.to_string()), Some(asked));
         }
         for line in ["", "X", "M x 1 gift ", "K order", "L 1"] {
-            assert_eq!(Said::read(line), None, "{line}");
+            assert_eq!(Event::read(line), None, "{line}");
         }
-        assert_eq!(Asked::read("P order much"), None);
+        assert_eq!(Request::read("P order much"), None);
     }
 }

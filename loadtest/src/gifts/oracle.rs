@@ -183,7 +183,7 @@ impl Gifts {
     }
 
     /// Records a message that arrived on a phone.
-    pub fn hear(&mut self, at_us: i64, to: &str, template: &str, link: &str) {
+    pub fn record(&mut self, at_us: i64, to: &str, template: &str, link: &str) {
         let number = match template {
             GIFT => fixtures::number_of_recipient(to),
             RESERVED | SENT => fixtures::number_of_sender(to),

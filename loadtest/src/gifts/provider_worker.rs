@@ -7,7 +7,7 @@ use std::time::Duration;
 use fakes::toss::NewPayment;
 use fakes::{Fakes, Options};
 
-use super::lines::{Asked, Ledger, Said};
+use super::lines::{Event, Ledger, Request};
 
 /// The first argument that selects this role.
 pub const ROLE: &str = "gift-providers";
@@ -22,35 +22,35 @@ pub async fn run(_arguments: &[String]) -> anyhow::Result<()> {
     let writer = std::thread::spawn(move || write(&outbox));
     let messages = lines.clone();
     fakes.inbox().listen(move |message| {
-        let said = Said::Message {
+        let event = Event::Message {
             at_us: message.at.as_microsecond(),
             to: &message.to,
             // The load test's template ids are single words. A text message has no title.
             template: message.title.as_deref().filter(|title| !title.contains(' ')).unwrap_or("-"),
             link: message.links.first().map_or("", |link| &link.url),
         };
-        drop(messages.send(said.to_string()));
+        drop(messages.send(event.to_string()));
     });
     for (provider, address) in fakes.providers() {
-        drop(lines.send(Said::At { provider, address: &address.to_string() }.to_string()));
+        drop(lines.send(Event::At { provider, address: &address.to_string() }.to_string()));
     }
-    drop(lines.send(Said::Ready.to_string()));
+    drop(lines.send(Event::Ready.to_string()));
     let toss = fakes.toss().clone();
     let answers = lines.clone();
     let asked = tokio::task::spawn_blocking(move || {
         for line in std::io::stdin().lock().lines().map_while(Result::ok) {
-            let answer = match Asked::read(&line) {
-                Some(Asked::Pay { order, won, declined }) => {
+            let answer = match Request::read(&line) {
+                Some(Request::Pay { order, won, declined }) => {
                     let decline = declined.then(|| "REJECT_CARD_PAYMENT".to_owned());
                     match toss.pay_as(NewPayment { decline, ..NewPayment::new(order, won) }) {
-                        Ok(key) => Said::Payment { order, key: &key }.to_string(),
-                        Err(error) => Said::NoPayment { order, reason: &error.to_string() }.to_string(),
+                        Ok(key) => Event::Payment { order, key: &key }.to_string(),
+                        Err(error) => Event::NoPayment { order, reason: &error.to_string() }.to_string(),
                     }
                 }
-                Some(Asked::Ledger) => {
+                Some(Request::Ledger) => {
                     let ledger = toss.ledger(0);
                     let (captured_won, refunded_won) = (ledger.captured_won, ledger.refunded_won);
-                    Said::Ledger(Ledger { captured_won, refunded_won }).to_string()
+                    Event::Ledger(Ledger { captured_won, refunded_won }).to_string()
                 }
                 None => continue,
             };

@@ -13,7 +13,7 @@ use harness::process::{Process, Program};
 use tokio::sync::{oneshot, watch};
 
 use super::SharedGifts;
-use super::lines::{Asked, Ledger, Said};
+use super::lines::{Event, Ledger, Request};
 use super::provider_worker::ROLE;
 
 /// The timeout of requests to the providers' process.
@@ -74,7 +74,7 @@ impl Providers {
     pub async fn pay_as(&self, order: &str, won: u64, declined: bool) -> anyhow::Result<String> {
         let (told, answer) = oneshot::channel();
         lock(&self.waiting).payments.insert(order.to_owned(), told);
-        self.ask(&Asked::Pay { order, won, declined })?;
+        self.ask(&Request::Pay { order, won, declined })?;
         let answer = tokio::time::timeout(WITHIN, answer).await.context("no answer from the providers")?;
         answer.context("the providers are gone")?.map_err(|reason| anyhow!("payment of {order}: {reason}"))
     }
@@ -83,7 +83,7 @@ impl Providers {
     pub async fn ledger(&self) -> anyhow::Result<Ledger> {
         let (told, answer) = oneshot::channel();
         lock(&self.waiting).ledgers.push_back(told);
-        self.ask(&Asked::Ledger)?;
+        self.ask(&Request::Ledger)?;
         let answer = tokio::time::timeout(WITHIN, answer).await.context("no answer from the providers")?;
         answer.context("the providers are gone")
     }
@@ -102,7 +102,7 @@ impl Providers {
         }
     }
 
-    fn ask(&self, asked: &Asked<'_>) -> anyhow::Result<()> {
+    fn ask(&self, asked: &Request<'_>) -> anyhow::Result<()> {
         let mut stdin = lock(&self.stdin);
         writeln!(stdin, "{asked}").context("the providers do not listen")
     }
@@ -127,20 +127,20 @@ fn listen(
         let lines = String::from_utf8_lossy(&rest[..end]).into_owned();
         rest.drain(..=end);
         let mut gifts = lock(gifts);
-        for said in lines.lines().filter_map(Said::read) {
-            match said {
-                Said::At { provider, address } => drop(addresses.insert(provider.to_owned(), address.to_owned())),
-                Said::Ready => drop(ready.send_replace(Some(std::mem::take(&mut addresses)))),
-                Said::Payment { order, key } => answer(waiting, order, Ok(key.to_owned())),
-                Said::NoPayment { order, reason } => answer(waiting, order, Err(reason.to_owned())),
-                Said::Ledger(ledger) => {
+        for event in lines.lines().filter_map(Event::read) {
+            match event {
+                Event::At { provider, address } => drop(addresses.insert(provider.to_owned(), address.to_owned())),
+                Event::Ready => drop(ready.send_replace(Some(std::mem::take(&mut addresses)))),
+                Event::Payment { order, key } => answer(waiting, order, Ok(key.to_owned())),
+                Event::NoPayment { order, reason } => answer(waiting, order, Err(reason.to_owned())),
+                Event::Ledger(ledger) => {
                     let told = lock(waiting).ledgers.pop_front();
                     if let Some(told) = told {
                         // The requester may have timed out.
                         let _ = told.send(ledger);
                     }
                 }
-                Said::Message { at_us, to, template, link } => gifts.hear(at_us, to, template, link),
+                Event::Message { at_us, to, template, link } => gifts.record(at_us, to, template, link),
             }
         }
     }

@@ -3,12 +3,12 @@ use crate::report::Report;
 
 const DUE_MS: i64 = 1_000;
 
-fn delivered(id: &str, received_us: i64) -> Said<'_> {
-    Said::Delivered { id, generation: 5, attempt: 1, partition: 0, due_ms: DUE_MS, fired_ms: DUE_MS, received_us }
+fn delivered(id: &str, received_us: i64) -> Event<'_> {
+    Event::Delivered { id, generation: 5, attempt: 1, partition: 0, due_ms: DUE_MS, fired_ms: DUE_MS, received_us }
 }
 
-fn completed(id: &str, verdict: Verdict) -> Said<'_> {
-    Said::Answered { id, generation: 5, verdict, partition: 0, stream_term: 1, answered_us: DUE_MS * 1_000 + 900 }
+fn completed(id: &str, verdict: Verdict) -> Event<'_> {
+    Event::Answered { id, generation: 5, verdict, partition: 0, stream_term: 1, answered_us: DUE_MS * 1_000 + 900 }
 }
 
 /// Schedules ten triggers, and lets `live` decide what happens to each.
@@ -24,8 +24,8 @@ fn run(live: impl Fn(&mut Oracle, u64, &str)) -> Tally {
 }
 
 fn good(oracle: &mut Oracle, id: &str) {
-    oracle.hear(&delivered(id, DUE_MS * 1_000 + 400));
-    oracle.hear(&completed(id, Verdict::Accepted));
+    oracle.record(&delivered(id, DUE_MS * 1_000 + 400));
+    oracle.record(&completed(id, Verdict::Accepted));
 }
 
 fn verdict(tally: &Tally) -> Vec<String> {
@@ -67,8 +67,8 @@ fn a_doubled_trigger_turns_the_verdict_red() {
     let again = run(|oracle, number, id| {
         good(oracle, id);
         if number == 3 {
-            oracle.hear(&delivered(id, DUE_MS * 1_000 + 500));
-            oracle.hear(&completed(id, Verdict::Already));
+            oracle.record(&delivered(id, DUE_MS * 1_000 + 500));
+            oracle.record(&completed(id, Verdict::Already));
         }
     });
     assert_eq!((again.duplicates, again.redelivered), (0, 1));
@@ -80,8 +80,8 @@ fn a_doubled_trigger_turns_the_verdict_red() {
 fn an_early_trigger_turns_the_verdict_red() {
     let tally = run(|oracle, number, id| {
         if number == 3 {
-            oracle.hear(&delivered(id, DUE_MS * 1_000 - 1));
-            oracle.hear(&completed(id, Verdict::Accepted));
+            oracle.record(&delivered(id, DUE_MS * 1_000 - 1));
+            oracle.record(&completed(id, Verdict::Accepted));
         } else {
             good(oracle, id);
         }
@@ -96,8 +96,8 @@ fn an_unasked_trigger_turns_the_verdict_red() {
     let tally = run(|oracle, number, id| {
         good(oracle, id);
         if number == 9 {
-            oracle.hear(&delivered("x-10", DUE_MS * 1_000));
-            oracle.hear(&delivered("other", DUE_MS * 1_000));
+            oracle.record(&delivered("x-10", DUE_MS * 1_000));
+            oracle.record(&delivered("other", DUE_MS * 1_000));
         }
     });
     assert_eq!(tally.duplicates, 1);
@@ -112,9 +112,9 @@ fn failover_ends_with_a_newer_term() {
         oracle.ask(number, DUE_MS, true);
     }
     oracle.probe(100, [(0, 1)].into());
-    oracle.hear(&completed("x-0", Verdict::Accepted));
+    oracle.record(&completed("x-0", Verdict::Accepted));
     assert_eq!(oracle.probed_us(), None);
-    oracle.hear(&Said::Answered {
+    oracle.record(&Event::Answered {
         id: "x-1",
         generation: 5,
         verdict: Verdict::Accepted,
@@ -156,8 +156,8 @@ fn a_good_churn_is_good() {
 fn cancelled_and_fired_turns_the_verdict_red() {
     let late = DUE_MS * 1_000 + 400;
     let cases: [fn(&mut Oracle, &str); 3] = [
-        |oracle, id| oracle.hear(&delivered(id, DUE_MS * 1_000 + 400)),
-        |oracle, id| oracle.hear(&completed(id, Verdict::Accepted)),
+        |oracle, id| oracle.record(&delivered(id, DUE_MS * 1_000 + 400)),
+        |oracle, id| oracle.record(&completed(id, Verdict::Accepted)),
         |oracle, _| oracle.find(3, Found::Fired),
     ];
     for wrong in cases {
@@ -167,7 +167,7 @@ fn cancelled_and_fired_turns_the_verdict_red() {
     }
     let delivered_first = run(|oracle, number, id| {
         if number == 3 {
-            oracle.hear(&delivered(id, late));
+            oracle.record(&delivered(id, late));
             oracle.ask_to_cancel(3);
             oracle.cancel(3);
         } else {
@@ -231,7 +231,7 @@ fn a_moved_trigger_fires_at_its_new_time_only() {
         let mut oracle = Oracle::new("x");
         oracle.ask(0, DUE_MS, false);
         oracle.acknowledge(0, 5, DUE_MS);
-        let received = Said::Delivered {
+        let received = Event::Delivered {
             id: "x-0",
             generation,
             attempt: 1,
@@ -243,7 +243,7 @@ fn a_moved_trigger_fires_at_its_new_time_only() {
         if told_first {
             oracle.reschedule(0, 6, 2 * DUE_MS);
         }
-        oracle.hear(&received);
+        oracle.record(&received);
         if !told_first {
             oracle.reschedule(0, 6, 2 * DUE_MS);
         }

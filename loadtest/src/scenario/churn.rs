@@ -36,7 +36,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let live = run.progress.live(&load.oracle);
     let (start, start_ms) = (Instant::now(), harness::clock::now_ms());
     let latency: Arc<Latency> = Arc::default();
-    generate::at_their_moments(start, plan::steady(rate, seconds), |asked, number| {
+    generate::at_planned_times(start, plan::steady(rate, seconds), |asked, number| {
         let asked_ms = start_ms + ms(asked - start);
         hold(target.router.clone(), load.clone(), latency.clone(), number, asked, asked_ms)
     })

@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const SUCCESS_PER_MILLE: u64 = 999;
 
 /// The measurements of the reservations before midnight.
-pub struct Eve {
+pub struct Reservations {
     /// The usage before the first reservation, and after the last notification of one.
     pub spent: (Spent, Spent),
     /// Reservations per second.
@@ -42,7 +42,7 @@ pub async fn start(run: &Run, expected: u64, scenario: &str) -> anyhow::Result<(
 }
 
 /// Reserves `count` gifts for midnight, and waits until all senders have been notified.
-pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Result<Eve> {
+pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Result<Reservations> {
     let date = world.clock.date()?;
     run.progress.say(&format!("reserving {} gifts for 00:00 of {date}", grouped(count)));
     let bar = run.progress.bar("reserved", count);
@@ -77,7 +77,7 @@ pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Resul
     ));
     #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
     let per_s = count as f64 / took.max(0.001);
-    Ok(Eve { spent: (before, after), per_s })
+    Ok(Reservations { spent: (before, after), per_s })
 }
 
 /// Advances the clocks to shortly before midnight, and waits for it. Returns that time by the machine's clock. Fails if

@@ -36,7 +36,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let start_ms = harness::clock::now_ms() + i64::from(LEAD_IN_MS);
     let latencies: Arc<Mutex<BTreeMap<RateTimes, Times>>> = Arc::default();
     let moments = day.arrivals.iter().map(|arrival| (arrival.at, *arrival));
-    generate::at_their_moments(start, moments, |asked, arrival| {
+    generate::at_planned_times(start, moments, |asked, arrival| {
         let (router, load, latencies) = (target.router.clone(), load.clone(), latencies.clone());
         let number = load.any();
         async move {

@@ -45,7 +45,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let length = Duration::from_secs(seconds);
     let latency: Arc<Mutex<Times>> = Arc::default();
     let caller = Arc::new(Caller::new(&target.endpoints)?);
-    let work = generate::at_their_moments(start, plan::steady(rate, seconds), |asked, number| {
+    let work = generate::at_planned_times(start, plan::steady(rate, seconds), |asked, number| {
         let asked_ms = start_ms + i64::try_from((asked - start).as_millis()).unwrap_or(i64::MAX);
         one(target.router.clone(), caller.clone(), load.clone(), latency.clone(), number, asked, asked_ms)
     });

@@ -37,7 +37,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let before = world.spent().await?;
     let start = Instant::now();
     let broken: Arc<std::sync::Mutex<Option<anyhow::Error>>> = Arc::default();
-    generate::at_their_moments(start, plan::gifts(factor, seconds), |_, _| {
+    generate::at_planned_times(start, plan::gifts(factor, seconds), |_, _| {
         let (world, date, broken) = (world.clone(), date.clone(), broken.clone());
         async move {
             if let Err(error) = reserve(&world, &date, false, Patience::Person, true).await {

@@ -12,13 +12,13 @@ fn good() -> Gifts {
     for number in 0..10 {
         assert_eq!(gifts.ask(true), number);
         gifts.reserve(number, Some(5_000));
-        gifts.hear(0, &phone("0103", number), RESERVED, "");
+        gifts.record(0, &phone("0103", number), RESERVED, "");
     }
     gifts.begin(MOMENT_US);
     for number in 0..10 {
         message(&mut gifts, number, MOMENT_US + 1_000_000);
         sent(&mut gifts, number, 1_100);
-        gifts.hear(MOMENT_US + 1_200_000, &phone("0103", number), SENT, "");
+        gifts.record(MOMENT_US + 1_200_000, &phone("0103", number), SENT, "");
     }
     gifts
 }
@@ -28,7 +28,7 @@ fn phone(begins: &str, number: u64) -> String {
 }
 
 fn message(gifts: &mut Gifts, number: u64, at_us: i64) {
-    gifts.hear(at_us, &phone("0102", number), GIFT, &format!("http://127.0.0.1/g/token-{number}"));
+    gifts.record(at_us, &phone("0102", number), GIFT, &format!("http://127.0.0.1/g/token-{number}"));
 }
 
 fn sent(gifts: &mut Gifts, number: u64, after_ms: i64) {
@@ -72,12 +72,12 @@ fn a_doubled_message_is_a_duplicate() {
 #[test]
 fn a_second_link_is_a_duplicate() {
     let mut gifts = good();
-    gifts.hear(MOMENT_US + 2_000_000, &phone("0102", 3), GIFT, "http://127.0.0.1/g/another");
+    gifts.record(MOMENT_US + 2_000_000, &phone("0102", 3), GIFT, "http://127.0.0.1/g/another");
     assert_eq!(gifts.tally().duplicates, 2, "a second message with a second link");
     let mut gifts = good();
     gifts.ask(true);
     gifts.reserve(10, None);
-    gifts.hear(MOMENT_US + 1, &phone("0102", 10), GIFT, "");
+    gifts.record(MOMENT_US + 1, &phone("0102", 10), GIFT, "");
     sent(&mut gifts, 10, 1);
     assert_eq!((gifts.tally().duplicates, gifts.tally().ok), (1, 10));
 }
@@ -189,7 +189,7 @@ fn a_won_too_much_is_noticed() {
 #[test]
 fn news_are_counted_apart() {
     let mut gifts = good();
-    gifts.hear(MOMENT_US, &phone("0103", 3), SENT, "");
-    gifts.hear(MOMENT_US, &phone("0103", 3), "received", "");
+    gifts.record(MOMENT_US, &phone("0103", 3), SENT, "");
+    gifts.record(MOMENT_US, &phone("0103", 3), "received", "");
     assert_eq!(gifts.progress(), [10, 10, 10, 10, 1]);
 }

@@ -74,7 +74,7 @@ async fn kill(run: &Run, cluster: &mut Cluster, router: &Arc<Router>) -> Result<
         run.progress.say(&format!("kill {kill} of {}", run.arguments.kills));
         let (leader, killed) = (cluster.leaders().await?[&0], Instant::now());
         cluster.kill(leader)?;
-        probe.order(probe.wish(&format!("user-{kill}"), kill), &[]).await?;
+        probe.order(probe.seat_order(&format!("user-{kill}"), kill), &[]).await?;
         times.add_us(i64::try_from(killed.elapsed().as_micros())?);
         cluster.spawn(leader)?;
         cluster.ready().await?;

@@ -136,7 +136,7 @@ impl Rush {
 
 /// The responses that callers have received.
 #[derive(Debug, Default)]
-struct Told {
+struct Responses {
     /// The item and user of every successful purchase.
     won: Mutex<HashSet<(String, String)>>,
     twice: AtomicU64,
@@ -174,12 +174,13 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         rush.users,
         u64::from(rush.stock) * rush.items
     ));
-    let (told, next) = (Arc::new(Told::default()), Arc::new(AtomicU64::new(0)));
+    let (responses, next) = (Arc::new(Responses::default()), Arc::new(AtomicU64::new(0)));
     let bar = run.progress.bar("requests", rush.requests);
     let start = Instant::now();
     let mut callers = JoinSet::new();
     for _ in 0..rush.callers {
-        let (stage, told, next, sale, bar) = (stage.clone(), told.clone(), next.clone(), sale.clone(), bar.clone());
+        let (stage, responses, next, sale, bar) =
+            (stage.clone(), responses.clone(), next.clone(), sale.clone(), bar.clone());
         let (users, shop) = (users.clone(), shop.clone());
         callers.spawn(async move {
             loop {
@@ -188,7 +189,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
                     return;
                 }
                 let approver = rush.needs_approval.then_some(&shop);
-                want(&stage, &users, approver, rush.request(&sale, number), number, &told).await;
+                want(&stage, &users, approver, rush.request(&sale, number), number, &responses).await;
                 bar.inc(1);
             }
         });
@@ -198,10 +199,10 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     }
     let end = Instant::now();
     bar.finish_and_clear();
-    judge(&mut report, &rush, &told, (start, end));
-    compare(&mut report, &target.router, &told, &sale).await?;
+    judge(&mut report, &rush, &responses, (start, end));
+    compare(&mut report, &target.router, &responses, &sale).await?;
     if let Stage::Paid(world) = &*stage {
-        books(&mut report, world, &rush, &told).await?;
+        books(&mut report, world, &rush, &responses).await?;
     }
     target.account(&mut report);
     Ok(report)
@@ -215,11 +216,11 @@ async fn want(
     approver: Option<&Shop>,
     request: PlaceOrderRequest,
     number: u64,
-    told: &Told,
+    responses: &Responses,
 ) {
     let asked = Instant::now();
     let answer = loop {
-        match place(&stage.target().router, users, &request, told).await {
+        match place(&stage.target().router, users, &request, responses).await {
             Err(problem) if problem.metadata.get("held").is_some_and(|held| held != "0") => {
                 tokio::time::sleep(ASK_AGAIN_AFTER).await;
             }
@@ -228,40 +229,40 @@ async fn want(
     };
     let bought = match answer {
         Ok(answer) if answer.replayed => {
-            told.repeated.fetch_add(1, Ordering::Relaxed);
+            responses.repeated.fetch_add(1, Ordering::Relaxed);
             false
         }
-        Ok(answer) => match (stage, approve(approver, answer.order.unwrap_or_default(), told).await) {
+        Ok(answer) => match (stage, approve(approver, answer.order.unwrap_or_default(), responses).await) {
             (Stage::Paid(world), Some(order)) if order.state() == OrderState::Pending => {
-                pay(world, order, number, told).await
+                pay(world, order, number, responses).await
             }
             (_, order) => order.is_some(),
         },
         Err(problem) => {
             let is_expected = EXPECTED.contains(&problem.reason.as_str());
-            count(if is_expected { &told.refused } else { &told.failed }, &problem.label());
+            count(if is_expected { &responses.refused } else { &responses.failed }, &problem.label());
             false
         }
     };
     if bought {
-        *lock(&told.last) = Some((Instant::now(), told.asked.load(Ordering::Relaxed)));
-        if !lock(&told.won).insert((request.item_id, request.user_id)) {
-            told.twice.fetch_add(1, Ordering::Relaxed);
+        *lock(&responses.last) = Some((Instant::now(), responses.asked.load(Ordering::Relaxed)));
+        if !lock(&responses.won).insert((request.item_id, request.user_id)) {
+            responses.twice.fetch_add(1, Ordering::Relaxed);
         }
     }
-    let times = if bought { &told.orders } else { &told.refusals };
+    let times = if bought { &responses.orders } else { &responses.refusals };
     lock(times).add_us(i64::try_from(asked.elapsed().as_micros()).unwrap_or(i64::MAX));
 }
 
 /// Returns the order once it is approved, or at once if it needs no approval.
-async fn approve(approver: Option<&Shop>, order: Order, told: &Told) -> Option<Order> {
+async fn approve(approver: Option<&Shop>, order: Order, responses: &Responses) -> Option<Order> {
     let Some(shop) = approver else { return Some(order) };
     match approval::approved(shop, order).await {
         Ok(Some(order)) => return Some(order),
         Ok(None) => {
-            told.rejected.fetch_add(1, Ordering::Relaxed);
+            responses.rejected.fetch_add(1, Ordering::Relaxed);
         }
-        Err(error) => count(&told.failed, &error.to_string()),
+        Err(error) => count(&responses.failed, &error.to_string()),
     }
     None
 }
@@ -270,11 +271,11 @@ async fn place(
     router: &Router,
     users: &Users,
     request: &PlaceOrderRequest,
-    told: &Told,
+    responses: &Responses,
 ) -> Result<PlaceOrderResponse, Problem> {
-    told.asked.fetch_add(1, Ordering::Relaxed);
+    responses.asked.fetch_add(1, Ordering::Relaxed);
     let retried = |_: &str| {
-        told.retried.fetch_add(1, Ordering::Relaxed);
+        responses.retried.fetch_add(1, Ordering::Relaxed);
     };
     let call = |channel| {
         let request = users.request(request.clone());
@@ -284,12 +285,12 @@ async fn place(
 }
 
 /// Pays for an order: first as the user in the browser, then as the business. Returns whether the order is complete.
-async fn pay(world: &World, order: Order, number: u64, told: &Told) -> bool {
+async fn pay(world: &World, order: Order, number: u64, responses: &Responses) -> bool {
     let declined = number.is_multiple_of(DECLINED_OF);
     let key = match world.providers().pay_as(&order.payment_order_id, order.price_won, declined).await {
         Ok(key) => key,
         Err(error) => {
-            count(&told.failed, &error.to_string());
+            count(&responses.failed, &error.to_string());
             return false;
         }
     };
@@ -308,10 +309,10 @@ async fn pay(world: &World, order: Order, number: u64, told: &Told) -> bool {
     match router.call(router.partition(&request.sale_id), CALL_WITHIN, |_| {}, call).await {
         Ok(answer) if answer.order.as_ref().is_some_and(|order| order.state() == OrderState::Completed) => return true,
         Ok(_) if declined => {
-            told.declined.fetch_add(1, Ordering::Relaxed);
+            responses.declined.fetch_add(1, Ordering::Relaxed);
         }
-        Ok(_) => count(&told.failed, "NOT_PAID"),
-        Err(problem) => count(&told.failed, &problem.label()),
+        Ok(_) => count(&responses.failed, "NOT_PAID"),
+        Err(problem) => count(&responses.failed, &problem.label()),
     }
     false
 }
@@ -322,27 +323,30 @@ fn count(counts: &Mutex<BTreeMap<String, u64>>, name: &str) {
 
 /// Adds the measurements and violations from the callers' responses to the report.
 #[expect(clippy::cast_precision_loss, reason = "rates for people")]
-fn judge(report: &mut Report, rush: &Rush, told: &Told, (start, end): (Instant, Instant)) {
+fn judge(report: &mut Report, rush: &Rush, responses: &Responses, (start, end): (Instant, Instant)) {
     report.count = rush.requests;
-    report.errors = lock(&told.failed).clone();
+    report.errors = lock(&responses.failed).clone();
     report.ok = rush.requests - report.errors.values().sum::<u64>();
     report.throughput_per_s = rush.requests as f64 / (end - start).as_secs_f64();
-    let (won, twice) = (lock(&told.won).len() as u64, told.twice.load(Ordering::Relaxed));
-    report.latency_ms = lock(&told.orders).percentiles();
-    report.add("latency_ms_of_refusals", serde_json::to_value(lock(&told.refusals).percentiles()).unwrap_or_default());
+    let (won, twice) = (lock(&responses.won).len() as u64, responses.twice.load(Ordering::Relaxed));
+    report.latency_ms = lock(&responses.orders).percentiles();
+    report.add(
+        "latency_ms_of_refusals",
+        serde_json::to_value(lock(&responses.refusals).percentiles()).unwrap_or_default(),
+    );
     report.add("seconds", (end - start).as_secs_f64());
     report.add("orders", won);
     if rush.needs_approval {
-        report.add("rejected_orders", told.rejected.load(Ordering::Relaxed));
+        report.add("rejected_orders", responses.rejected.load(Ordering::Relaxed));
     }
-    report.add("repeats", told.repeated.load(Ordering::Relaxed));
-    report.add("refusals", lock(&told.refused).values().sum::<u64>());
-    let last = *lock(&told.last);
+    report.add("repeats", responses.repeated.load(Ordering::Relaxed));
+    report.add("refusals", lock(&responses.refused).values().sum::<u64>());
+    let last = *lock(&responses.last);
     if let Some((last, asked)) = last {
         let (first_part, rest) = ((last - start).as_secs_f64(), (end - last).as_secs_f64());
         report.add("orders_per_s", won as f64 / first_part);
         report.add("seconds_until_the_last_unit", first_part);
-        report.add("refusals_per_s", (told.asked.load(Ordering::Relaxed) - asked) as f64 / rest);
+        report.add("refusals_per_s", (responses.asked.load(Ordering::Relaxed) - asked) as f64 / rest);
         report.add("seconds_after_it", rest);
     }
     if twice > 0 {
@@ -355,8 +359,8 @@ fn judge(report: &mut Report, rush: &Rush, told: &Told, (start, end): (Instant, 
 }
 
 /// Checks that the sale's statistics match the callers' responses.
-async fn compare(report: &mut Report, router: &Router, told: &Told, id: &str) -> anyhow::Result<()> {
-    let asked = told.asked.load(Ordering::Relaxed);
+async fn compare(report: &mut Report, router: &Router, responses: &Responses, id: &str) -> anyhow::Result<()> {
+    let asked = responses.asked.load(Ordering::Relaxed);
     let (since, mut requests, mut sold, mut rejected) = (Instant::now(), 0, 0, 0);
     while since.elapsed() < COUNTED_WITHIN && requests < asked {
         let request = GetSaleRequest { sale_id: id.to_owned(), ..GetSaleRequest::default() };
@@ -368,25 +372,25 @@ async fn compare(report: &mut Report, router: &Router, told: &Told, id: &str) ->
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     report.add("requests_counted_by_the_sale", requests);
-    let won = lock(&told.won).len() as u64;
+    let won = lock(&responses.won).len() as u64;
     if sold != won {
         report.findings.push(format!("the sale has given out {sold} units, callers were told of {won}"));
     }
-    let seen = told.rejected.load(Ordering::Relaxed);
+    let seen = responses.rejected.load(Ordering::Relaxed);
     if rejected != seen {
         report.findings.push(format!("the sale counted {rejected} rejected orders, and callers saw {seen}"));
     }
-    if requests != asked && told.retried.load(Ordering::Relaxed) == 0 && report.errors.is_empty() {
+    if requests != asked && responses.retried.load(Ordering::Relaxed) == 0 && report.errors.is_empty() {
         report.findings.push(format!("the sale counted {requests} of {asked} requests"));
     }
     Ok(())
 }
 
 /// Checks that the provider has kept exactly the price of the sold units.
-async fn books(report: &mut Report, world: &World, rush: &Rush, told: &Told) -> anyhow::Result<()> {
+async fn books(report: &mut Report, world: &World, rush: &Rush, responses: &Responses) -> anyhow::Result<()> {
     let ledger = world.providers().ledger().await?;
-    let (kept, sold) = (ledger.captured_won - ledger.refunded_won, lock(&told.won).len() as u64 * rush.price_won);
-    report.add("declined_payments", told.declined.load(Ordering::Relaxed));
+    let (kept, sold) = (ledger.captured_won - ledger.refunded_won, lock(&responses.won).len() as u64 * rush.price_won);
+    report.add("declined_payments", responses.declined.load(Ordering::Relaxed));
     report.add("won_kept_by_the_provider", kept);
     if kept != sold {
         report.findings.push(format!("the provider has kept {kept} won, {sold} were to be paid"));

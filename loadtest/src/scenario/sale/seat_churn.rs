@@ -61,7 +61,7 @@ async fn charge(shop: Shop, payer: u64) -> Result<()> {
 }
 
 async fn want(shop: Shop, number: u64, seat: u64) -> Result<()> {
-    let order = shop.order(shop.wish(&user(number), seat), &["SEAT_TAKEN"]).await?;
+    let order = shop.order(shop.seat_order(&user(number), seat), &["SEAT_TAKEN"]).await?;
     if let Some(Order { id, sale_id, .. }) = order.filter(|_| number.is_multiple_of(PAYS_ONE_OF)) {
         lock(&shop.seen).from_wallet.insert(id.clone());
         let request = PayOrderRequest {

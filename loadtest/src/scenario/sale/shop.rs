@@ -79,7 +79,7 @@ impl Shop {
     }
 
     /// Builds a user's order for a seat of the [`hall`]. Seats are numbered from 0.
-    pub fn wish(&self, user: &str, seat: u64) -> PlaceOrderRequest {
+    pub fn seat_order(&self, user: &str, seat: u64) -> PlaceOrderRequest {
         let seats = vec![format!("A-{}-{}", seat / SEATS_PER_ROW + 1, seat % SEATS_PER_ROW + 1)];
         let (sale_id, id) = (self.id.clone(), format!("order-{user}"));
         PlaceOrderRequest { sale_id, id, item_id: "show".into(), user_id: user.into(), seats, ..Default::default() }

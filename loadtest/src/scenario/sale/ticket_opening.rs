@@ -116,7 +116,7 @@ async fn buy(shop: Shop, token: String, seat: u64) -> Result<()> {
         Ok(place.user_id)
     };
     let user = harness::wait::until("a turn", 2 * CALL_WITHIN, enter).await?;
-    shop.order(shop.wish(&user, seat), &[]).await.map(drop)
+    shop.order(shop.seat_order(&user, seat), &[]).await.map(drop)
 }
 
 /// Tracks the highest number of users who were admitted or had an offer. Returns only with an error.
