@@ -1,4 +1,5 @@
-//! The nodes: on a virtual clock all in one process, which is what can share one; on real time a process each.
+//! Starts and stops the nodes. On a virtual clock they run in one process, because they must share the clock. On real
+//! time each has its own process.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -12,38 +13,38 @@ use harness::{Cluster, binary, wait};
 
 use crate::world::{Options, Time};
 
-/// How long nodes may take to be ready.
+/// The time limit for nodes to become ready.
 const READY_WITHIN: Duration = Duration::from_secs(60);
-/// How long they may take to end when asked to.
+/// The time limit for a graceful shutdown.
 const END_WITHIN: Duration = Duration::from_secs(30);
 
-/// A virtual clock's nodes or real time's.
+/// The nodes of a cluster.
 pub enum Nodes {
     /// `bosingakd dev --clock virtual`.
-    Together(Together),
+    OneProcess(OneProcess),
     /// `bosingakd serve`, once per node.
-    Apart(Box<Apart>),
-    /// Nodes that somebody else starts, kills and ends.
-    Elsewhere(Vec<SocketAddr>),
+    ProcessPerNode(Box<ProcessPerNode>),
+    /// Nodes that the caller starts and stops.
+    External(Vec<SocketAddr>),
 }
 
-/// What is asked of nodes that are not ours.
-const NOT_OURS: &str = "these nodes were not started here: ask whoever did";
+/// The error for an attempt to control external nodes.
+const NOT_OURS: &str = "cannot control nodes that were started elsewhere";
 
 /// All nodes in one process.
-pub struct Together {
+pub struct OneProcess {
     nodes: u64,
     settings: Vec<(String, String)>,
     directory: PathBuf,
     first: SocketAddr,
     addresses: Vec<SocketAddr>,
     process: Option<Process>,
-    // Held as long as the ports are in use.
+    // Keeps the ports reserved.
     _ports: Ports,
 }
 
 /// A process per node.
-pub struct Apart {
+pub struct ProcessPerNode {
     cluster: Cluster,
     link_base: String,
     key_file: PathBuf,
@@ -52,46 +53,46 @@ pub struct Apart {
 impl Nodes {
     pub async fn start(options: &Options, directory: &Path) -> Result<Self> {
         match options.time {
-            Time::Virtual => Ok(Nodes::Together(Together::start(options, directory).await?)),
-            Time::Real => Ok(Nodes::Apart(Box::new(Apart::start(options, directory).await?))),
+            Time::Virtual => Ok(Nodes::OneProcess(OneProcess::start(options, directory).await?)),
+            Time::Real => Ok(Nodes::ProcessPerNode(Box::new(ProcessPerNode::start(options, directory).await?))),
         }
     }
 
-    /// Where clients call.
+    /// Returns the client addresses.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         match self {
-            Nodes::Together(nodes) => nodes.addresses.clone(),
-            Nodes::Apart(nodes) => nodes.cluster.nodes().iter().map(|node| node.client).collect(),
-            Nodes::Elsewhere(addresses) => addresses.clone(),
+            Nodes::OneProcess(nodes) => nodes.addresses.clone(),
+            Nodes::ProcessPerNode(nodes) => nodes.cluster.nodes().iter().map(|node| node.client).collect(),
+            Nodes::External(addresses) => addresses.clone(),
         }
     }
 
-    /// The cluster of processes; none on a virtual clock.
+    /// Returns the harness's cluster, if the nodes were started here on real time.
     pub fn cluster(&mut self) -> Option<&mut Cluster> {
         match self {
-            Nodes::Together(_) | Nodes::Elsewhere(_) => None,
-            Nodes::Apart(nodes) => Some(&mut nodes.cluster),
+            Nodes::OneProcess(_) | Nodes::External(_) => None,
+            Nodes::ProcessPerNode(nodes) => Some(&mut nodes.cluster),
         }
     }
 
-    /// SIGKILL to all of them.
+    /// Sends SIGKILL to all nodes.
     pub fn kill(&mut self) -> Result<()> {
         match self {
-            Nodes::Together(nodes) => match nodes.process.take() {
+            Nodes::OneProcess(nodes) => match nodes.process.take() {
                 Some(mut process) => Ok(process.kill()?),
                 None => Ok(()),
             },
-            Nodes::Apart(nodes) => Ok(nodes.cluster.kill_all()?),
-            Nodes::Elsewhere(_) => bail!(NOT_OURS),
+            Nodes::ProcessPerNode(nodes) => Ok(nodes.cluster.kill_all()?),
+            Nodes::External(_) => bail!(NOT_OURS),
         }
     }
 
-    /// Starts those that do not run, with what they have on disk, and waits until they serve.
+    /// Restarts the stopped nodes with their existing data, and waits until they are ready.
     pub async fn restart(&mut self) -> Result<()> {
         match self {
-            Nodes::Together(nodes) if nodes.process.is_none() => nodes.spawn().await,
-            Nodes::Together(_) => Ok(()),
-            Nodes::Apart(nodes) => {
+            Nodes::OneProcess(nodes) if nodes.process.is_none() => nodes.spawn().await,
+            Nodes::OneProcess(_) => Ok(()),
+            Nodes::ProcessPerNode(nodes) => {
                 for id in nodes.cluster.ids() {
                     if nodes.cluster.node(id).pid().is_none() {
                         nodes.spawn(id)?;
@@ -99,50 +100,50 @@ impl Nodes {
                 }
                 Ok(nodes.cluster.ready().await?)
             }
-            Nodes::Elsewhere(_) => bail!(NOT_OURS),
+            Nodes::External(_) => bail!(NOT_OURS),
         }
     }
 
-    /// Starts one node of a cluster of processes again, and does not wait.
+    /// Restarts one node without waiting for it. Requires a process per node.
     pub fn spawn(&mut self, id: u64) -> Result<()> {
         match self {
-            Nodes::Together(_) => bail!("nodes on a virtual clock are one process: start all of them"),
-            Nodes::Apart(nodes) => nodes.spawn(id),
-            Nodes::Elsewhere(_) => bail!(NOT_OURS),
+            Nodes::OneProcess(_) => bail!("nodes on a virtual clock are one process: start all of them"),
+            Nodes::ProcessPerNode(nodes) => nodes.spawn(id),
+            Nodes::External(_) => bail!(NOT_OURS),
         }
     }
 
-    /// The ends of their logs.
+    /// Returns the last lines of their logs.
     pub fn logs(&self, lines: usize) -> String {
         match self {
-            Nodes::Together(nodes) => harness::process::tail(&nodes.log(), lines),
-            Nodes::Apart(nodes) => nodes.cluster.logs(lines),
-            Nodes::Elsewhere(_) => String::new(),
+            Nodes::OneProcess(nodes) => harness::process::tail(&nodes.log(), lines),
+            Nodes::ProcessPerNode(nodes) => nodes.cluster.logs(lines),
+            Nodes::External(_) => String::new(),
         }
     }
 
-    /// Asks them to end, and waits.
+    /// Shuts the nodes down gracefully, and waits for them.
     pub fn end(mut self) -> Result<()> {
         match &mut self {
-            Nodes::Together(nodes) => match nodes.process.take() {
+            Nodes::OneProcess(nodes) => match nodes.process.take() {
                 Some(mut process) => process.terminate(END_WITHIN).map(drop).map_err(Into::into),
                 None => Ok(()),
             },
-            Nodes::Apart(nodes) => {
+            Nodes::ProcessPerNode(nodes) => {
                 for id in nodes.cluster.ids() {
                     nodes.cluster.terminate(id)?;
                 }
                 Ok(())
             }
-            Nodes::Elsewhere(_) => Ok(()),
+            Nodes::External(_) => Ok(()),
         }
     }
 }
 
-impl Together {
+impl OneProcess {
     async fn start(options: &Options, directory: &Path) -> Result<Self> {
-        // Chosen here and not by the system: what the nodes know of each other must be true after a restart. They take ports in steps
-        // of ten from the first one on, three each.
+        // The ports are reserved here and not chosen by the system, because they must be the same after a restart. Each
+        // node uses three ports, and the nodes are ten ports apart.
         let mut ports = Ports::reserve()?;
         let first = ports.take()?;
         anyhow::ensure!(options.nodes <= 3, "at most 3 nodes on a virtual clock expected, not {}", options.nodes);
@@ -151,7 +152,7 @@ impl Together {
         if let Some(partitions) = options.partitions {
             settings.push(("cluster.partitions".to_owned(), partitions.to_string()));
         }
-        let mut nodes = Together {
+        let mut nodes = OneProcess {
             nodes: options.nodes,
             settings,
             directory: directory.to_owned(),
@@ -171,7 +172,7 @@ impl Together {
     async fn spawn(&mut self) -> Result<()> {
         let ready = self.directory.join("ready");
         if ready.exists() {
-            std::fs::remove_file(&ready).context("of the start before")?;
+            std::fs::remove_file(&ready).context("remove the ready file of the previous start")?;
         }
         let mut arguments: Vec<OsString> = ["dev", "--clock", "virtual"].map(OsString::from).to_vec();
         arguments.extend(["--nodes".into(), self.nodes.to_string().into()]);
@@ -191,7 +192,7 @@ impl Together {
         })?;
         let process = self.process.insert(process);
         let log = self.directory.join("nodes.log");
-        let lines = wait::until("nodes that serve", READY_WITHIN, || {
+        let lines = wait::until("ready nodes", READY_WITHIN, || {
             let seen = match process.exited() {
                 Ok(None) => std::fs::read_to_string(&ready).map_err(|error| error.to_string()),
                 Ok(Some(status)) => Ok(format!("exited, {status}")),
@@ -213,11 +214,7 @@ impl Together {
     }
 }
 
-/// Writes a key for `gift.key_file`, which all nodes of a cluster have to share; returns where it is.
-///
-/// # Errors
-///
-/// When it cannot be written.
+/// Writes a random key for `gift.key_file`, which all nodes of a cluster must share. Returns the file's path.
 pub fn write_key(directory: &Path) -> Result<PathBuf> {
     let file = directory.join("gift.key");
     let key: String = rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect();
@@ -225,7 +222,7 @@ pub fn write_key(directory: &Path) -> Result<PathBuf> {
     Ok(file)
 }
 
-impl Apart {
+impl ProcessPerNode {
     async fn start(options: &Options, directory: &Path) -> Result<Self> {
         let key_file = write_key(directory)?;
         let settings = harness::cluster::Options {
@@ -238,7 +235,7 @@ impl Apart {
         let link_base = format!("http://{}/g/", cluster.node(1).client);
         let ids = cluster.ids();
         cluster.none_exited()?;
-        let mut nodes = Apart { cluster, link_base, key_file };
+        let mut nodes = ProcessPerNode { cluster, link_base, key_file };
         for id in ids {
             nodes.spawn(id)?;
         }

@@ -1,4 +1,4 @@
-//! The role of an executor process: completes everything at once, and writes a line about each to standard output.
+//! The executor child process. It completes every delivery at once, and writes a line about each to standard output.
 
 use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
@@ -8,12 +8,12 @@ use anyhow::Context;
 use harness::worker::{Act, Reported, Setup, Sink, Worker};
 use proto::v1;
 
-use crate::lines::{Said, Verdict};
+use crate::lines::{Event, Verdict};
 
-/// The argument that makes this binary an executor.
+/// The first argument that selects this role.
 pub const ROLE: &str = "executor-worker";
 
-/// Arguments after the role: name, topic, deliveries at once, endpoints.
+/// Runs the executor. The arguments are its name, the topic, the maximum of deliveries in flight, and the endpoints.
 pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
     let [name, topic, in_flight, endpoints @ ..] = arguments else {
         anyhow::bail!("{ROLE}: expected name, topic, deliveries at once, endpoints");
@@ -34,8 +34,8 @@ pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
         sink: lines.clone(),
     })
     .await?;
-    lines.add(&Said::Ready);
-    // Whoever started us holds the other end of our standard input.
+    lines.add(&Event::Ready);
+    // Run until the parent closes this process's standard input.
     let closed = tokio::task::spawn_blocking(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
     drop(closed.await);
     drop((worker, running));
@@ -43,7 +43,7 @@ pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Lines that are not written yet.
+/// The buffer of lines that are not written yet.
 #[derive(Default)]
 struct Lines(Mutex<Vec<u8>>);
 
@@ -52,14 +52,14 @@ impl Lines {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, said: &Said<'_>) {
-        drop(writeln!(self.lock(), "{said}"));
+    fn add(&self, event: &Event<'_>) {
+        drop(writeln!(self.lock(), "{event}"));
     }
 }
 
 impl Sink for Lines {
     fn delivered(&self, _executor: &str, delivery: &v1::Delivery, received_us: i64) {
-        let said = Said::Delivered {
+        let event = Event::Delivered {
             id: &delivery.id,
             generation: delivery.generation,
             attempt: delivery.attempt,
@@ -68,18 +68,18 @@ impl Sink for Lines {
             fired_ms: checkers::convert::millis(delivery.fired.as_ref()),
             received_us,
         };
-        self.add(&said);
+        self.add(&event);
     }
 
     fn answered(&self, _executor: &str, reported: &Reported, result: &v1::OutcomeResult, answered_us: i64) {
-        // A receipt of something that ended otherwise is no completion.
+        // A receipt with any other outcome does not count as a completion.
         let completed = result.receipt.as_ref().is_none_or(|receipt| receipt.outcome() == v1::Outcome::Completed);
         let verdict = match result.verdict() {
             v1::OutcomeVerdict::Accepted => Verdict::Accepted,
             v1::OutcomeVerdict::AlreadyDecided if completed => Verdict::Already,
             _ => Verdict::Other,
         };
-        let said = Said::Answered {
+        let event = Event::Answered {
             id: &reported.id,
             generation: reported.generation,
             verdict,
@@ -87,11 +87,11 @@ impl Sink for Lines {
             stream_term: reported.stream_term,
             answered_us,
         };
-        self.add(&said);
+        self.add(&event);
     }
 }
 
-/// Writes what has gathered, every 5 ms. Waking a thread for each line would take the cores from what is measured.
+/// Flushes the buffer every 5 ms. Waking a thread for each line would take CPU time from the measured processes.
 fn write(lines: &Lines, stopped: &mpsc::Receiver<()>) {
     let (mut out, mut piece) = (std::io::stdout().lock(), Vec::new());
     loop {

@@ -1,56 +1,49 @@
-//! What executor processes tell us, one line each, cheap to write and to read.
+//! The line protocol in which executor processes report to the oracle. It is cheap to write and to parse.
 
-/// One line.
+/// A line from an executor process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Said<'a> {
-    /// It has a stream at every leader.
+pub enum Event<'a> {
+    /// The executor has a stream to every leader.
     Ready,
-    /// A delivery was read.
+    /// The executor received a delivery.
     Delivered {
-        /// Of the trigger.
         id: &'a str,
-        /// Of the delivery.
         generation: u64,
-        /// Of the delivery, counted from 1.
+        /// Counted from 1.
         attempt: u32,
-        /// Of the delivery.
         partition: u32,
-        /// As the delivery says.
+        /// The due time in the delivery.
         due_ms: i64,
-        /// Replicated time it fired at.
+        /// The replicated time at which the trigger fired.
         fired_ms: i64,
         /// Microseconds since the Unix epoch.
         received_us: i64,
     },
-    /// The answer to a report was read.
+    /// The executor received the verdict on a report.
     Answered {
-        /// Of the trigger.
         id: &'a str,
-        /// Of the delivery.
         generation: u64,
-        /// What the server said.
         verdict: Verdict,
-        /// Of the delivery.
         partition: u32,
-        /// Term of the leader that answered.
+        /// The term of the leader that responded.
         stream_term: u64,
         /// Microseconds since the Unix epoch.
         answered_us: i64,
     },
 }
 
-/// What a server says about a success.
+/// The server's verdict on a reported success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It decided.
+    /// This report completed the trigger.
     Accepted,
-    /// Another report had.
+    /// An earlier report had completed it.
     Already,
-    /// It changed nothing, for any other reason.
+    /// The report had no effect, for any other reason.
     Other,
 }
 
-impl std::fmt::Display for Said<'_> {
+impl std::fmt::Display for Event<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Ready => write!(f, "R"),
@@ -69,12 +62,12 @@ impl std::fmt::Display for Said<'_> {
     }
 }
 
-impl<'a> Said<'a> {
-    /// Understands a line; `None` when it is none of ours.
+impl<'a> Event<'a> {
+    /// Parses a line. Returns `None` if it is not part of the protocol.
     #[must_use]
     pub fn read(line: &'a str) -> Option<Self> {
         let mut fields = line.split(' ');
-        let said = match fields.next()? {
+        let event = match fields.next()? {
             "R" => Self::Ready,
             "D" => Self::Delivered {
                 id: fields.next()?,
@@ -100,7 +93,7 @@ impl<'a> Said<'a> {
             },
             _ => return None,
         };
-        fields.next().is_none().then_some(said)
+        fields.next().is_none().then_some(event)
     }
 }
 
@@ -108,10 +101,10 @@ impl<'a> Said<'a> {
 mod tests {
     use super::*;
 
-    /// Red when a field is written and read in another order.
+    /// Fails if fields are written and parsed in different orders.
     #[test]
     fn lines_come_back() {
-        let delivered = Said::Delivered {
+        let delivered = Event::Delivered {
             id: "a-1",
             generation: 2,
             attempt: 3,
@@ -120,7 +113,7 @@ mod tests {
             fired_ms: 6,
             received_us: 7,
         };
-        let answered = Said::Answered {
+        let answered = Event::Answered {
             id: "a-1",
             generation: 2,
             verdict: Verdict::Already,
@@ -128,11 +121,11 @@ mod tests {
             stream_term: 5,
             answered_us: 6,
         };
-        for said in [Said::Ready, delivered, answered] {
-            assert_eq!(Said::read(&said.to_string()), Some(said));
+        for event in [Event::Ready, delivered, answered] {
+            assert_eq!(Event::read(&event.to_string()), Some(event));
         }
         for line in ["", "X", "D a-1 2", "C a 1 Z 1 1 1", "R R"] {
-            assert_eq!(Said::read(line), None, "{line}");
+            assert_eq!(Event::read(line), None, "{line}");
         }
     }
 }

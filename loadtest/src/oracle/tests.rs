@@ -3,15 +3,15 @@ use crate::report::Report;
 
 const DUE_MS: i64 = 1_000;
 
-fn delivered(id: &str, received_us: i64) -> Said<'_> {
-    Said::Delivered { id, generation: 5, attempt: 1, partition: 0, due_ms: DUE_MS, fired_ms: DUE_MS, received_us }
+fn delivered(id: &str, received_us: i64) -> Event<'_> {
+    Event::Delivered { id, generation: 5, attempt: 1, partition: 0, due_ms: DUE_MS, fired_ms: DUE_MS, received_us }
 }
 
-fn completed(id: &str, verdict: Verdict) -> Said<'_> {
-    Said::Answered { id, generation: 5, verdict, partition: 0, stream_term: 1, answered_us: DUE_MS * 1_000 + 900 }
+fn completed(id: &str, verdict: Verdict) -> Event<'_> {
+    Event::Answered { id, generation: 5, verdict, partition: 0, stream_term: 1, answered_us: DUE_MS * 1_000 + 900 }
 }
 
-/// Ten triggers whose life `live` tells.
+/// Schedules ten triggers, and lets `live` decide what happens to each.
 fn run(live: impl Fn(&mut Oracle, u64, &str)) -> Tally {
     let mut oracle = Oracle::new("x");
     for number in 0..10 {
@@ -24,8 +24,8 @@ fn run(live: impl Fn(&mut Oracle, u64, &str)) -> Tally {
 }
 
 fn good(oracle: &mut Oracle, id: &str) {
-    oracle.hear(&delivered(id, DUE_MS * 1_000 + 400));
-    oracle.hear(&completed(id, Verdict::Accepted));
+    oracle.record(&delivered(id, DUE_MS * 1_000 + 400));
+    oracle.record(&completed(id, Verdict::Accepted));
 }
 
 fn verdict(tally: &Tally) -> Vec<String> {
@@ -41,7 +41,6 @@ fn a_good_run_is_good() {
     assert!(verdict(&tally).is_empty(), "{tally:?}");
 }
 
-/// Red when an acknowledged trigger may go missing.
 #[test]
 fn a_dropped_trigger_turns_the_verdict_red() {
     let tally = run(|oracle, number, id| {
@@ -53,7 +52,7 @@ fn a_dropped_trigger_turns_the_verdict_red() {
     assert!(!verdict(&tally).is_empty());
 }
 
-/// Red when a second deciding completion passes; a second delivery alone is allowed.
+/// Fails if a second accepted completion goes unnoticed. A second delivery alone is allowed.
 #[test]
 fn a_doubled_trigger_turns_the_verdict_red() {
     let twice = run(|oracle, number, id| {
@@ -68,21 +67,21 @@ fn a_doubled_trigger_turns_the_verdict_red() {
     let again = run(|oracle, number, id| {
         good(oracle, id);
         if number == 3 {
-            oracle.hear(&delivered(id, DUE_MS * 1_000 + 500));
-            oracle.hear(&completed(id, Verdict::Already));
+            oracle.record(&delivered(id, DUE_MS * 1_000 + 500));
+            oracle.record(&completed(id, Verdict::Already));
         }
     });
     assert_eq!((again.duplicates, again.redelivered), (0, 1));
     assert!(verdict(&again).is_empty());
 }
 
-/// Red when arrival is not compared with the due time, to the microsecond.
+/// Fails unless the arrival is compared with the due time to the microsecond.
 #[test]
 fn an_early_trigger_turns_the_verdict_red() {
     let tally = run(|oracle, number, id| {
         if number == 3 {
-            oracle.hear(&delivered(id, DUE_MS * 1_000 - 1));
-            oracle.hear(&completed(id, Verdict::Accepted));
+            oracle.record(&delivered(id, DUE_MS * 1_000 - 1));
+            oracle.record(&completed(id, Verdict::Accepted));
         } else {
             good(oracle, id);
         }
@@ -91,21 +90,21 @@ fn an_early_trigger_turns_the_verdict_red() {
     assert!(!verdict(&tally).is_empty());
 }
 
-/// Red when deliveries of ids nobody asked for pass.
+/// Fails if the delivery of an id that was never scheduled goes unnoticed.
 #[test]
 fn an_unasked_trigger_turns_the_verdict_red() {
     let tally = run(|oracle, number, id| {
         good(oracle, id);
         if number == 9 {
-            oracle.hear(&delivered("x-10", DUE_MS * 1_000));
-            oracle.hear(&delivered("other", DUE_MS * 1_000));
+            oracle.record(&delivered("x-10", DUE_MS * 1_000));
+            oracle.record(&delivered("other", DUE_MS * 1_000));
         }
     });
     assert_eq!(tally.duplicates, 1);
     assert!(!verdict(&tally).is_empty());
 }
 
-/// Red when the old leader's last answers are taken for the new leader's first.
+/// Fails if the old leader's last responses are mistaken for the new leader's first.
 #[test]
 fn failover_ends_with_a_newer_term() {
     let mut oracle = Oracle::new("x");
@@ -113,9 +112,9 @@ fn failover_ends_with_a_newer_term() {
         oracle.ask(number, DUE_MS, true);
     }
     oracle.probe(100, [(0, 1)].into());
-    oracle.hear(&completed("x-0", Verdict::Accepted));
+    oracle.record(&completed("x-0", Verdict::Accepted));
     assert_eq!(oracle.probed_us(), None);
-    oracle.hear(&Said::Answered {
+    oracle.record(&Event::Answered {
         id: "x-1",
         generation: 5,
         verdict: Verdict::Accepted,
@@ -126,7 +125,7 @@ fn failover_ends_with_a_newer_term() {
     assert_eq!(oracle.probed_us(), Some(vec![600]));
 }
 
-/// Half of the triggers are cancelled; `wrong` tells what else happens to number 3, which is one of them.
+/// Cancels half of the triggers, including number 3. `wrong` adds further events for that one.
 fn churn(wrong: impl Fn(&mut Oracle, &str)) -> Tally {
     run(|oracle, number, id| {
         oracle.ask_to_cancel(number);
@@ -144,7 +143,7 @@ fn churn(wrong: impl Fn(&mut Oracle, &str)) -> Tally {
     })
 }
 
-/// Turns red when what is cancelled counts as lost, or not as done.
+/// Fails if a cancelled trigger counts as lost, or not as ended.
 #[test]
 fn a_good_churn_is_good() {
     let tally = churn(|_, _| {});
@@ -152,13 +151,13 @@ fn a_good_churn_is_good() {
     assert!(verdict(&tally).is_empty(), "{tally:?}");
 }
 
-/// Turns red when a delivery, a completion or a read of what is cancelled passes, in either order.
+/// Fails if the oracle misses that a cancelled trigger was delivered, completed or read as fired, in either order.
 #[test]
 fn cancelled_and_fired_turns_the_verdict_red() {
     let late = DUE_MS * 1_000 + 400;
     let cases: [fn(&mut Oracle, &str); 3] = [
-        |oracle, id| oracle.hear(&delivered(id, DUE_MS * 1_000 + 400)),
-        |oracle, id| oracle.hear(&completed(id, Verdict::Accepted)),
+        |oracle, id| oracle.record(&delivered(id, DUE_MS * 1_000 + 400)),
+        |oracle, id| oracle.record(&completed(id, Verdict::Accepted)),
         |oracle, _| oracle.find(3, Found::Fired),
     ];
     for wrong in cases {
@@ -168,7 +167,7 @@ fn cancelled_and_fired_turns_the_verdict_red() {
     }
     let delivered_first = run(|oracle, number, id| {
         if number == 3 {
-            oracle.hear(&delivered(id, late));
+            oracle.record(&delivered(id, late));
             oracle.ask_to_cancel(3);
             oracle.cancel(3);
         } else {
@@ -178,8 +177,8 @@ fn cancelled_and_fired_turns_the_verdict_red() {
     assert_eq!(delivered_first.contradicted, 1);
 }
 
-/// Turns red when "too late" is believed of what did not fire: it is cancelled after all, it never fires, or the answer
-/// comes before the due time.
+/// Fails if the oracle believes "too late" for a trigger that had not fired: it is cancelled after all, it never fires,
+/// or the response comes before its due time.
 #[test]
 fn too_late_and_not_fired_turns_the_verdict_red() {
     let told = |then: fn(&mut Oracle, &str)| {
@@ -207,7 +206,7 @@ fn too_late_and_not_fired_turns_the_verdict_red() {
     assert_eq!(early.early, 1);
 }
 
-/// Turns red when an unanswered cancel leaves a trigger lost that a read finds cancelled.
+/// Fails if a trigger counts as lost although a read shows that its unanswered cancel succeeded.
 #[test]
 fn a_read_settles_a_cancel_without_an_answer() {
     let mut oracle = Oracle::new("x");
@@ -225,14 +224,14 @@ fn a_read_settles_a_cancel_without_an_answer() {
     assert_eq!((tally.ended, tally.lost, tally.contradicted), (2, 0, 0));
 }
 
-/// Turns red when a trigger that was moved may still fire at its old due time, or as its old generation.
+/// Fails if a rescheduled trigger may fire at its old due time, or with its old generation.
 #[test]
 fn a_moved_trigger_fires_at_its_new_time_only() {
     let moved = |generation: u64, received_ms: i64, told_first: bool| {
         let mut oracle = Oracle::new("x");
         oracle.ask(0, DUE_MS, false);
         oracle.acknowledge(0, 5, DUE_MS);
-        let received = Said::Delivered {
+        let received = Event::Delivered {
             id: "x-0",
             generation,
             attempt: 1,
@@ -244,7 +243,7 @@ fn a_moved_trigger_fires_at_its_new_time_only() {
         if told_first {
             oracle.reschedule(0, 6, 2 * DUE_MS);
         }
-        oracle.hear(&received);
+        oracle.record(&received);
         if !told_first {
             oracle.reschedule(0, 6, 2 * DUE_MS);
         }
@@ -252,7 +251,7 @@ fn a_moved_trigger_fires_at_its_new_time_only() {
     };
     assert_eq!(moved(6, 2 * DUE_MS, true), 0);
     assert_eq!(moved(6, 2 * DUE_MS - 1, true), 1);
-    // The answer to the caller may be slower than the delivery.
+    // The response to the caller may arrive after the delivery.
     assert_eq!(moved(6, 2 * DUE_MS, false), 0);
     assert_eq!(moved(5, DUE_MS, false), 1);
 }
