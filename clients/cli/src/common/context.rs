@@ -22,12 +22,15 @@ pub struct Context {
     pub addresses: String,
     pub namespace: String,
     pub out: Output,
+    /// The time limit of a long operation.
+    patience: Duration,
 }
 
 impl Context {
     pub fn new(global: &Global, out: Output) -> Result<Self, Failure> {
+        let timeout = global.timeout.unwrap_or(TIMEOUT);
         // Limit each attempt, so that a mistyped address does not use up the whole timeout.
-        let attempt = (global.timeout / 3).max(Duration::from_millis(200));
+        let attempt = (timeout / 3).max(Duration::from_millis(200));
         let mut builder = match &global.access {
             Some(path) => {
                 let wrong = |error: client::AccessError| {
@@ -46,20 +49,19 @@ impl Context {
         };
         let client = builder
             .namespace(&global.namespace)
-            .timeout(global.timeout)
-            .attempt_timeout(attempt.min(global.timeout))
+            .timeout(timeout)
+            .attempt_timeout(attempt.min(timeout))
             .connect_lazy()
             .map_err(|error| Failure::from(error).or_hint(hint))?;
         let addresses = global.address.clone().unwrap_or_else(|| client.endpoints().join(","));
-        Ok(Context { client, addresses, namespace: global.namespace.clone(), out })
+        let patience = global.timeout.unwrap_or(PATIENCE);
+        Ok(Context { client, addresses, namespace: global.namespace.clone(), out, patience })
     }
 
     /// Returns a client for long operations, such as advancing a virtual clock or adding a node. A single attempt may
     /// use the whole timeout, and the default timeout is replaced by [`PATIENCE`].
     pub fn patient(&self) -> Client {
-        let policy = self.client.policy();
-        let total = if policy.total == TIMEOUT { PATIENCE } else { policy.total };
-        self.client.with_policy(Policy { total, attempt: total, ..policy })
+        self.client.with_policy(Policy { total: self.patience, attempt: self.patience, ..self.client.policy() })
     }
 }
 
@@ -68,4 +70,26 @@ fn read_api_key(path: &Path) -> Result<String, Failure> {
         let message = format!("{}: {error}", path.display());
         Failure::usage("--api-key-file", message, "bosingak api-key new orders --role service")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Arguments {
+        #[command(flatten)]
+        global: Global,
+    }
+
+    #[tokio::test]
+    async fn a_long_operation_obeys_a_timeout_that_equals_the_default() {
+        for (words, expected) in [(&["bosingak"][..], PATIENCE), (&["bosingak", "--timeout", "10s"], TIMEOUT)] {
+            let global = Arguments::parse_from(words).global;
+            let Ok(context) = Context::new(&global, Output::new(global.output)) else { panic!("{words:?}") };
+            assert_eq!(context.patient().policy().total, expected);
+        }
+    }
 }

@@ -24,9 +24,9 @@ pub struct Global {
     /// The output format.
     #[arg(short, long, global = true, value_enum, value_name = "FORMAT", default_value_t = Format::Table)]
     pub output: Format,
-    /// The time limit of a call, including its retries, as in 10s or 1m.
-    #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
-    pub timeout: Duration,
+    /// The time limit of a call, including its retries, as in 30s or 1m (default: 10s, or 1h for long operations).
+    #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse)]
+    pub timeout: Option<Duration>,
     /// Logs more details to standard error.
     #[arg(short, long, global = true)]
     pub verbose: bool,

@@ -316,7 +316,7 @@ impl Round {
                     .entry(&stream.executor)
                     .or_insert_with(|| Executor { executor: stream.executor.clone(), ..Executor::default() });
                 executor.partitions += 1;
-                executor.topics.extend(stream.topics.iter().cloned());
+                executor.topics.extend(stream.topics.iter().chain(&stream.subscribed).cloned());
                 executor.in_flight += u64::from(stream.in_flight);
                 executor.credit += u64::from(stream.credit);
             }
