@@ -18,7 +18,7 @@ struct Arguments {
     #[arg(long)]
     openraft: bool,
     /// Number of seeds to run (default: 3000, or 300 with --openraft).
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["seed", "bugs", "bug"])]
     seeds: Option<u64>,
     /// Run only this seed, and print its trace hash and coverage.
     #[arg(long)]
@@ -118,6 +118,11 @@ fn bugs(arguments: &Arguments) -> ExitCode {
     let chosen = |name: &str| arguments.bug.as_deref().is_none_or(|bug| bug == name);
     let agreement = arguments.agreement();
     let here = PLANTED.iter().filter(|planted| planted.agreement == agreement);
+    if !here.clone().any(|planted| chosen(planted.name)) {
+        let names: Vec<&str> = here.map(|planted| planted.name).collect();
+        say(&format!("error: --bug: expected one of {}. --openraft selects other bugs", names.join(", ")));
+        return ExitCode::from(2);
+    }
     for planted in here.filter(|planted| chosen(planted.name)) {
         let began = Instant::now();
         let first = arguments.seed.or(arguments.from).unwrap_or(1);
@@ -144,7 +149,7 @@ fn bugs(arguments: &Arguments) -> ExitCode {
 
 #[cfg(not(feature = "planted-bugs"))]
 fn bugs(_arguments: &Arguments) -> ExitCode {
-    say("this build has no planted mistakes: ./dev sim --bugs makes one that has");
+    say("this build cannot inject bugs: use ./dev sim --bugs");
     ExitCode::from(2)
 }
 
