@@ -15,17 +15,12 @@ impl Journal {
         Journal(path.into())
     }
 
-    /// Returns the path of the file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// Runs a job that only takes time.
-    ///
-    /// # Panics
-    ///
-    /// If the file cannot be written.
+    /// Records the start of a job, sleeps for `duration`, and records its end. Panics if the file cannot be written.
     pub async fn run_job(&self, id: &str, duration: Duration) {
         self.append(&format!("start {id}\n"));
         tokio::time::sleep(duration).await;

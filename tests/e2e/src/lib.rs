@@ -1,7 +1,19 @@
-//! What the end-to-end tests share: a cluster of real processes, a caller, a recorder, and the verdict of the checkers.
+//! Shared code of the end-to-end tests, which run the product as real processes on loopback.
 //!
-//! The tests are in `tests/cluster`. They wait for conditions with deadlines; the few that show that nothing happens
-//! wait for something else that would have happened after it.
+//! Tests wait for conditions, with deadlines. To show that something does not happen, a test waits for another event
+//! that would have come after it.
+//!
+//! The library:
+//!
+//! - [`Scene`]: a cluster, a client for it, and a recorder whose history the checkers verify.
+//! - [`journal`]: a file in which workers record their jobs.
+//!
+//! The test programs, in `tests/`:
+//!
+//! - `cluster`: triggers, failover, the CLI, operations, and the commands of the manual.
+//! - `gift`: gifts and sales with fake providers, and backup and restore.
+//! - `workers`: one scenario for every kind of worker. Two of the workers are in `src/bin/worker`.
+//! - `grafana`: dashboards, alert rules and runbooks, checked with a real Prometheus.
 
 pub mod journal;
 
@@ -18,35 +30,27 @@ use harness::worker::{Act, Script, Setup, Worker};
 use harness::{Result, clock, wait};
 use proto::v1;
 
-/// How long anything may take that a healthy cluster does at once.
+/// The timeout for anything that a healthy cluster does immediately.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A cluster under test.
 #[derive(Debug)]
 pub struct Scene {
-    /// Its processes.
     pub cluster: Cluster,
-    /// Calls to any node.
+    /// A client that can call any node.
     pub caller: Caller,
-    /// What was seen.
+    /// The history of calls, deliveries and completions.
     pub recorder: Recorder,
 }
 
 impl Scene {
-    /// Starts a cluster of three with four partitions.
-    ///
-    /// # Errors
-    ///
-    /// As [`Cluster::start`].
+    /// Starts a cluster with three nodes and four partitions.
     pub async fn three() -> Result<Self> {
         Self::with(Options::default()).await
     }
 
-    /// As [`three`](Self::three), and its nodes can issue codes. `directory` has their key, and has to stay as long as they run.
-    ///
-    /// # Errors
-    ///
-    /// As [`Cluster::start`], and when the key cannot be written.
+    /// Like [`three`](Self::three), with a gift key for issuing codes, and with wallets enabled. The key is written to
+    /// `directory`, which must exist as long as the nodes run.
     pub async fn three_with_key(directory: &Path) -> Result<Self> {
         let key = gifts::write_key(directory).map_err(|error| harness::Error::new(error.to_string()))?;
         let settings =
@@ -54,27 +58,20 @@ impl Scene {
         Self::with(Options { settings, ..Options::default() }).await
     }
 
-    /// Starts a cluster.
-    ///
-    /// # Errors
-    ///
-    /// As [`Cluster::start`].
+    /// Starts a cluster with the given options.
     pub async fn with(options: Options) -> Result<Self> {
         let cluster = Cluster::start(options).await?;
         Ok(Self { caller: cluster.caller()?, recorder: Recorder::default(), cluster })
     }
 
-    /// A sequential caller that records.
+    /// Returns a client that makes one call at a time and records each.
     #[must_use]
     pub fn session(&self, client: u64) -> Session<'_> {
         Session { caller: &self.caller, recorder: &self.recorder, client }
     }
 
-    /// Schedules `count` triggers of `topic`, all due at `due_ms`, ids `{topic}-0` and so on; records every call.
-    ///
-    /// # Panics
-    ///
-    /// If one is refused.
+    /// Schedules `count` triggers with the ids `{topic}-0`, `{topic}-1` and so on, all due at `due_ms`, and records
+    /// every call. Panics if one is rejected.
     pub async fn schedule(&self, topic: &str, count: u64, due_ms: i64) {
         let calls = stream::iter(0..count).map(|number| async move {
             let request = record::request(format!("{topic}-{number}"), topic, due_ms);
@@ -86,11 +83,7 @@ impl Scene {
         }
     }
 
-    /// Starts an executor of one topic.
-    ///
-    /// # Errors
-    ///
-    /// When it does not reach every leader.
+    /// Starts an executor for one topic. Fails if the executor cannot reach every leader.
     pub async fn worker(
         &self,
         name: &str,
@@ -100,7 +93,7 @@ impl Scene {
         Worker::start(self.setup(name, topic, Arc::new(act))).await
     }
 
-    /// The set-up of an executor of one topic that tells the recorder.
+    /// Returns the settings of an executor for one topic that reports to the recorder.
     #[must_use]
     pub fn setup(&self, name: &str, topic: &str, script: Script) -> Setup {
         Setup {
@@ -114,11 +107,7 @@ impl Scene {
         }
     }
 
-    /// Waits until the history says so.
-    ///
-    /// # Errors
-    ///
-    /// When it does not within `within`.
+    /// Waits until the history satisfies `met`. Fails after `within`.
     pub async fn until(&self, what: &str, within: Duration, met: impl Fn(&History) -> bool) -> Result<()> {
         let met = &met;
         wait::until(what, within, || async move {
@@ -128,20 +117,16 @@ impl Scene {
         .await
     }
 
-    /// Waits until everything scheduled has been completed, as executors were told.
-    ///
-    /// # Errors
-    ///
-    /// When it has not within [`PATIENCE`].
+    /// Waits until executors have received a confirmed completion for every scheduled trigger. Fails after
+    /// [`PATIENCE`].
     pub async fn finished(&self) -> Result<()> {
         self.until("completion of everything", PATIENCE, |history| record::unfinished(history) == 0).await
     }
 
-    /// Reads everything at the end and runs every checker.
+    /// Reads the final state of every trigger and runs all checkers.
     ///
-    /// # Panics
-    ///
-    /// If a promise was broken, or a read gets no answer. The history is kept in a file, which the message names.
+    /// Panics if a read gets no response or a guarantee was violated. For a violation, the history is saved to a file
+    /// that the panic message names.
     pub async fn verdict(&self, allowed: &Allowed) -> Verdict {
         record::final_reads(&self.caller, &self.recorder)
             .await
@@ -157,7 +142,7 @@ impl Scene {
     }
 }
 
-/// A due time so long from now.
+/// Returns the Unix time in milliseconds that is `delay_ms` from now.
 #[must_use]
 pub fn in_ms(delay_ms: i64) -> i64 {
     clock::now_ms() + delay_ms

@@ -1,14 +1,14 @@
-//! The canary, where it matters: a node that lives, answers and fires nothing.
+//! Canaries detect a node that runs and responds but fires nothing.
 
 use e2e::{PATIENCE, Scene};
 use harness::cluster::Options;
 use harness::wait;
 
-/// Without a majority nothing fires, though the node that is left lives and answers: its canaries say so, of partitions it
-/// leads and of those others led. When the others go on they are well again.
+/// Without a majority nothing fires, although the remaining node still responds. It reports overdue canaries both for
+/// its own partitions and for those that other nodes led. The canaries recover when the other nodes resume.
 ///
-/// Turns red when a leader resets the age of its canary without one coming through, or when what another leader told last
-/// does not grow old.
+/// Fails if a leader resets the canary age although no canary completed, or if the age that another leader last
+/// reported stops growing.
 #[tokio::test]
 async fn the_node_that_is_left_without_a_majority_says_that_nothing_fires() {
     let mut scene = Scene::with(Options::default().with("canary.interval", "\"1s\"")).await.unwrap();

@@ -7,14 +7,14 @@ use e2e::Scene;
 use serde_json::Value;
 use tokio::process::Command;
 
-/// What a command came to.
+/// The exit code and output of a command.
 pub struct Said {
     pub code: i32,
     pub out: String,
     pub error: String,
 }
 
-/// Runs a command to its end; one that hangs is a failure.
+/// Runs a command to completion. Panics if it hangs.
 pub async fn bosingak(scene: &Scene, arguments: &[&str]) -> Said {
     let binary = harness::binary::find("bosingak").unwrap();
     let running = Command::new(binary)
@@ -34,16 +34,16 @@ pub async fn bosingak(scene: &Scene, arguments: &[&str]) -> Said {
     }
 }
 
-/// The JSON document a command prints.
+/// Runs a command that must succeed, and returns the JSON document that it prints.
 pub async fn json(scene: &Scene, arguments: &[&str]) -> Value {
     let said = bosingak(scene, &[arguments, &["-o", "json"]].concat()).await;
     assert_eq!(said.code, 0, "{arguments:?}: {}{}", said.out, said.error);
     serde_json::from_str(&said.out).unwrap_or_else(|error| panic!("{arguments:?}: {error}: {}", said.out))
 }
 
-/// Every noun answers, for people and as JSON that parses; one trigger goes through its whole life by command line.
+/// Takes one trigger through its whole life cycle with the CLI, and checks the output of the main command groups.
 ///
-/// Red when a command prints a remark to standard output, where programs read JSON.
+/// Fails if a command prints a remark to standard output, where programs expect JSON.
 #[tokio::test]
 async fn the_command_line_does_a_whole_life() {
     let scene = Scene::three().await.unwrap();
@@ -90,9 +90,7 @@ async fn the_command_line_does_a_whole_life() {
     assert!(table.out.starts_with("ID"), "{}", table.out);
 }
 
-/// Failures have the exit codes that scripts branch on, and nothing of them is on standard output.
-///
-/// Red when every failure exits with 1.
+/// Scripts branch on these exit codes. A failing command prints nothing to standard output.
 #[tokio::test]
 async fn failures_have_their_exit_codes() {
     let scene = Scene::with(harness::cluster::Options { nodes: 1, ..Default::default() }).await.unwrap();

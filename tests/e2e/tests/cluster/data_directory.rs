@@ -4,10 +4,10 @@ use e2e::PATIENCE;
 use harness::cluster::{Cluster, Options};
 use harness::wait;
 
-/// A data directory of another cluster, of another node, made for another number of partitions, or by a newer version is
-/// refused with one clear message, and left as it was.
+/// A node rejects a data directory of another cluster, node, partition count or newer format. It prints one clear
+/// message and leaves the directory unchanged.
 ///
-/// Red when the identity file is not compared at start.
+/// Fails if the identity file is not checked at startup.
 #[tokio::test]
 async fn a_data_directory_of_somebody_else_is_refused() {
     let options = Options { nodes: 1, ..Options::default() };

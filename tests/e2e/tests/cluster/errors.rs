@@ -1,4 +1,4 @@
-//! Bad input is refused with the field's name, and never takes a node down.
+//! Invalid input is rejected with the name of the field, and never crashes a node.
 
 use e2e::{Scene, in_ms};
 use harness::call::Problem;
@@ -34,10 +34,7 @@ fn local(date_time: &str, time_zone: &str) -> Option<v1::When> {
     })
 }
 
-/// Due too far, payload too large, unknown zone, skipped or doubled local time under REJECT, illegal id and the rest:
-/// INVALID_ARGUMENT, naming the field.
-///
-/// Red when one check of `validate` is left out.
+/// Each invalid field gives INVALID_ARGUMENT with the name of the field. Fails if a check in `validate` is removed.
 #[tokio::test]
 async fn bad_fields_are_named() {
     let scene = Scene::with(Options { nodes: 1, ..Options::default() }).await.unwrap();
@@ -60,7 +57,7 @@ async fn bad_fields_are_named() {
         ("when", v1::ScheduleRequest { when: Some(record::at(in_ms(11 * YEAR_MS))), ..good() }),
         ("when", v1::ScheduleRequest { when: local("2027-02-14T00:00", "Asia/Nowhere"), ..good() }),
         ("when", v1::ScheduleRequest { when: local("2027-02-30T00:00", "Asia/Seoul"), ..good() }),
-        // Skipped, and doubled.
+        // Daylight saving time skips the first of these local times and repeats the second.
         ("when", v1::ScheduleRequest { when: local("2027-03-28T02:30", "Europe/Berlin"), ..good() }),
         ("when", v1::ScheduleRequest { when: local("2027-10-31T02:30", "Europe/Berlin"), ..good() }),
         ("priority", v1::ScheduleRequest { priority: 77, ..good() }),
@@ -89,14 +86,14 @@ async fn bad_fields_are_named() {
         let beyond = problem.reason == "BEYOND_HORIZON";
         assert!(named || beyond && problem.message.contains("when"), "{field}: {problem} names {:?}", problem.fields);
     }
-    // Nothing of that broke anything.
+    // The node still works.
     scene.session(1).schedule(good()).await.unwrap();
 }
 
-/// Illegal transitions: FAILED_PRECONDITION; unknown ids NOT_FOUND; another version ABORTED; the answer of a batch is
-/// per item.
+/// An illegal state change gives FAILED_PRECONDITION, an unknown id NOT_FOUND, and a wrong generation ABORTED. A batch
+/// has one result per item.
 ///
-/// Red when an expected generation is compared only if the trigger is of another caller.
+/// Fails if the expected generation is checked only for triggers of other callers.
 #[tokio::test]
 async fn refusals_have_their_codes() {
     let scene = Scene::with(Options { nodes: 1, ..Options::default() }).await.unwrap();
@@ -140,7 +137,7 @@ async fn refusals_have_their_codes() {
         results.iter().map(|one| matches!(one.result, Some(v1::batch_schedule_result::Result::Ok(_)))).collect();
     assert_eq!(is_ok, [true, false, true]);
 
-    // A token nobody made, and a request that is none.
+    // An invalid page token, and an invalid request id.
     let list = v1::ListRequest { namespace: "default".into(), page_token: "nonsense".into(), ..Default::default() };
     let problem = Problem::from(caller::scheduler(channel.clone()).list(list).await.unwrap_err());
     assert_eq!(problem.code, Code::InvalidArgument, "{problem}");
@@ -154,10 +151,11 @@ async fn refusals_have_their_codes() {
     assert_eq!((problem.code, problem.fields), (Code::InvalidArgument, vec!["request_id".to_owned()]));
 }
 
-/// A watch goes on from a cursor of a process that was killed, as long as what changed since is kept; then it cannot:
-/// OUT_OF_RANGE.
+/// A watch resumes from a cursor that a killed process issued, as long as the later changes are retained. After that it
+/// fails with OUT_OF_RANGE.
 ///
-/// Red when changes are kept only while somebody watches, or when one that is no longer kept is passed over.
+/// Fails if changes are retained only while a client watches, or if a change that is no longer retained is silently
+/// skipped.
 #[tokio::test]
 async fn a_stale_cursor_is_out_of_range() {
     let mut scene = Scene::with(Options { nodes: 1, partitions: 1, ..Options::default() }).await.unwrap();

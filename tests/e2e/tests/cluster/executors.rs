@@ -8,12 +8,12 @@ use harness::worker::Act;
 use harness::{caller, clock, record, route, wait};
 use proto::v1;
 
-/// Short leases, so that deaths are noticed in the time of a test.
+/// Sets a short lease, so that the cluster quickly notices a dead executor.
 pub async fn short_leases(scene: &Scene, topic: &str, max_attempts: u32) {
     leases(scene, topic, Duration::from_secs(1), max_attempts).await;
 }
 
-/// Gives the triggers of a topic so long a lease, and so many attempts.
+/// Sets the lease and the maximum number of attempts of a topic.
 pub async fn leases(scene: &Scene, topic: &str, lease: Duration, max_attempts: u32) {
     let request = v1::UpdateTopicRequest {
         namespace: "default".into(),
@@ -40,16 +40,14 @@ pub async fn leases(scene: &Scene, topic: &str, lease: Duration, max_attempts: u
         .unwrap();
 }
 
-/// A trigger whose executor dies every time reaches the dead letters, across a failover, and delays nobody else.
-///
-/// Red when a lease that ran out is not logged as an attempt: the next leader would count from one again.
+/// Fails if an expired lease is not logged as an attempt. The next leader would then count from one again.
 #[tokio::test]
 async fn trigger_whose_executor_dies_every_time_reaches_the_dead_letters_across_a_failover() {
     let mut scene = Scene::three().await.unwrap();
     short_leases(&scene, "poison", 3).await;
     scene.session(1).schedule(record::request("poison-0", "poison", in_ms(0))).await.unwrap();
     for attempt in 1..=3u32 {
-        // Started anew for every attempt, and gone as soon as it has the trigger.
+        // Each attempt gets a new executor, which dies as soon as it has the trigger.
         let victim = scene.worker(&format!("victim-{attempt}"), "poison", |_| Act::Hold).await.unwrap();
         scene
             .until("delivery of the next attempt", PATIENCE, |history| {
@@ -77,9 +75,9 @@ async fn trigger_whose_executor_dies_every_time_reaches_the_dead_letters_across_
     scene.verdict(&Allowed::default()).await;
 }
 
-/// An executor without a stream polls and completes by single calls, at any node.
+/// An executor without a stream polls and completes with unary calls, at any node.
 ///
-/// Red when Poll hands out without a lease: the second poll would get the same triggers.
+/// Fails if `Poll` delivers without a lease. The second poll would then get the same triggers.
 #[tokio::test]
 async fn polling_and_completing_by_single_calls() {
     let scene = Scene::three().await.unwrap();

@@ -1,4 +1,4 @@
-//! Leaders that die or are stopped.
+//! Failover after a leader is killed or suspended.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,15 +12,15 @@ use harness::worker::Act;
 use harness::{record, wait};
 use proto::v1;
 
-/// The leader is killed in the middle of a burst: nothing is lost, nothing completes twice.
+/// No trigger is lost, and none completes twice.
 ///
-/// Red when completions are answered before their entry is committed, or when a new leader starts its cursors at the
+/// Fails if a completion is acknowledged before its entry is committed, or if a new leader starts its cursors at the
 /// watermark instead of the floor.
 #[tokio::test]
 async fn leader_killed_in_the_middle_of_a_burst() {
     let mut scene = Scene::three().await.unwrap();
     let killed = Arc::new(AtomicBool::new(false));
-    // One in forty waits for the kill, so that the burst cannot be over before it.
+    // Some triggers are held until the kill, so that the burst cannot end before it.
     let act = |killed: Arc<AtomicBool>| {
         move |delivery: &v1::Delivery| {
             let waits = delivery.id.ends_with("00") || delivery.id.ends_with("40") || delivery.id.ends_with("80");
@@ -47,10 +47,9 @@ async fn leader_killed_in_the_middle_of_a_burst() {
     assert!(verdict.checked.deliveries >= 4_000);
 }
 
-/// Nodes are killed at random, one at a time, while callers schedule, move, cancel and read; everything they were told
-/// still fits.
+/// Kills nodes one at a time while callers schedule, reschedule, cancel and read. All responses must stay consistent.
 ///
-/// Red when an append is acknowledged before its sync.
+/// Fails if an append is acknowledged before it is synced.
 #[tokio::test]
 async fn random_nodes_killed_under_load() {
     const KILLS: u64 = 6;
@@ -81,11 +80,11 @@ async fn random_nodes_killed_under_load() {
     }));
     let kills = async {
         for kill in 0..KILLS {
-            // Leaders and followers, at whatever they are doing.
+            // The node may be a leader or a follower, in the middle of any operation.
             let node = 1 + (kill * 7 + 3) % 3;
             let before = recorder.look(|history| history.operations.len());
             scene.cluster.kill(node).unwrap();
-            // The other two go on.
+            // The other two nodes keep serving.
             wait::until("operations without the node", PATIENCE, || async {
                 let now = recorder.look(|history| history.operations.len());
                 if now > before + 60 { Ok(()) } else { Err(now) }
@@ -112,9 +111,9 @@ async fn random_nodes_killed_under_load() {
     scene.verdict(&Allowed::default()).await;
 }
 
-/// An old leader that was stopped and goes on delivers nothing: others have taken over meanwhile.
+/// A suspended leader that resumes delivers nothing, because another node has taken over.
 ///
-/// Red when the dispatcher sends without asking whether its lease is still acknowledged by a majority.
+/// Fails if the dispatcher sends without checking that a majority still acknowledges its lease.
 #[tokio::test]
 async fn old_leader_after_sigstop_delivers_nothing() {
     let mut scene = Scene::with(Options { partitions: 1, ..Options::default() }).await.unwrap();
@@ -122,12 +121,12 @@ async fn old_leader_after_sigstop_delivers_nothing() {
     scene.schedule("fenced", 300, in_ms(2_000)).await;
     let old = scene.cluster.busiest_leader().await.unwrap();
     let old_term = scene.cluster.status(old).await.unwrap().partitions[0].term;
-    // It knows what is due, and has a stream to hand it out on.
+    // The leader knows the due triggers, and has an open stream to deliver them on.
     scene.cluster.pause(old).unwrap();
     scene.finished().await.unwrap();
     let resumed_us = harness::clock::now_us();
     scene.cluster.resume(old).unwrap();
-    // It works with the others again: by then it has had its chance.
+    // Wait until the old leader follows again. Any stale delivery would have happened by then.
     scene.schedule("fenced-after", 1, in_ms(60_000)).await;
     let cluster = &scene.cluster;
     wait::until("old leader that follows", PATIENCE, || async move {
@@ -150,14 +149,14 @@ async fn old_leader_after_sigstop_delivers_nothing() {
     scene.verdict(&Allowed::default()).await;
 }
 
-/// A new leader adopts the leases executors still hold: what is being worked on is not delivered again, what was in
-/// the hands of an executor that is gone is.
+/// A new leader adopts the leases that executors still hold. It redelivers only the triggers of an executor that is
+/// gone.
 ///
-/// Red when the hello's `held` is ignored by the dispatcher.
+/// Fails if the dispatcher ignores `held` in the hello message.
 #[tokio::test]
 async fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
     let mut scene = Scene::three().await.unwrap();
-    // Short enough to wait for, long enough for an executor on a busy machine to renew it.
+    // The lease is short enough to wait for, and long enough for an executor on a busy machine to renew.
     crate::executors::leases(&scene, "slow", Duration::from_secs(8), 100).await;
     let mine = scene.worker("e1", "slow", |_| Act::Hold).await.unwrap();
     let lost = scene.worker("e2", "slow", |_| Act::Hold).await.unwrap();
@@ -185,7 +184,8 @@ async fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
     let moved = |id: &String| ours.contains(&harness::route::partition("default", id, 4));
     drop(lost);
     scene.cluster.kill(leader).unwrap();
-    // Whatever the dead executor held at the dead leader comes again; by then so would the rest.
+    // Wait for the redelivery of the triggers that the dead executor got from the dead leader. Any wrong redelivery
+    // would have happened by then.
     let expected: Vec<String> = orphaned.iter().filter(|id| moved(id)).cloned().collect();
     scene
         .until("redelivery of what the dead executor held", Duration::from_secs(60), |history| {
@@ -205,7 +205,7 @@ async fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
         mine.finish(id, Act::Succeed);
     }
     let finish = || {
-        // What comes only now, after its lease at a living leader ran out, is finished as well.
+        // Also finish the triggers that arrive only now, after their lease expired at a surviving leader.
         orphaned.iter().for_each(|id| mine.finish(id, Act::Succeed));
     };
     wait::until("completion of everything", Duration::from_secs(60), || async {

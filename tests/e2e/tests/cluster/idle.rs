@@ -1,4 +1,4 @@
-//! An idle cluster writes nothing but canaries, which these tests leave out.
+//! An idle cluster writes only canaries, which this test turns off.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,9 +8,9 @@ use e2e::{PATIENCE, Scene, in_ms};
 use harness::cluster::Options;
 use harness::worker::Act;
 
-/// With triggers waiting and nothing due, no log is written: no entry, no byte.
+/// While triggers are scheduled but none is due, the log grows by no entry and no byte.
 ///
-/// Red when the leader proposes on every beat instead of at the next due time.
+/// Fails if the leader proposes on every tick instead of at the next due time.
 #[tokio::test]
 async fn an_idle_cluster_writes_no_log() {
     let mut scene = Scene::with(Options::default().with("canary.interval", "\"0ms\"")).await.unwrap();
@@ -18,9 +18,9 @@ async fn an_idle_cluster_writes_no_log() {
     scene.schedule("idle", 50, in_ms(100)).await;
     scene.finished().await.unwrap();
     scene.schedule("waiting", 50, in_ms(3_600_000)).await;
-    // Everything said is applied everywhere, and marks behind it have been written.
+    // Wait until all nodes have applied every command and have written the marks that follow it.
     let first = wait_until_quiet(&mut scene).await;
-    // The only test that waits for time: what must not happen has no other sign.
+    // This test has to sleep, because no event shows that nothing was written.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let second = written(&mut scene).await;
     assert_eq!(first, second, "an idle cluster wrote to its log");

@@ -1,4 +1,4 @@
-//! Why triggers are late when a leader dies.
+//! The reported cause of lateness when a leader dies.
 
 use e2e::{PATIENCE, Scene, in_ms};
 use futures::future::join_all;
@@ -7,10 +7,11 @@ use harness::worker::Act;
 use harness::{caller, record};
 use proto::admin::v1::{LateCause, ListLateRequest};
 
-/// Triggers fall due all the time, and the leader is killed: those that were due while nobody led say so, whichever node is
-/// asked, and the dead node is named as one that did not answer.
+/// Kills the leader while triggers keep becoming due. Every node reports `NoLeader` as the cause for those that were
+/// due during the election, and lists the dead node as missing.
 ///
-/// Turns red when the time without a leader counts as the log's or the queue's, or when only the node that is asked answers.
+/// Fails if the time without a leader is attributed to consensus or to the dispatch queue, or if the response covers
+/// only the node that was called.
 #[tokio::test]
 async fn what_was_due_while_nobody_led_says_so() {
     let options = Options { partitions: 1, ..Options::default() }.with("late.bound", "\"200ms\"");
@@ -35,7 +36,7 @@ async fn what_was_due_while_nobody_led_says_so() {
         let answer = caller::cluster(channel).list_late(request).await.unwrap().into_inner();
         assert_eq!(answer.missing, [leader]);
         let due_without = answer.triggers.iter().filter(|late| late.cause() == LateCause::NoLeader).count();
-        // Nobody leads for at least 700 ms, and what is due in the first 500 of them is late by more than 200.
+        // There is no leader for at least 700 ms, so triggers due in the first 500 ms are more than 200 ms late.
         assert!(due_without >= 25, "{due_without} of {:?}", answer.triggers);
         assert!(answer.triggers.iter().all(|late| late.node != leader && late.topic == "late"));
         let moments: Vec<_> = answer.triggers.iter().map(|late| late.until.map(|at| (at.seconds, at.nanos))).collect();

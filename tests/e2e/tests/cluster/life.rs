@@ -1,4 +1,4 @@
-//! Schedule, fire, deliver, complete.
+//! The life cycle of a trigger: schedule, fire, deliver, complete.
 
 use checkers::Options as Allowed;
 use checkers::convert;
@@ -9,15 +9,14 @@ use harness::record;
 use harness::worker::Act;
 use proto::v1;
 
-/// Three processes: whatever is scheduled through any node fires, is delivered once, completes, and every node shows
-/// the same receipt.
+/// A trigger scheduled through any node fires, is delivered once and completes. Every node shows the same receipt.
 ///
-/// Red when `dispatch` starts at the wrong end of a lane (`floor` not below the first row), or when the receipt a
-/// completion returns is not the one rows keep.
+/// Fails if `dispatch` starts at the wrong end of a lane (`floor` is not below the first row), or if a completion
+/// returns another receipt than the stored one.
 #[tokio::test]
 async fn what_is_scheduled_anywhere_fires_and_completes_once() {
     let scene = Scene::three().await.unwrap();
-    // What an executor gets is what was scheduled.
+    // The executor checks that it receives the scheduled payload and labels.
     let act = |delivery: &v1::Delivery| match delivery.payload == vec![7; 200] && delivery.labels["colour"] == "red" {
         true => Act::Succeed,
         false => Act::Fail,
@@ -35,14 +34,14 @@ async fn what_is_scheduled_anywhere_fires_and_completes_once() {
         let answer = session.schedule(request).await.unwrap();
         let receipt = answer.receipt.unwrap();
         assert_eq!(receipt.partition, harness::route::partition("default", &answer.id, 4), "{}", answer.id);
-        // On a slow machine the moment has passed, and the trigger is due when it arrives.
+        // On a slow machine the due time has already passed, so the trigger is due on arrival.
         assert!((due_ms..=due_ms.max(in_ms(0))).contains(&convert::millis(answer.due.as_ref())));
     }
     scene.finished().await.unwrap();
     let verdict = scene.verdict(&Allowed::default()).await;
     assert_eq!((verdict.checked.completions, verdict.checked.deliveries), (30, 30));
 
-    // Whoever is asked.
+    // Every node returns the same receipt.
     let history = scene.recorder.history();
     for (trigger, read) in &history.final_reads {
         assert_eq!(read.state, State::Completed, "{trigger}");
@@ -54,10 +53,10 @@ async fn what_is_scheduled_anywhere_fires_and_completes_once() {
     }
 }
 
-/// The same request again is answered like the first, also after the trigger has fired; another content is refused.
+/// A duplicate request gets the first response, even after the trigger has fired. The same id with other content is
+/// rejected.
 ///
-/// Red when the fingerprint is left out of the comparison, or made of the resolved due time instead of the request as
-/// sent.
+/// Fails if the fingerprint is not compared, or is computed from the resolved due time instead of the request as sent.
 #[tokio::test]
 async fn an_id_is_an_idempotency_key() {
     let scene = Scene::three().await.unwrap();
@@ -81,14 +80,14 @@ async fn an_id_is_an_idempotency_key() {
     scene.verdict(&Allowed::default()).await;
 }
 
-/// Due in the past fires at once, and says what was asked for.
+/// A trigger due in the past fires immediately, and keeps the requested time in `requested_due`.
 ///
-/// Red when a due time behind the watermark keeps its place there: the lane's cursor has passed it.
+/// Fails if such a trigger is stored at its requested position, which the lane's cursor has already passed.
 #[tokio::test]
 async fn due_in_the_past_fires_at_once() {
     let scene = Scene::three().await.unwrap();
     let _worker = scene.worker("e1", "past", |_| Act::Succeed).await.unwrap();
-    // Others move the watermark on first.
+    // Other triggers advance the watermark first.
     scene.schedule("past", 20, in_ms(100)).await;
     scene.finished().await.unwrap();
     let asked_ms = in_ms(-3_600_000);
@@ -97,7 +96,7 @@ async fn due_in_the_past_fires_at_once() {
         scene.session(1).schedule(request).await.unwrap();
     }
     scene.finished().await.unwrap();
-    // Nobody works on these, so that all of them can be read.
+    // This topic has no executor yet, so the triggers can be read in the FIRED state.
     for number in 0..8 {
         let id = format!("asked-{number}");
         let request = record::request(&id, "unserved", asked_ms);
@@ -112,10 +111,10 @@ async fn due_in_the_past_fires_at_once() {
     scene.verdict(&Allowed::default()).await;
 }
 
-/// Failures: one that may be retried comes back after its back-off with the next attempt, one for good goes to the
-/// dead letters, from where it can be requeued as a new generation, or dropped.
+/// After a retryable failure, a trigger is delivered again when its backoff ends. After a permanent failure it becomes
+/// a dead letter, which can be requeued as a new generation or dropped.
 ///
-/// Red when requeueing keeps the generation: the old attempt's late report would complete it.
+/// Fails if a requeue keeps the generation. A late outcome of the old attempt would then complete the trigger.
 #[tokio::test]
 async fn failures_are_retried_then_dead_and_can_be_requeued() {
     let scene = Scene::three().await.unwrap();
@@ -182,7 +181,7 @@ async fn failures_are_retried_then_dead_and_can_be_requeued() {
     scene.verdict(&Allowed::default()).await;
 }
 
-/// All pages of the dead letters; a page may be empty and have a next one.
+/// Reads all pages of the dead letters. An empty page may still have a next page.
 async fn dead_letters(scene: &Scene) -> Vec<v1::Trigger> {
     let mut all = Vec::new();
     let mut request = v1::ListDeadLettersRequest { namespace: "default".into(), ..Default::default() };

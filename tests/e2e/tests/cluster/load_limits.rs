@@ -1,4 +1,4 @@
-//! Too much load, and too little disk.
+//! Overload and low disk space.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use harness::{caller, record, wait};
 use proto::v1;
 use tonic::Code;
 
-/// Overload is refused early with RESOURCE_EXHAUSTED and when to come back; nothing acknowledged is lost, and the node
-/// serves as before once the load is gone.
+/// Excess load is rejected early with RESOURCE_EXHAUSTED and a retry delay. No acknowledged trigger is lost, and the
+/// node serves normally afterwards.
 ///
-/// Red when the proposer's queue is not bounded by bytes.
+/// Fails if the proposer's queue has no limit in bytes.
 #[tokio::test]
 async fn overload_is_refused_with_a_retry_hint() {
     let options = Options { nodes: 1, partitions: 1, ..Options::default() }
@@ -59,16 +59,17 @@ async fn overload_is_refused_with_a_retry_hint() {
     scene.session(1).schedule(record::request("after", "over", in_ms(3_600_000))).await.unwrap();
 }
 
-/// Below the mark of free space writes are refused with DISK_LOW and reads go on; with room again, writes go on.
+/// Below `storage.free_space_min`, writes are rejected with DISK_LOW and reads still work. Writes resume when there is
+/// enough space.
 ///
-/// Red when the proposer does not ask for the free space.
+/// Fails if the proposer does not check the free space.
 #[tokio::test]
 async fn a_full_disk_refuses_writes_and_serves_reads() {
     let options = Options { nodes: 1, ..Options::default() };
     let mut scene = Scene::with(options).await.unwrap();
     scene.schedule("room", 5, in_ms(3_600_000)).await;
     scene.cluster.kill(1).unwrap();
-    // More than the disk of a test machine has.
+    // This is more than the disk of a test machine has.
     let config = scene.cluster.config(1, scene.cluster.members()) + "[storage]\nfree_space_min = \"1024GiB\"\n";
     let too_much = scene.cluster.spawn_with(1, &config).unwrap();
     scene.cluster.answering(1).await.unwrap();
@@ -80,7 +81,7 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
     let problem = wait::until("refusal for want of room", PATIENCE, || async move {
         let request = record::request("more", "room", in_ms(3_600_000));
         match caller::scheduler(channel.clone()).schedule(request).await {
-            // Not elected yet.
+            // The node has not been elected yet.
             Err(status) if status.code() == Code::Unavailable => Err(status.to_string()),
             answer => Ok(Problem::from(answer.expect_err("a write below the mark"))),
         }

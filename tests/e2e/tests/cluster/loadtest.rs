@@ -1,4 +1,4 @@
-//! The load generator as a program: its reports, its exit codes, and what it leaves behind.
+//! The program `bosingak-loadtest`: its reports, exit codes and cleanup.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,18 +10,18 @@ use harness::wait;
 use serde_json::Value;
 use tokio::process::Command;
 
-/// On a disk: the load generator refuses to measure in memory.
+/// A directory on a real disk. The load generator refuses to run on an in-memory file system.
 const DISK: &str = env!("CARGO_TARGET_TMPDIR");
 
-/// Nothing here takes as long, on whatever machine.
+/// A timeout that is long enough for any machine.
 const WITHIN: Duration = Duration::from_secs(120);
 
-/// A run with its arguments, to its end.
+/// Runs the load generator to completion.
 async fn loadtest(arguments: &[&str]) -> Output {
     let running = Command::new(harness::binary::find("bosingak-loadtest").unwrap())
         .args(arguments)
         .args(["--dir", DISK])
-        // The server that was built with this test, not one built by the run.
+        // Use the server that was built with this test. Otherwise the run would build its own.
         .env(harness::binary::BINARIES, harness::binary::directory().unwrap())
         .stdin(Stdio::null())
         .kill_on_drop(true)
@@ -29,7 +29,7 @@ async fn loadtest(arguments: &[&str]) -> Output {
     tokio::time::timeout(WITHIN, running).await.unwrap_or_else(|_| panic!("{arguments:?} hangs")).unwrap()
 }
 
-/// The report of a run whose verdict is good.
+/// Runs a scenario that must pass, and returns its report.
 async fn good(arguments: &[&str]) -> Value {
     let place = tempfile::tempdir().unwrap();
     let file = place.path().join("report.json");
@@ -68,19 +68,19 @@ fn number(report: &Value, field: &str) -> u64 {
     report[field].as_u64().unwrap_or_else(|| panic!("{field} in {report}"))
 }
 
-/// Turns red when a cancelled hold fires, or a hold neither fires nor is cancelled.
+/// Fails if a cancelled hold fires, or if a hold neither fires nor is cancelled.
 #[tokio::test]
 async fn churn_is_good_on_one_node() {
     let report = good(&["churn", "--spawn", "1", "--seconds", "3", "--rate", "200"]).await;
     assert_eq!((number(&report, "count"), number(&report, "ok")), (600, 600), "{report}");
     let (cancelled, fired) = (number(&report, "cancelled"), number(&report, "fired"));
     assert_eq!(cancelled + fired, 600, "{report}");
-    // 570 are meant to be cancelled in time, 24 to fire; a busy machine may make some cancels late.
+    // The scenario cancels 570 holds in time and lets 24 fire. On a busy machine some cancellations are late.
     assert!(cancelled >= 400 && fired >= 24, "{report}");
     assert_eq!(number(&report, "read_at_the_end"), 600);
 }
 
-/// Turns red when something of a day is lost, or its peaks are not measured apart.
+/// Fails if the simulated day loses a trigger, or if its peaks are not measured separately.
 #[tokio::test]
 async fn mixed_is_good_on_three_nodes() {
     let report = good(&["mixed", "--spawn", "3", "--seconds", "6", "--rate", "40"]).await;
@@ -91,7 +91,7 @@ async fn mixed_is_good_on_three_nodes() {
     }
 }
 
-/// Turns red when a unit of a flash sale is given out twice or not at all, or the provider keeps money for nothing.
+/// Fails if a unit is sold twice or stays unsold, or if the provider keeps money that bought nothing.
 #[tokio::test]
 async fn a_flash_sale_gives_out_exactly_a_hundred_of_each() {
     let report = good(&["flash-sale", "--spawn", "3"]).await;
@@ -108,7 +108,7 @@ async fn a_flash_sale_sells_exactly_its_stock_when_a_tenth_is_rejected() {
     assert_eq!((number(&report, "orders"), number(&report, "rejected_orders")), (400, 44), "{report}");
 }
 
-/// Turns red when a line lets too many in, a seat has two owners, or a killed leader loses an order.
+/// Fails if a line admits too many users, a seat has two owners, or a killed leader loses an order.
 #[tokio::test]
 async fn the_scenarios_of_tickets_are_good() {
     let (opening, churn, failover) = tokio::join!(
@@ -136,7 +136,7 @@ async fn the_scenarios_of_tickets_are_good() {
     assert_eq!(number(&failover, "kills"), 1, "{failover}");
 }
 
-/// Turns red when a soak loses anything, or its report does not set its first third beside its last.
+/// Fails if a soak run loses a trigger, or if its report does not compare the first third with the last.
 #[tokio::test]
 async fn soak_is_good_on_one_node() {
     let report = good(&["soak", "--spawn", "1", "--seconds", "6", "--rate", "100"]).await;
@@ -149,13 +149,14 @@ async fn soak_is_good_on_one_node() {
     assert!(report["lateness_ms_last_third"]["p50"].as_f64().is_some_and(|p50| p50 > 0.0), "{report}");
 }
 
-/// Turns red when a gift is lost or sent twice, or the books differ, from the reservation to the code behind the link.
+/// Follows gifts from the reservation to the code behind the link. Fails if a gift is lost or sent twice, or if the
+/// ledger differs from the provider's.
 #[tokio::test]
 async fn gift_midnight_is_good_on_three_nodes() {
     let report = good(&["gift-midnight", "--spawn", "3", "--count", "300", "--executors", "1"]).await;
     assert_eq!((number(&report, "count"), number(&report, "ok")), (300, 300), "{report}");
     assert_eq!((number(&report, "gift_messages"), number(&report, "reserved")), (300, 300), "{report}");
-    // A hundred of each product: 4,500, 32,000 and 50,000 won.
+    // There are 100 gifts of each product, at 4,500, 32,000 and 50,000 won.
     assert_eq!((number(&report, "won_delivered"), number(&report, "won_held")), (8_650_000, 0), "{report}");
     assert_eq!(number(&report, "won_captured_by_the_provider"), 8_650_000, "{report}");
     assert!(number(&report, "links_opened_and_accepted") >= 200, "{report}");
@@ -163,18 +164,18 @@ async fn gift_midnight_is_good_on_three_nodes() {
     assert!(report["commands_per_gift_sending"].as_f64().is_some_and(|commands| commands > 1.0), "{report}");
 }
 
-/// Turns red when reserving at a peak loses what is sent meanwhile, or a gift for later is sent.
+/// Fails if a peak of reservations loses gifts that are being sent meanwhile, or if a gift is sent early.
 #[tokio::test]
 async fn valentine_is_good_on_one_node() {
     let report = good(&["valentine", "--spawn", "1", "--count", "150", "--seconds", "2", "--executors", "1"]).await;
-    // 500,000 a day, ten times that, for two seconds.
+    // 115 is two seconds at ten times the rate of 500,000 gifts a day.
     assert_eq!(number(&report, "count"), 150 + 115, "{report}");
     assert_eq!((number(&report, "ok"), number(&report, "gift_messages")), (265, 150), "{report}");
     assert!(number(&report, "won_held") > 0 && number(&report, "won_that_differ") == 0, "{report}");
     assert!(report["limit"].is_string() && report["processors"]["nodes"].is_number(), "{report}");
 }
 
-/// Turns red when a wrong usage ends with another code than 2, says more than a line, or starts anything.
+/// Fails if a usage error has another exit code than 2, prints more than one line, or starts anything.
 #[tokio::test]
 async fn what_cannot_be_run_is_refused_in_one_line() {
     for (arguments, named) in [
@@ -196,15 +197,15 @@ async fn what_cannot_be_run_is_refused_in_one_line() {
     }
 }
 
-/// Turns red when a run that is ended by a signal leaves a server, an executor or its directory behind, or ends with
-/// another code; and when one that is killed leaves processes behind.
+/// Fails if SIGINT or SIGTERM gives the wrong exit code or leaves a server, an executor or a directory behind, or if
+/// SIGKILL leaves a process behind.
 #[tokio::test]
 async fn an_interrupted_run_leaves_nothing_behind() {
     for (signal, code) in [(libc::SIGINT, Some(130)), (libc::SIGTERM, Some(143)), (libc::SIGKILL, None)] {
         let place = tempfile::tempdir_in(DISK).unwrap();
         let mut run = start(place.path());
         let pid = run.pid();
-        // Three nodes and two executors, in the middle of the work.
+        // Wait until three nodes and two executors are under load.
         wait::until("five processes at work", WITHIN, || async {
             let log = run_log(place.path());
             let children = children(pid);
@@ -221,7 +222,7 @@ async fn an_interrupted_run_leaves_nothing_behind() {
         .await
         .unwrap();
         assert_eq!(status.code(), code, "{}", run_log(place.path()));
-        // Whoever is killed cannot wait for those it takes with it.
+        // A killed process cannot wait for its children, so they may exit a little later.
         wait::until("end of all it had started", WITHIN, || async {
             let left: Vec<u32> = children.iter().copied().filter(|child| is_there(*child)).collect();
             if left.is_empty() { Ok(()) } else { Err(left) }
@@ -238,7 +239,7 @@ async fn an_interrupted_run_leaves_nothing_behind() {
     }
 }
 
-/// Starts a run that goes on for ten minutes.
+/// Starts a run that lasts ten minutes.
 fn start(place: &Path) -> Process {
     let arguments =
         ["lateness", "--spawn", "3", "--executors", "2", "--seconds", "600", "--dir", place.to_str().unwrap()];
@@ -260,22 +261,22 @@ fn run_log(place: &Path) -> String {
     std::fs::read_to_string(place.join("log")).unwrap_or_default()
 }
 
-/// Processes whose parent is `parent`, as /proc says.
+/// Returns the child processes of `parent`, from /proc.
 fn children(parent: u32) -> BTreeSet<u32> {
     let numbers =
         std::fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     numbers.filter(|child| stat(*child).is_some_and(|(_, of)| of == parent)).collect()
 }
 
-/// Whether a process runs; one that has ended and is not waited for by whoever inherited it does not.
+/// Returns whether a process is running. A zombie does not count.
 fn is_there(pid: u32) -> bool {
     stat(pid).is_some_and(|(state, _)| state != 'Z' && state != 'X')
 }
 
-/// State and parent of a process.
+/// Returns the state and the parent of a process.
 fn stat(pid: u32) -> Option<(char, u32)> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name in brackets may hold spaces.
+    // The name in parentheses may contain spaces.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
     Some((fields.next()?.chars().next()?, fields.next()?.parse().ok()?))
 }

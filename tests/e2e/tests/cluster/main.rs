@@ -1,4 +1,11 @@
-//! End-to-end tests with real processes, by subject.
+//! End-to-end tests of the scheduler and its operation, with real processes.
+//!
+//! - Triggers: `life`, `errors`, `races`, `pause`, `executors`, `series`.
+//! - Faults: `failover`, `restart`, `load_limits`, `data_directory`.
+//! - Monitoring: `health`, `canary`, `late`, `idle`, `top`.
+//! - Operations: `setup`, `membership`, `upgrade`, `migrate`, `reload`, `rerun`, `stop`.
+//! - Clients and tools: `cli`, `output`, `python`, `loadtest`.
+//! - Commands in the docs: `tutorial`, `manual`.
 
 mod canary;
 mod cli;

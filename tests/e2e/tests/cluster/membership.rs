@@ -1,4 +1,4 @@
-//! Nodes that come and go on purpose.
+//! Adding, removing and draining nodes.
 
 use checkers::Options as Allowed;
 use e2e::{PATIENCE, Scene, in_ms};
@@ -7,9 +7,9 @@ use harness::worker::Act;
 use harness::{caller, wait};
 use proto::admin::v1 as admin;
 
-/// A fourth node is added, an old one removed, while triggers fire; the new one holds everything and can lead.
+/// Adds a fourth node and removes an old one while triggers fire. The new node has all data and can lead.
 ///
-/// Red when a learner becomes a voter before it has caught up, or when a removed node still counts for a quorum.
+/// Fails if a learner becomes a voter before it has caught up, or if a removed node still counts for a quorum.
 #[tokio::test]
 async fn a_node_is_added_and_another_removed() {
     let mut scene = Scene::three().await.unwrap();
@@ -29,7 +29,7 @@ async fn a_node_is_added_and_another_removed() {
         .unwrap();
     assert!(added.partitions.iter().all(|partition| partition.voters.contains(&new)), "{added:?}");
     scene.schedule("between", 100, in_ms(3_600_000)).await;
-    // Told to one that stays: what the removed node knows ends with its removal.
+    // Call a node that stays, because a removed node gets no further updates.
     let staying = Caller::new(&[scene.cluster.node(2).endpoint()]).unwrap();
     let removed = staying
         .call(|channel| async move { caller::cluster(channel).remove_node(admin::RemoveNodeRequest { node: 1 }).await })
@@ -37,7 +37,7 @@ async fn a_node_is_added_and_another_removed() {
         .unwrap();
     assert!(removed.partitions.iter().all(|partition| partition.voters == [2, 3, new]), "{removed:?}");
     scene.cluster.kill(1).unwrap();
-    // Two of the three that are left are a quorum, the new one among them.
+    // Two of the three remaining nodes are a quorum, and the new node is one of the two.
     scene.cluster.ready().await.unwrap();
     scene.cluster.kill(2).unwrap();
     let cluster = &scene.cluster;
@@ -54,9 +54,7 @@ async fn a_node_is_added_and_another_removed() {
     scene.verdict(&Allowed::default()).await;
 }
 
-/// A drained node leads nothing, callers notice nothing, and it can be taken back.
-///
-/// Red when draining does not keep the node from being elected again.
+/// A drain causes no failed call, and can be undone. Fails if a drained node can be elected again.
 #[tokio::test]
 async fn a_drained_node_leads_nothing() {
     let mut scene = Scene::three().await.unwrap();
@@ -68,7 +66,7 @@ async fn a_drained_node_leads_nothing() {
     assert!(leaders.values().all(|node| *node != leader), "{leaders:?}");
     scene.schedule("drain", 200, in_ms(200)).await;
     scene.finished().await.unwrap();
-    // Stopped in peace: no failed calls, no lost leases.
+    // Stopping a drained node fails no call and loses no lease.
     scene.cluster.terminate(leader).unwrap();
     scene.schedule("drained", 50, in_ms(3_600_000)).await;
     scene.cluster.spawn(leader).unwrap();

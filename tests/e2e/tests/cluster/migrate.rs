@@ -1,4 +1,4 @@
-//! A cluster without TLS and keys gets both under load, as docs/operations/tls.md says.
+//! Turns on TLS and API keys in a cluster under load, as docs/operations/tls.md describes.
 //!
 //! `./dev upgrade-test` sets `BOSINGAK_RELEASED` to a folder with the programs of a release. The cluster then starts
 //! with those and is upgraded first, while the release's executor keeps working.
@@ -71,7 +71,7 @@ impl Load {
     }
 }
 
-/// Restarts one node after the other with today's build. `options` are those of the command line.
+/// Restarts the nodes one at a time with the current build. `options` are passed to the CLI.
 async fn roll(cluster: &mut Cluster, load: &mut Load, options: &str, settings: &[(&str, &str)]) {
     for id in cluster.ids() {
         cluster.terminate(id).unwrap();
@@ -90,7 +90,7 @@ fn install(cluster: &Cluster, files: &[&str]) {
     }
 }
 
-/// A metric, added up over all nodes.
+/// Returns the sum of a metric over all nodes.
 async fn total(cluster: &Cluster, name: &str) -> u64 {
     let mut pages = String::new();
     for node in cluster.nodes() {
@@ -164,7 +164,7 @@ async fn a_running_cluster_gets_tls_keys_and_new_certificates_without_a_failed_c
         assert!(total(&cluster, name).await > 0, "{name}");
     }
 
-    // The callers move.
+    // Switch the callers to TLS and keys.
     let access = Access::read(root.join("shop/orders.access")).unwrap();
     let mut secure = Load::start(Client::builder().access(access.clone())).await;
     let _executor = shell.executor("--access", root.join("shop/worker.access").to_str().unwrap());

@@ -1,4 +1,4 @@
-//! Programs whose standard output nobody reads any more, as after `| head -1`.
+//! Programs whose standard output is a closed pipe, as after `| head -1`.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use harness::wait;
 use tokio::process::{Child, Command};
 
-/// Nothing here takes as long, on whatever machine.
+/// A timeout that is long enough for any machine.
 const WITHIN: Duration = Duration::from_secs(120);
 
 fn unheard(program: &str, arguments: &[&str]) -> Child {
@@ -21,7 +21,7 @@ fn unheard(program: &str, arguments: &[&str]) -> Child {
         .unwrap()
 }
 
-/// Red when saying where it listens ends a node.
+/// Fails if a node exits because it cannot print its addresses.
 #[tokio::test]
 async fn a_node_that_nobody_listens_to_serves_on() {
     let place = tempfile::tempdir().unwrap();
@@ -38,7 +38,7 @@ async fn a_node_that_nobody_listens_to_serves_on() {
     wait::until("it serves", WITHIN, is_ready).await.unwrap();
 }
 
-/// Red when a measurement is lost, or its verdict, because its table is not read to the end.
+/// Fails if the load generator exits with an error because its output is not read to the end.
 #[tokio::test]
 async fn a_load_run_that_nobody_listens_to_ends_as_usual() {
     let status = tokio::time::timeout(WITHIN, unheard("bosingak-loadtest", &["--help"]).wait()).await.expect("it ends");

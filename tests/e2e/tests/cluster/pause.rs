@@ -1,4 +1,4 @@
-//! Paused topics, and topics nobody works on.
+//! Paused topics, and topics without executors.
 
 use checkers::Options as Allowed;
 use e2e::{Scene, in_ms};
@@ -32,18 +32,18 @@ async fn resume(scene: &Scene, topic: &str) -> v1::Topic {
     answer.topic.unwrap()
 }
 
-/// Paused topic: what falls due stays SCHEDULED and can be cancelled; the rest fires when the topic is resumed.
+/// In a paused topic, a due trigger stays SCHEDULED and can be cancelled. The others fire when the topic is resumed.
 ///
-/// Red when `released` is not consulted by cancel (fired would mean `due <= watermark` alone), or by the dispatcher.
+/// Fails if cancellation or the dispatcher ignores `released`, and treats `due <= watermark` alone as fired.
 #[tokio::test]
 async fn paused_topic_due_triggers_can_still_be_cancelled() {
     let scene = Scene::three().await.unwrap();
     let _worker = scene.worker("e1", "held", |_| Act::Succeed).await.unwrap();
     let _other = scene.worker("e2", "free", |_| Act::Succeed).await.unwrap();
-    // The topic exists once something was scheduled.
+    // The first trigger creates the topic.
     scene.schedule("held", 20, in_ms(800)).await;
     assert!(pause(&scene, "held").await.paused);
-    // Later due, same partitions: when these are done, the held ones would have been.
+    // These are due later in the same partitions. Without the pause, the held triggers would complete before them.
     scene.schedule("free", 20, in_ms(1_000)).await;
     scene
         .until("completion of the other topic", e2e::PATIENCE, |history| {
@@ -74,9 +74,7 @@ async fn paused_topic_due_triggers_can_still_be_cancelled() {
     scene.verdict(&Allowed::default()).await;
 }
 
-/// A topic without executors delays no other.
-///
-/// Red when the dispatcher takes lanes in due order without looking for credit.
+/// Fails if the dispatcher takes lanes in due order without checking for credit.
 #[tokio::test]
 async fn a_topic_without_executors_delays_no_other() {
     let scene = Scene::three().await.unwrap();
@@ -89,7 +87,7 @@ async fn a_topic_without_executors_delays_no_other() {
         .unwrap();
     let waiting = record::get(&scene.caller, "default", "nobody-0").await.unwrap();
     assert_eq!((waiting.state(), waiting.delivered), (v1::TriggerState::Fired, false));
-    // And is served as soon as somebody comes.
+    // The topic is served as soon as an executor connects.
     let _late = scene.worker("e2", "nobody", |_| Act::Succeed).await.unwrap();
     scene.finished().await.unwrap();
     scene.verdict(&Allowed::default()).await;

@@ -1,4 +1,5 @@
-//! The Python client: its wheel in an empty environment, and `clients/python/tests` against one cluster with TLS and keys.
+//! Installs the Python client's wheel in an empty environment, and runs `clients/python/tests` against a cluster with
+//! TLS and API keys.
 
 use std::path::{Path, PathBuf};
 
@@ -8,10 +9,11 @@ use tokio::process::Command;
 
 use crate::setup::{Shell, three};
 
-/// An environment with the tools of `clients/python/requirements-dev.txt` and the folder `wheels`, or `skip`.
+/// The variable that names a Python environment with the tools of `clients/python/requirements-dev.txt` and the folder
+/// `wheels`. The value `skip` skips the test.
 const WHERE: &str = "BOSINGAK_PYTHON";
 
-/// It kills a node, so it runs after all others.
+/// The test module that kills a node, and therefore runs last.
 const LAST: &str = "test_failover";
 
 fn tools() -> Option<PathBuf> {
@@ -32,7 +34,7 @@ async fn succeed(command: &mut Command) {
     assert!(status.success(), "{command:?}: {status}");
 }
 
-/// Builds the wheel, and installs it into a new environment in `dir`. Returns the Python of that.
+/// Builds the wheel and installs it into a new environment in `dir`. Returns that environment's interpreter.
 async fn install(tools: &Path, project: &Path, dir: &Path) -> PathBuf {
     let tool = |line: &str| {
         let mut command = Command::new(tools.join("bin/python"));

@@ -1,4 +1,4 @@
-//! Callers racing with each other and with the firing.
+//! Races between callers, and between a caller and the firing of a trigger.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use futures::future::join_all;
 use harness::worker::Act;
 use harness::{record, wait};
 
-/// Cancel, reschedule and get race with each other and with the due time; what every caller was told fits one order
-/// per trigger, and nothing is both cancelled and delivered.
+/// Cancel, reschedule and get race with each other and with the due time. The responses must be linearizable for each
+/// trigger, and no trigger may be both cancelled and delivered.
 ///
-/// Red when cancel looks at the clock of the node instead of the watermark of its entry, or reads outside the overlay.
+/// Fails if cancellation uses the node's clock instead of the watermark of its entry, or reads outside the overlay.
 #[tokio::test]
 async fn cancel_and_reschedule_race_with_the_due_time() {
     let scene = Scene::three().await.unwrap();
@@ -27,7 +27,7 @@ async fn cancel_and_reschedule_race_with_the_due_time() {
             let id = id.clone();
             async move {
                 let session = scene.session(number * 4 + client);
-                // Around the due time, some before, some after, in every order.
+                // Spread the calls before and after the due time, in every order.
                 let offset_ms = i64::try_from((number * 7 + client * 13) % 40).unwrap() - 25;
                 let left_ms = due_ms + offset_ms - in_ms(0);
                 tokio::time::sleep(Duration::from_millis(u64::try_from(left_ms).unwrap_or(0))).await;
@@ -54,7 +54,7 @@ async fn cancel_and_reschedule_race_with_the_due_time() {
     .unwrap();
     let verdict = scene.verdict(&Allowed::default()).await;
     assert_eq!(verdict.checked.searched, 120);
-    // A race that only one side ever wins is none.
+    // The test proves nothing if the same side wins every race.
     let count =
         |state| scene.recorder.look(|history| history.final_reads.values().filter(|read| read.state == state).count());
     assert!(count(State::Cancelled) > 0 && count(State::Completed) > 0, "all races went one way");

@@ -1,4 +1,4 @@
-//! SIGHUP reloads files, and ends neither a node nor an executor.
+//! SIGHUP makes nodes and executors reload their files, and does not stop them.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Processes killed all at once, and logs with a torn end.
+//! Restarts after all nodes are killed at once, and after a torn write to the log.
 
 use std::io::{Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -7,11 +7,11 @@ use checkers::Options as Allowed;
 use e2e::{PATIENCE, Scene, in_ms};
 use harness::worker::Act;
 
-/// All three nodes are killed at once in the middle of a burst and started again: everything acknowledged is there and
+/// Kills all nodes in the middle of a burst. After the restart, every acknowledged trigger exists and the burst
 /// completes.
 ///
-/// Red when the log is not synced before an append is reported durable, or when state is not rebuilt from the log
-/// above the last flush.
+/// Fails if an append is reported as durable before the log is synced, or if entries after the last flush are not
+/// replayed.
 #[tokio::test]
 async fn all_three_killed_at_once_and_restarted() {
     let mut scene = Scene::three().await.unwrap();
@@ -37,10 +37,10 @@ async fn all_three_killed_at_once_and_restarted() {
     scene.verdict(&Allowed::default()).await;
 }
 
-/// One node after the other is killed and has the end of its newest log record zeroed, as a torn write would leave it;
-/// it starts again and catches up, and nothing a majority acknowledged is lost.
+/// Kills each node in turn and zeroes the end of its newest log record, as a torn write would. The node restarts and
+/// catches up, and nothing that a majority acknowledged is lost.
 ///
-/// Red when replay stops the node at a record cut short, instead of cutting it off.
+/// Fails if replay stops the node at an incomplete record instead of truncating the log there.
 #[tokio::test]
 async fn torn_last_log_record() {
     let mut scene = Scene::three().await.unwrap();
@@ -49,7 +49,7 @@ async fn torn_last_log_record() {
         let topic = format!("torn-{node}");
         scene.schedule(&topic, 200, in_ms(3_600_000)).await;
         scene.cluster.kill(node).unwrap();
-        // The other two acknowledge these, and with them everything before.
+        // The other two nodes acknowledge these triggers, and with them all earlier entries.
         scene.schedule(&format!("{topic}-without"), 40, in_ms(3_600_000)).await;
         tear(&scene.cluster.node(node).data(), torn_bytes);
         scene.cluster.spawn(node).unwrap();
@@ -71,12 +71,12 @@ fn tear(data: &Path, torn_bytes: usize) {
     file.write_all(&vec![0; torn_bytes]).unwrap();
 }
 
-/// Length without the zeros that were allocated ahead.
+/// Returns the length without the preallocated zeros at the end.
 fn written(bytes: &[u8]) -> usize {
     bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1)
 }
 
-/// The segment of the log that was written last; segments are numbered.
+/// Returns the log segment with the highest number, which was written last.
 fn newest_log_file(data: &Path) -> Option<PathBuf> {
     let entries = std::fs::read_dir(data.join("log")).ok()?;
     entries

@@ -1,4 +1,4 @@
-//! Series while a leader dies.
+//! Series during a failover.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use proto::series::v1::{ListSeriesRequest, PutSeriesRequest, Series, Template};
 
 const COUNT: usize = 1_000;
 
-/// Puts daily series whose first occurrence is at this second.
+/// Creates or replaces `COUNT` daily series whose first occurrence is at the Unix time `first_s`.
 async fn put_all(client: &client::Client, first_s: i64) {
     let start = prost_types::Timestamp { seconds: first_s, nanos: 0 }.to_string().replace('Z', "");
     let put = async |number: usize| {
@@ -29,13 +29,13 @@ async fn put_all(client: &client::Client, first_s: i64) {
     stream::iter(0..COUNT).for_each_concurrent(200, &put).await;
 }
 
-/// Red when a new leader does not complete the timers of the old one, or an occurrence is decided twice.
+/// Fails if a new leader does not complete the timers of the old one, or if an occurrence is decided twice.
 #[tokio::test]
 async fn every_series_runs_once_when_a_leader_dies_just_before() {
     let mut scene = Scene::three().await.unwrap();
     let _worker = scene.worker("e1", "nightly", |_| Act::Succeed).await.unwrap();
     let client = client::Client::connect(scene.cluster.endpoints().join(",")).await.unwrap();
-    // The first round tells how much time the second needs on this machine.
+    // The first round measures how long the second one will take on this machine.
     let began = Instant::now();
     put_all(&client, in_ms(3_600_000) / 1_000).await;
     let due_s = in_ms(2 * began.elapsed().as_millis() as i64 + 4_000) / 1_000;

@@ -1,4 +1,4 @@
-//! The first start of a cluster beyond a trial: `bosingak setup`, and what a node requires without it.
+//! The first start of a production cluster: `bosingak setup`, and what a node requires without it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ impl Shell<'_> {
         command
     }
 
-    /// What it printed; an error unless it exits with `code` and prints all `parts`.
+    /// Runs a command and returns its output. Returns an error unless it exits with `code` and prints all `parts`.
     async fn attempt(&self, line: &str, code: i32, parts: &[&str]) -> Result<String, String> {
         let output = tokio::time::timeout(PATIENCE, self.command(line).output()).await.expect(line).unwrap();
         let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -36,12 +36,12 @@ impl Shell<'_> {
         self.attempt(line, code, parts).await.unwrap()
     }
 
-    /// Repeats it until it succeeds and prints all `parts`.
+    /// Repeats a command until it succeeds and prints all `parts`.
     pub async fn until(&self, line: &str, parts: &[&str]) -> String {
         until(&format!("{parts:?}"), PATIENCE, || self.attempt(line, 0, parts)).await.unwrap()
     }
 
-    /// Starts a node, and waits as systemd does.
+    /// Starts a node, and waits for its readiness notification as systemd does.
     pub async fn serve(&self, line: &str) -> Child {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("notify");
@@ -52,7 +52,7 @@ impl Shell<'_> {
         child
     }
 
-    /// Starts an executor that completes the topic `t` at once.
+    /// Starts an executor that immediately completes every trigger of the topic `t`.
     pub fn executor(&self, option: &str, value: &str) -> Process {
         self.executor_from(binary::find("bosingak-executor").unwrap(), option, value)
     }
@@ -71,7 +71,7 @@ impl Shell<'_> {
     }
 }
 
-/// The first of three ports in a row.
+/// Takes three consecutive ports and returns the first.
 pub fn three(ports: &mut Ports) -> u16 {
     [(); 3].map(|()| ports.take().unwrap().port())[0]
 }
@@ -148,7 +148,7 @@ async fn only_a_new_cluster_must_be_open_on_purpose() {
         ];
         format!("bosingakd serve --data {port} --set {}", settings.join(" --set "))
     };
-    // A node that tried to open its port would report that it is taken.
+    // If the node tried to open its port, it would report that the port is in use.
     let taken = std::net::TcpListener::bind(("127.0.0.1", first)).unwrap();
     shell.run(&serve(first), 78, &["tls.mode", "api.keys_file", "bosingak setup"]).await;
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);

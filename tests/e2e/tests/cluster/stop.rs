@@ -1,4 +1,4 @@
-//! An operator stops wrong work by command line: pauses, bulk changes, and what explains them. The cases share a cluster.
+//! An operator stops wrong work with the CLI: pauses, bulk changes and `trigger explain`. The cases share a cluster.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ async fn a_burst_is_paused_and_skipped(scene: &Scene) {
     expect(scene, "cluster status", 0, &["default/burst: 10000 due, and no executor", "executor run --topic burst"])
         .await;
     expect(scene, "trigger explain burst-7", 0, &["has been due since", "no executor is connected"]).await;
-    // It completes 500, then holds what it gets: the pause finds the burst half done on any machine.
+    // The executor completes 500 triggers and holds the rest, so the burst is partly done at the pause on any machine.
     let seen = AtomicU64::new(0);
     let script = Arc::new(
         move |_: &v1::Delivery| if seen.fetch_add(1, Ordering::Relaxed) < 500 { Act::Succeed } else { Act::Hold },
@@ -87,7 +87,7 @@ async fn a_burst_is_paused_and_skipped(scene: &Scene) {
 
     let outstanding = number(&json(scene, "topic pause burst --reason wrong").await["outstanding"]);
     assert!(outstanding > 0);
-    // Without the pause this one would get the rest.
+    // Without the pause, this executor would get the remaining triggers.
     let _idle = scene.worker("e2", "burst", |_| Act::Succeed).await.unwrap();
     expect(scene, "trigger explain burst-9999", 0, &["is paused since", ": wrong", "topic resume burst"]).await;
     let skipped = json(scene, "bulk skip --topic burst --yes").await;
@@ -104,7 +104,7 @@ async fn a_burst_is_paused_and_skipped(scene: &Scene) {
 async fn only_what_was_previewed_is_changed_and_only_once(scene: &mut Scene) {
     let start = in_ms(86_400_000) / 1_000 * 1_000;
     let at = |ms| jiff::Timestamp::from_millisecond(start + ms).unwrap();
-    // The last is at the end of the window, and so outside.
+    // The last trigger is due exactly at the end of the window, which is exclusive.
     schedule(scene, "window", 0..1_001, |number| start + number * 300).await;
     let shift = format!("bulk shift +1m --due-from {} --due-to {}", at(0), at(300_000));
     let preview = json(scene, &format!("{shift} --dry-run")).await;

@@ -1,4 +1,4 @@
-//! `bosingak top` against a real cluster: as data, and on a terminal.
+//! `bosingak top` against a real cluster: its JSON output, and its view on a terminal.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -14,13 +14,13 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::cli::{bosingak, json};
 
-/// Nothing here takes as long, on whatever machine.
+/// A timeout that is long enough for any machine.
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// `top` puts together what every node says, as one document or a line for each interval; with a node down it says which
-/// and shows what the others know.
+/// `top` merges the reports of all nodes, and prints one document or one line per interval. If a node is down, it names
+/// that node and shows the data of the others.
 ///
-/// Red when one node is asked for all, whose figures of partitions it does not lead are those of a follower.
+/// Fails if `top` queries only one node, which has only a follower's view of the partitions that it does not lead.
 #[tokio::test]
 async fn top_asks_every_node() {
     let mut scene = Scene::three().await.unwrap();
@@ -39,7 +39,7 @@ async fn top_asks_every_node() {
     let partitions = snapshot["partitions"].as_array().unwrap();
     assert_eq!(partitions.len(), 4);
     for partition in partitions {
-        // Only a leader says so of itself: whoever asked a single node would see hearsay.
+        // Only a partition's leader reports these states. Querying a single node would give `HEARSAY`.
         assert!(matches!(partition["health"].as_str(), Some("ok" | "LAGGING")), "{snapshot}");
         assert!(partition["leader"].as_u64() > Some(0) && partition["appliedIndex"].as_u64() > Some(0), "{snapshot}");
     }
@@ -48,7 +48,7 @@ async fn top_asks_every_node() {
     let executors = snapshot["executors"].as_array().unwrap();
     assert_eq!(executors[0]["executor"], "top-worker", "{snapshot}");
     assert!(executors[0]["partitions"] == 4 && executors[0]["credit"].as_u64() > Some(0), "{snapshot}");
-    // Whoever is asked for the forecast may be a follower, which is a moment behind.
+    // The forecast may come from a follower, which lags a little.
     wait::until("both in the forecast", WITHIN, || async {
         let snapshot = json(&scene, &["top", "--interval", "200ms"]).await;
         let counts = snapshot["forecast"]["hour"]["counts"].as_array().cloned().unwrap_or_default();
@@ -74,15 +74,15 @@ async fn top_asks_every_node() {
     assert_eq!(snapshot["partitions"].as_array().map(Vec::len), Some(4), "{snapshot}");
 }
 
-/// What happens between two snapshots is in the later one: how much was handed out, how late, and how much completed.
+/// A snapshot covers the interval since the previous one: deliveries, their lateness, and completions.
 ///
-/// Red when counts of a leader are taken for those of an interval, or those of one partition for all.
+/// Fails if a leader's running totals are shown as the counts of an interval, or one partition's counts as the total.
 #[tokio::test]
 async fn top_counts_what_happened_since() {
     let scene = Scene::three().await.unwrap();
     let worker = scene.worker("top-worker", "rate", |_| harness::worker::Act::Succeed).await.unwrap();
     worker.connected(e2e::PATIENCE).await.unwrap();
-    // Before anybody looks.
+    // These triggers complete before `top` starts, and must not be counted.
     scene.schedule("rate", 10, e2e::in_ms(0)).await;
     scene.finished().await.unwrap();
     let mut top = tokio::process::Command::new(harness::binary::find("bosingak").unwrap())
@@ -114,13 +114,13 @@ async fn top_counts_what_happened_since() {
             assert!(snapshot["latenessMs"]["p50"].as_u64() <= snapshot["latenessMs"]["p99"].as_u64(), "{snapshot}");
         }
     }
-    // Intervals are cut to milliseconds, so sums of rates are near.
+    // Intervals are truncated to milliseconds, so a sum computed from rates is approximate.
     assert!(handed_out == 40 && completed < 40.5, "{handed_out} handed out, {completed} completed");
 }
 
-/// The view fills the screen of a terminal, and leaves the terminal as it was: by key, by Ctrl-C, by SIGTERM.
+/// The full-screen view restores the terminal when it ends by `q`, Ctrl-C or SIGTERM.
 ///
-/// Red when the other screen or the raw mode is not left again, or a key is not heard.
+/// Fails if the alternate screen or raw mode stays on, or if a key press is ignored.
 #[tokio::test]
 async fn top_leaves_the_terminal_as_it_was() {
     let scene = Scene::with(harness::cluster::Options { nodes: 1, ..Default::default() }).await.unwrap();
@@ -138,7 +138,7 @@ async fn top_leaves_the_terminal_as_it_was() {
         assert!(terminal.seen().contains(OTHER_SCREEN), "{way}: {:?}", terminal.seen());
         assert_ne!(terminal.mode(), before, "{way}: keys would wait for the end of a line");
         terminal.press(b"?");
-        // A word of the help, in one piece however little of the screen is written anew.
+        // This word of the help is written in one piece, even if only part of the screen is redrawn.
         terminal.shows("HEARSAY").await;
         leave(&mut terminal);
         assert_eq!(terminal.ended().await, code, "{way}");
@@ -147,11 +147,11 @@ async fn top_leaves_the_terminal_as_it_was() {
     }
 }
 
-/// What a program sends to get a screen of its own, and to give it back.
+/// The escape sequences that enter and leave the alternate screen.
 const OTHER_SCREEN: &str = "\x1b[?1049h";
 const FIRST_SCREEN: &str = "\x1b[?1049l";
 
-/// A terminal of 100 by 30, the program on it, and everything that was ever written to it.
+/// A pseudoterminal of 100 columns and 30 rows, the program that runs on it, and all output so far.
 struct Terminal {
     ours: File,
     theirs: OwnedFd,
@@ -213,7 +213,7 @@ impl Terminal {
         String::from_utf8_lossy(&self.seen.lock().unwrap()).into_owned()
     }
 
-    /// Waits until a text was written, whatever moves of the cursor and colours lie around it.
+    /// Waits until the output contains `text`. Escape sequences may surround it.
     async fn shows(&self, text: &str) {
         wait::until(text, WITHIN, || async {
             let seen = self.seen();
@@ -235,7 +235,7 @@ impl Terminal {
         .unwrap_or(-1)
     }
 
-    /// Whether letters are shown as they are typed, and read by the line.
+    /// Returns the terminal flags for echo, line buffering and signal keys.
     fn mode(&self) -> libc::tcflag_t {
         #[expect(unsafe_code, reason = "tcgetattr has no safe form in std; it fills what it is given or fails")]
         let mode = unsafe {

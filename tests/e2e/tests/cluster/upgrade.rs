@@ -1,4 +1,5 @@
-//! Builds of different feature level in one cluster (`scheduler::upgrade`). The newer one does in apply what the older one does not.
+//! Builds of different feature levels in one cluster (`scheduler::upgrade`). The newer build applies entries
+//! differently from the older one.
 
 use checkers::Options as Allowed;
 use e2e::{PATIENCE, Scene, in_ms};
@@ -6,15 +7,15 @@ use harness::worker::Act;
 use harness::{caller, record, wait};
 use proto::admin::v1 as admin;
 
-/// The build of the next level.
+/// The program built for the next feature level.
 const NEXT: &str = "bosingakd-next";
-/// The feature level of today's build, and that of the next.
+/// The feature levels of the current build and of the next one.
 const LEVEL: u32 = 3;
 const LEVEL_NEXT: u32 = LEVEL + 1;
-/// Triggers scheduled at a time.
+/// The number of triggers scheduled in each round.
 const EACH: usize = 50;
 
-/// The level in force in every partition, and what the nodes' builds know, as one node says.
+/// Returns the active level of each partition and the level of each node's build, as `node` reports them.
 async fn levels(scene: &Scene, node: u64) -> Result<(Vec<u32>, Vec<u32>), String> {
     let status = scene.cluster.status(node).await.map_err(|status| status.to_string())?;
     let in_force = status.partitions.iter().map(|partition| partition.feature_level).collect();
@@ -32,7 +33,7 @@ async fn until_levels(scene: &Scene, in_force: u32, builds: [u32; 3]) {
     }
 }
 
-/// Schedules so many more.
+/// Schedules another `EACH` triggers.
 async fn schedule(scene: &Scene, rounds: &mut usize, due_ms: i64) {
     for number in 0..EACH {
         let request = record::request(format!("upgrade-{rounds}-{number}"), "upgrade", due_ms);
@@ -41,7 +42,7 @@ async fn schedule(scene: &Scene, rounds: &mut usize, due_ms: i64) {
     *rounds += 1;
 }
 
-/// Has a node lead the first partition.
+/// Makes a node the leader of partition 0.
 async fn lead(scene: &Scene, node: u64) {
     wait::until("transfer", PATIENCE, || async {
         let status = scene.cluster.status(node).await.map_err(|status| status.to_string())?;
@@ -56,15 +57,16 @@ async fn lead(scene: &Scene, node: u64) {
     .unwrap();
 }
 
-/// Waits as long as every leader needs to ask everybody twice, which is when a trigger due by then has completed.
+/// Waits until every leader has had time to query the levels of all nodes twice. Triggers due after that time mark the
+/// end of the wait.
 async fn asked_twice(scene: &Scene, rounds: &mut usize) {
     schedule(scene, rounds, in_ms(6_000)).await;
     scene.finished().await.unwrap();
 }
 
-/// A node of the next build joins a cluster of the old one, and leads: it does not do what the others do not know.
+/// A node of the next build joins an older cluster and leads. It must keep to the level of the other nodes.
 ///
-/// Red when a leader that has not asked yet, or does not know the members yet, writes at the level of its own build.
+/// Fails if a leader writes at the level of its own build before it knows the members and their levels.
 #[tokio::test]
 async fn a_newer_node_joins_and_waits_for_the_others() {
     let mut scene = Scene::three().await.unwrap();
@@ -96,11 +98,11 @@ async fn a_newer_node_joins_and_waits_for_the_others() {
     scene.verdict(&Allowed::default()).await;
 }
 
-/// Nodes are exchanged one by one under load. As long as one is of the old build, nobody does what it does not know, whoever leads;
-/// then all do. An old build that comes back later halts and says why, and the others go on.
+/// Upgrades the nodes one at a time under load. The old level stays active, under any leader, until the last node is
+/// upgraded. If a node is later downgraded, it halts and reports why, and the others keep serving.
 ///
-/// Red when a leader writes at the level of its own build, when it does not ask the others, or when an old build takes up rows of
-/// a level it does not know.
+/// Fails if a leader writes at the level of its own build or does not query the other nodes, or if an old build loads
+/// rows of a level that it does not know.
 #[tokio::test]
 async fn a_cluster_goes_over_to_a_new_level_when_its_last_node_has() {
     let mut scene = Scene::three().await.unwrap();
@@ -115,7 +117,7 @@ async fn a_cluster_goes_over_to_a_new_level_when_its_last_node_has() {
         scene.cluster.ready().await.unwrap();
         builds[node as usize - 1] = LEVEL_NEXT;
         let in_force = if builds == [LEVEL_NEXT; 3] { LEVEL_NEXT } else { LEVEL };
-        // The newest build leads, so that it is the one who must not go ahead.
+        // Let the upgraded node lead, because it is the one that could raise the level too early.
         lead(&scene, node).await;
         schedule(&scene, &mut rounds, in_ms(500)).await;
         if in_force == LEVEL {
@@ -124,7 +126,7 @@ async fn a_cluster_goes_over_to_a_new_level_when_its_last_node_has() {
         until_levels(&scene, in_force, builds).await;
     }
 
-    // Back to the old build.
+    // Downgrade one node.
     scene.cluster.terminate(3).unwrap();
     scene.cluster.spawn(3).unwrap();
     let alarm = wait::until("alarm of the old build", PATIENCE, || async {

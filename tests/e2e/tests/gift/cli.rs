@@ -1,4 +1,4 @@
-//! Gifts by command line.
+//! The CLI commands for gifts.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -8,14 +8,14 @@ use proto::gift::v1::GiftState;
 use serde_json::Value;
 use tokio::process::Command;
 
-/// What a command came to.
+/// The exit code and output of a command.
 pub struct Said {
     pub code: i32,
     pub out: String,
     pub error: String,
 }
 
-/// Runs a command to its end; one that hangs is a failure.
+/// Runs a command to completion. Panics if it hangs.
 pub async fn bosingak(world: &World, arguments: &[&str]) -> Said {
     let addresses: Vec<String> = world.addresses().iter().map(ToString::to_string).collect();
     let running = Command::new(harness::binary::find("bosingak").expect("built"))
@@ -39,7 +39,7 @@ async fn json(world: &World, arguments: &[&str]) -> Value {
     serde_json::from_str(&said.out).unwrap_or_else(|error| panic!("{arguments:?}: {error}: {}", said.out))
 }
 
-/// Red when a command says something else than the cluster, or money that was given back is not in the books.
+/// Fails if the output of a command differs from the cluster's state, or if a refund is missing from the ledger.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gift_is_reserved_taken_back_and_reconciled_by_command_line() {
     let world = World::start(Options { nodes: 1, executors: 1, ..Options::default() }).await.expect("started");
@@ -101,7 +101,8 @@ async fn a_gift_is_reserved_taken_back_and_reconciled_by_command_line() {
     world.end().await.expect("ends");
 }
 
-/// Red when the secret that a terminal is given is not the one it is known by, or a code of digits is taken without.
+/// Fails if a terminal cannot authenticate with the secret that it was given, or if a numeric code is accepted without
+/// a terminal.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_code_of_digits_is_redeemed_at_a_terminal_by_command_line() {
     let world = World::start(Options { nodes: 1, executors: 1, ..Options::default() }).await.expect("started");

@@ -1,4 +1,4 @@
-//! `./dev demo gift`, as whoever tries it out runs it.
+//! Runs the program of `./dev demo gift` as a user does.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -8,7 +8,7 @@ use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
-/// The whole story, on a machine that does other things too.
+/// The timeout for the whole demo on a busy machine.
 const WITHIN: Duration = Duration::from_secs(200);
 
 fn demo(directory: &Path) -> Command {
@@ -17,16 +17,16 @@ fn demo(directory: &Path) -> Command {
     command
 }
 
-/// What the demo has left of its own.
+/// Returns the names of the files that the demo left in its temporary directory.
 fn left(directory: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(directory).expect("a directory");
     let names = entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned());
-    // Ports are locked by whoever starts processes, and the locks stay.
+    // The lock files for ports are shared by all programs that start nodes, and are never removed.
     names.filter(|name| name != "bosingak-ports").collect()
 }
 
-/// Red when a gift is not where the story says, a message or a code is made twice, the books are not the provider's, or the demo
-/// leaves something behind.
+/// Fails if a gift ends in the wrong state, a message or code is created twice, the ledger differs from the provider's,
+/// or the demo leaves files behind.
 #[tokio::test]
 async fn the_demo_tells_the_whole_story() {
     let directory = tempfile::tempdir().expect("a directory");
@@ -69,14 +69,14 @@ async fn the_demo_tells_the_whole_story() {
     assert_eq!(left(directory.path()), [""; 0]);
 }
 
-/// Red when an interrupted demo leaves a process or a directory.
+/// Fails if an interrupted demo leaves a process or a directory behind.
 #[tokio::test]
 async fn an_interrupted_demo_leaves_nothing_behind() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut child = demo(directory.path()).stdout(Stdio::piped()).spawn().expect("it runs");
     let pid = child.id().expect("it runs");
     let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
-    // By then everything is started.
+    // All processes are running by the time of the first reservation.
     loop {
         let line = tokio::time::timeout(WITHIN, lines.next_line()).await.expect("in time").expect("it can be read");
         if line.expect("the demo ended before it was interrupted").contains("reserve") {

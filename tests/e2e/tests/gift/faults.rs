@@ -1,4 +1,4 @@
-//! The midnight, while everything breaks; judged by the checkers of gifts.
+//! A midnight burst of gifts with faults, verified by the gift checkers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,18 +12,18 @@ use jiff::{SignedDuration, Timestamp};
 use proto::gift::v1::GiftState;
 use proto::v1;
 
-/// How long the midnight may take until some of it is seen.
+/// The timeout for the first gifts of the burst to arrive.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Minutes of the cluster's time that leases, retries and questions may take after everything was mended.
+/// The limit, in minutes of cluster time, for leases, retries and status queries after all faults have ended.
 const MINUTES_MAX: usize = 240;
 
-/// An hour from now, on the whole second.
+/// Returns a time a little over an hour from now, on a whole second.
 async fn in_an_hour(world: &World) -> Timestamp {
     let at = world.clock().now().await.expect("a time") + SignedDuration::from_mins(61);
     Timestamp::from_second(at.as_second()).expect("a moment")
 }
 
-/// Lets the cluster's time go on until no gift is on its way any more.
+/// Advances the cluster's clock until no gift is waiting or being sent.
 async fn settle(world: &World, midnight: &Midnight) {
     for _ in 0..MINUTES_MAX {
         if midnight.on_their_way(world).await.expect("they are there") == 0 {
@@ -43,8 +43,8 @@ async fn until_arrived(world: &World, midnight: &Midnight, wanted: usize) {
         .unwrap_or_else(|error| panic!("{error}\n{}", world.logs(40)));
 }
 
-/// Red when an executor sends without asking whether its predecessor has, when a turn draws another code, or when a gift that was
-/// being sent is forgotten by whoever leads next.
+/// Fails if an executor sends without checking whether its predecessor already did, if a send attempt generates a new
+/// code, or if the next leader forgets a gift that was being sent.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_and_an_executor_are_killed_while_200_gifts_are_sent() {
     const GIFTS: usize = 200;
@@ -56,7 +56,7 @@ async fn every_node_and_an_executor_are_killed_while_200_gifts_are_sent() {
     for number in 0..TAKEN_BACK {
         midnight.cancel(world.client(), number).await;
     }
-    // So that many are on their way at any moment: taken, and not answered yet.
+    // A slow provider keeps many messages in flight: it has accepted them but not yet responded.
     world.fakes().switches().set(Switch::new(solapi::NAME, Mode::Slow { ms: 300 })).await.expect("a switch");
     let clock = world.clock().clone();
     let moving = tokio::spawn(async move { clock.advance_to(at).await });
@@ -66,7 +66,7 @@ async fn every_node_and_an_executor_are_killed_while_200_gifts_are_sent() {
     world.kill_nodes().expect("killed");
     let seen = midnight.all_arrived(&world);
     assert!(seen < GIFTS - TAKEN_BACK, "all {seen} were sent before anything broke");
-    // The move of the clock went down with them.
+    // The call that advances the clock was lost with the nodes.
     moving.abort();
     for number in 0..TAKEN_BACK {
         assert_eq!(midnight.arrived(&world, number), 0, "what was taken back is not sent");
@@ -84,7 +84,7 @@ async fn every_node_and_an_executor_are_killed_while_200_gifts_are_sent() {
     world.end().await.expect("ends");
 }
 
-/// An executor nobody has to hear of.
+/// A sink that discards an executor's events.
 struct Unheard;
 
 impl Sink for Unheard {
@@ -92,7 +92,7 @@ impl Sink for Unheard {
     fn answered(&self, _: &str, _: &Reported, _: &v1::OutcomeResult, _: i64) {}
 }
 
-/// Red when gifts use up their retries while their provider is down, or stand in the way of other work.
+/// Fails if gifts use up their retries while their provider is down, or if they delay other work.
 #[tokio::test(flavor = "multi_thread")]
 async fn provider_down_for_an_hour() {
     const GIFTS: usize = 20;

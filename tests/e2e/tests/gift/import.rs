@@ -29,7 +29,7 @@ impl Desk {
         bosingak(&self.world, &words).await
     }
 
-    /// The exit code, and the result of each row.
+    /// Imports a file, and returns the exit code and the result of each row.
     async fn results(&self, content: impl AsRef<[u8]>, options: &str) -> (i32, String) {
         let said = self.import(content, &format!("{options} -o json")).await;
         let answer: Value = serde_json::from_str(&said.out).unwrap_or_else(|_| panic!("{options}: {}", said.error));
@@ -37,7 +37,7 @@ impl Desk {
         (said.code, rows.map(|row| row["result"].as_str().unwrap()).collect::<Vec<_>>().join(", "))
     }
 
-    /// Due time and payload.
+    /// Returns the due time and the payload of a trigger.
     async fn trigger(&self, id: &str) -> Option<(String, String)> {
         let found = self.world.client().get(GetRequest { id: id.into(), ..GetRequest::default() }).await.ok()?;
         Some((found.due?.to_string(), String::from_utf8(found.payload.to_vec()).unwrap()))

@@ -1,4 +1,9 @@
-//! Gifts and sales with real processes: three nodes on a virtual clock, executors of gifts, and the providers' contracts on loopback.
+//! End-to-end tests of gifts and sales: real nodes (most on a virtual clock), gift executors and fake providers.
+//!
+//! - Gifts: `story`, `faults`, `demo`.
+//! - Sales and payments: `sales`, `checkout`, `compare`.
+//! - The CLI: `cli`, `sales_cli`, `import`, and `released` for compatibility with releases.
+//! - Operations: `proxy`, `restore`.
 
 mod checkout;
 mod cli;

@@ -1,7 +1,7 @@
-//! The command line against what the released build printed: scripts were written around it.
+//! Compares the CLI's output with that of released builds, because users' scripts depend on it.
 //!
-//! `../golden/commands.1.txt` holds the commands, each with its exit code and what it printed. `GOLDEN=write cargo test … released` writes
-//! what is missing.
+//! `../golden/commands.1.txt` holds the commands, each with its exit code and output. `GOLDEN=write cargo test …
+//! released` writes missing results.
 //!
 //! `commands.2.txt` holds the commands that release 0.2.0 added. To record a release, write the `> ` lines of a new
 //! file, and run its test with `GOLDEN=write` and with the programs of the release in `BOSINGAK_BIN_DIR`.
@@ -18,16 +18,16 @@ use serde_json::{Map, Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-/// Fields whose value does not count.
+/// Fields whose values are not compared.
 #[rustfmt::skip]
 const ANY: &[&str] = &[
-    // Drawn, or of these processes.
+    // Random, or specific to these processes.
     "code", "link", "nonce", "secret", "sha256", "key", "nodeSecret", "endpoint", "peerEndpoint", "executor", "paymentKey", "providerId",
-    // Which entry it was.
+    // Derived from a log index.
     "generation", "logIndex", "firedIndex", "version", "appliedIndex", "committedIndex", "lastLogIndex", "snapshotIndex", "purgedIndex",
-    // Sentences.
+    // Free text.
     "message", "what", "try",
-    // Of the build, and of the machine.
+    // Specific to the build or the machine.
     "featureLevel", "tzdbVersion", "term", "intervalMs",
 ];
 
@@ -38,11 +38,11 @@ const ANY_2: &[&str] = &[
     "token", "triggerId", "etag", "number", "pollAfterMs",
     // Depends on the real time.
     "lastTriggerId", "schedulesPerSecondUsed",
-    // Sentences.
+    // Free text.
     "description", "note", "text",
 ];
 
-/// Red when a script that was written around the released build reads less, or something else.
+/// Fails if a script that was written for the first release gets less or different output.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_what_they_did() {
     let world = World::start(Options { nodes: 1, executors: 1, ..Options::default() }).await.expect("started");
@@ -108,7 +108,8 @@ async fn replay(world: World, file: &str, any: &[&'static str]) {
     world.end().await.expect("ends");
 }
 
-/// The exit code, and documents as they are; of text the words, for people find them wherever they stand.
+/// Returns the exit code and the output. JSON keeps its structure. Text becomes a set of words, because people do not
+/// depend on its layout.
 async fn printed(world: &World, arguments: &[&str], input: &str) -> Value {
     let (code, out) = bosingak(world, arguments, input).await;
     let documents = serde_json::Deserializer::from_str(&out).into_iter::<Value>();
@@ -152,7 +153,7 @@ fn timeless(value: Value) -> Value {
     }
 }
 
-/// As a shell takes a line apart, as far as it is needed here: spaces and single quotes.
+/// Splits a line into words as a shell does. Supports only spaces and single quotes.
 fn words(line: &str) -> Vec<String> {
     let parts = line.split('\'').enumerate();
     let words = parts.flat_map(|(at, part)| match at % 2 {

@@ -1,4 +1,4 @@
-//! Sales with real processes: leaders are killed at every step of a purchase, and a show is called off.
+//! Sales with real processes: leaders are killed at every step of a purchase, and a show is cancelled.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -32,7 +32,8 @@ async fn run(world: &World, command: &str) -> String {
     said.out
 }
 
-/// Makes the calls, and kills the leader of a record when the first is answered. The others are at any stage then, and are repeated.
+/// Sends the requests, and kills the leader of `record`'s partition after the first response. The other requests may be
+/// at any stage then, and the client retries them.
 async fn through_a_kill<R: Request>(
     world: &mut World,
     record: &str,
@@ -65,7 +66,8 @@ async fn poll(nodes: &[Client], token: &str, seen: &Mutex<Seen>) {
     }
 }
 
-/// Red when a change of leader loses or repeats a place, an order, a payment, a use or a refund, or lets a position grow.
+/// Fails if a leader change loses or duplicates a queue entry, an order, a payment, a voucher use or a refund, or moves
+/// a user back in the line.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_concert_is_sold_and_called_off_while_leaders_die() {
     let settings = vec![("wallet.enabled".to_owned(), "true".to_owned())];
@@ -107,16 +109,16 @@ async fn a_concert_is_sold_and_called_off_while_leaders_die() {
         in_full: units == 0,
         ..Default::default()
     };
-    // The leader of the sale, then that of a wallet which gets money back.
+    // Kill the leader of the sale, then the leader of a wallet that receives a refund.
     for record in [SALE, &users[1]] {
         through_a_kill(&mut world, record, orders.iter().map(|order| cancel(order, 1))).await;
     }
     assert!(world.sound_sale(SALE, &seen).await.unwrap().orders.iter().all(|order| order.refund_won == 20_000));
 
-    // As a `refund-all` leaves it that is killed after seven orders.
+    // Create the state that `refund-all` leaves if it is killed after seven orders.
     for (order, node) in orders[..7].iter().zip(nodes.iter().cycle()) {
         patient(world.client()).send(cancel(order, 0)).await.unwrap();
-        // Every node lists it at once, or `refund-all` would count it again.
+        // Every node must list the refund immediately, or `refund-all` would count the order again.
         let request = ListOrdersRequest { sale_id: SALE.into(), ..Default::default() };
         let listed = patient(node).send(request).await.unwrap().orders;
         assert!(listed.iter().any(|one| one.id == order.id && one.refund_won == 50_000), "{listed:?}");
@@ -135,7 +137,7 @@ async fn a_concert_is_sold_and_called_off_while_leaders_die() {
     world.end().await.unwrap();
 }
 
-/// Everybody enters, orders a row and pays: every other user from a wallet.
+/// Lets each user enter, order a row of seats and pay. Every second user pays from a wallet.
 async fn buy(world: &mut World, users: &[String], seen: &Mutex<Seen>) -> Vec<Order> {
     let charge = |user: &String| ChargeWalletRequest {
         user_id: user.clone(),
@@ -164,7 +166,7 @@ async fn buy(world: &mut World, users: &[String], seen: &Mutex<Seen>) -> Vec<Ord
         (payment.provider, payment.payment_key) = ("wallet".into(), String::new());
         seen.lock().unwrap().from_wallet.insert(payment.order_id.clone());
     }
-    // A wallet answers first: the leader dies while the provider has taken money and not said so.
+    // A wallet payment responds first, so the leader dies while the provider has captured money but not yet responded.
     payments.reverse();
     world.fakes().switches().set(Switch::new("toss", Mode::Slow { ms: 300 }).call("confirm")).await.unwrap();
     through_a_kill(world, SALE, payments.clone()).await;
@@ -182,7 +184,8 @@ async fn decided(world: &World, payment: &PayOrderRequest) -> Order {
     wait::until("the result of a payment", PATIENCE, ask).await.unwrap()
 }
 
-/// The key of a paid gift does not pay for an order with the gift's id and amount, and no gift can have the payment id of an order.
+/// Checks that a gift's payment key cannot pay for an order with the same id and amount, and that a gift cannot use the
+/// payment id of an order.
 async fn one_payment_pays_for_one_thing(world: &World) {
     world.put_on_sale("coffee", "별다방", "아메리카노", 4_500).await.unwrap();
     let payment_key = world.pay("gift-1", 4_500).unwrap().payment_key;
@@ -214,7 +217,7 @@ async fn one_payment_pays_for_one_thing(world: &World) {
     assert_eq!(bosingak(world, &reserve(&order.payment_order_id).split(' ').collect::<Vec<_>>()).await.code, 2);
 }
 
-/// Red when the story of `./dev demo concert` does not happen, or breaks a promise.
+/// Fails if `./dev demo concert` misses a step of its story or violates a guarantee.
 #[tokio::test]
 async fn the_concert_demo_sells_out() {
     let demo = Command::new(harness::binary::find("bosingak-concert-demo").unwrap())

@@ -1,4 +1,4 @@
-//! From the payment to the shop and back, with everything that is ours running as it does in production.
+//! Gifts from payment to redemption or refund, with real nodes and executors.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use proto::gift::v1 as gift;
 use proto::gift::v1::GiftState;
 
-/// Price of everything.
+/// The price of every gift.
 const WON: u64 = 4_500;
 
 /// Pays for a gift and reserves it, to be sent in an hour.
@@ -32,8 +32,8 @@ pub async fn reserve(world: &World, id: &str, phone: &str) -> gift::Gift {
     world.reserve(request).await.expect("reserved")
 }
 
-/// Red when a link that was sent leads nowhere, when money is anywhere but where the provider has it, or when the executor that
-/// is killed takes a gift with it.
+/// Fails if a sent link does not work, the ledger differs from the provider's, or a gift is lost with the killed
+/// executor.
 #[tokio::test(flavor = "multi_thread")]
 async fn gifts_are_paid_sent_used_taken_back_and_paid_back() {
     let mut world = World::start(Options::default()).await.expect("started");
@@ -61,7 +61,7 @@ async fn gifts_are_paid_sent_used_taken_back_and_paid_back() {
     world.clock().advance_by(SignedDuration::from_hours(32 * 24)).await.expect("moved");
     world.until_state("gift-forgotten", GiftState::Refunded).await.expect("paid back");
     assert_eq!(world.gift("gift-used").await.expect("there").state(), GiftState::Used);
-    // The gift, and two reminders with the link.
+    // The gift message and two reminders carry the same link.
     let links = world.links("010-3333-0003");
     assert_eq!((links.len(), links.iter().collect::<BTreeSet<_>>().len()), (3, 1), "{links:?}");
     let books = world.books().await.expect("reconciled");

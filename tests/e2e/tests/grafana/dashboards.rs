@@ -1,4 +1,4 @@
-//! The committed dashboards: read, and held against their generator.
+//! Reads the committed dashboards and compares them with the output of their generator.
 
 use std::process::Command;
 
@@ -8,13 +8,12 @@ use crate::tools;
 
 /// A committed dashboard.
 pub struct Dashboard {
-    /// Name of its file, without ending.
+    /// The file name without its extension.
     pub name: String,
-    /// What is in it.
     pub json: Value,
 }
 
-/// All of them.
+/// Reads all committed dashboards.
 pub fn all() -> Vec<Dashboard> {
     let names = tools::names("grafana/dashboards", ".json");
     assert_eq!(names.len(), 5, "{names:?}");
@@ -27,17 +26,17 @@ pub fn all() -> Vec<Dashboard> {
 }
 
 impl Dashboard {
-    /// A list in it, which must be there.
+    /// Returns the array at a JSON pointer. Panics if there is none.
     pub fn list(&self, pointer: &str) -> &[Value] {
         self.json.pointer(pointer).and_then(Value::as_array).unwrap_or_else(|| panic!("{}: no {pointer}", self.name))
     }
 
-    /// Its panels without headings.
+    /// Returns the panels, without row headings.
     pub fn panels(&self) -> impl Iterator<Item = &Value> {
         self.list("/panels").iter().filter(|panel| panel["type"] != "row")
     }
 
-    /// Its expressions, each with the title of its panel.
+    /// Returns the expressions, each with the title of its panel.
     pub fn expressions(&self) -> Vec<(String, String)> {
         let mut found = Vec::new();
         for panel in self.panels() {
@@ -49,7 +48,7 @@ impl Dashboard {
         found
     }
 
-    /// The queries of its variables, as (variable, label, selector).
+    /// Returns the queries of the variables, as (variable, label, selector).
     pub fn variables(&self) -> Vec<(String, String, String)> {
         let queries = self.list("/templating/list").iter().filter(|variable| variable["type"] == "query");
         queries
@@ -69,14 +68,14 @@ pub fn expression(panel: &str) -> String {
     substitute(&expressions.find(|(title, _)| title == panel).expect(panel).1)
 }
 
-/// As Grafana fills in variables: one cluster, all nodes.
+/// Fills in variables as Grafana does for one cluster and all nodes.
 pub fn substitute(expression: &str) -> String {
     let filled = expression
         .replace("$__rate_interval", "1m")
         .replace("$__range", "5m")
         .replace("$cluster", "bosingak")
         .replace("$node", ".*");
-    // What is left may only be a group of a regular expression.
+    // Any remaining `$` must refer to a capture group of a regular expression.
     for (at, _) in filled.match_indices('$') {
         let next = filled[at + 1..].chars().next();
         assert!(next.is_some_and(|next| next.is_ascii_digit()), "unknown variable in {expression}");
@@ -84,14 +83,12 @@ pub fn substitute(expression: &str) -> String {
     filled
 }
 
-/// The text of a value that must be one.
+/// Returns the value as a string. Panics if it has another type.
 pub fn string(value: &Value) -> &str {
     value.as_str().unwrap_or_else(|| panic!("not a text: {value}"))
 }
 
-/// The committed files are what the generator makes.
-///
-/// Turns red when a panel is changed in the JSON or in the generator only.
+/// Fails if a panel is changed only in the JSON or only in the generator.
 #[test]
 fn committed_dashboards_are_what_the_generator_makes() {
     let made = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! What alerts look at, when there is something to see.
+//! Alerts and panels during real faults.
 
 use e2e::{Scene, in_ms};
 use harness::record;
@@ -6,7 +6,7 @@ use harness::record;
 use crate::prometheus::Prometheus;
 use crate::{dashboards, rules};
 
-/// The expression of an alert, as Prometheus has it.
+/// Returns the expression of an alert, as Prometheus has loaded it.
 async fn expression(prometheus: &Prometheus, alert: &str) -> String {
     assert!(rules::alerts().iter().any(|one| one.name == alert), "{alert}");
     let rules = prometheus.rules().await.unwrap();
@@ -29,10 +29,10 @@ async fn shows_no_data(prometheus: &mut Prometheus, panels: &[&str]) {
     }
 }
 
-/// Work for a topic nobody asks for is told as such, though an executor of another topic is there; a node that was
-/// killed is told as down; two of three gone, what they led is told to have no leader.
+/// Alerts detect a topic without executors (while another topic has one), a killed node, and partitions without a
+/// leader after two of three nodes are killed.
 ///
-/// Turns red when `Delivery` leaves out lanes whose rows were not read, or a panel shows a number that is unknown.
+/// Fails if `Delivery` omits lanes whose rows were not read, or if a panel shows a number for an unknown value.
 #[tokio::test]
 async fn real_faults_are_what_alerts_look_at() {
     let mut scene = Scene::three().await.unwrap();
@@ -69,7 +69,7 @@ async fn real_faults_are_what_alerts_look_at() {
     let seen = prometheus.until("sight of the dead node", &down).await;
     assert_eq!(seen[0]["value"][1], "1", "{seen:?}");
 
-    // The last one leads nothing without a majority.
+    // The last node cannot lead without a majority.
     let leaderless = expression(&prometheus, "BosingakNoLeader").await;
     scene.cluster.kill(2).unwrap();
     prometheus.until("sight of partitions without leader", &leaderless).await;

@@ -1,4 +1,4 @@
-//! Every expression against a healthy cluster that works.
+//! Evaluates every expression against a healthy cluster under load.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use crate::dashboards::{self, string, substitute};
 use crate::prometheus::Prometheus;
 use crate::selectors;
 
-/// What rightly has no series on a healthy cluster that has just been started, and why.
+/// Metrics that have no series on a healthy new cluster, each with the reason.
 const EMPTY: &[(&str, &str)] = &[
     ("bosingak_wheel_recount_seconds", "a coarse slot is counted when its time comes near, hours ahead"),
     ("bosingak_raft_checkpoint_seconds", "a checkpoint is made after five minutes or many bytes"),
@@ -30,29 +30,29 @@ const EMPTY: &[(&str, &str)] = &[
     ("bosingak_payment_confirms_total", "the same"),
 ];
 
-/// How long until a range of a minute has been scraped often enough.
+/// The time allowed for Prometheus to collect enough samples for one-minute ranges.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn asks(list: &[&str], expression: &str) -> bool {
     selectors::of(expression).iter().any(|selector| list.contains(&name(selector)))
 }
 
-/// The metric of a selector; a histogram's, if it selects a part of one.
+/// Returns the metric name of a selector, without the suffixes of a histogram.
 fn name(selector: &str) -> &str {
     let name = selector.split('{').next().unwrap_or(selector);
     ["_bucket", "_count", "_sum"].iter().find_map(|part| name.strip_suffix(part)).unwrap_or(name)
 }
 
-/// Expressions of panels and rules return series on a real cluster with an executor and triggers, alerts have something
-/// to look at and are silent.
+/// On a real cluster with executors and triggers, the expressions of panels and recording rules return series. The
+/// inputs of every alert exist, and no alert fires.
 ///
-/// Turns red when a metric or a label is renamed in a `metrics.rs` and not in a panel or rule that draws it.
+/// Fails if a metric or label is renamed in the code but not in a panel or rule that uses it.
 #[tokio::test]
 async fn every_expression_returns_a_series_and_no_alert_is_raised() {
     let directory = tempfile::tempdir().unwrap();
     let scene = Scene::three_with_key(directory.path()).await.unwrap();
     let Some(prometheus) = Prometheus::watch(&scene.cluster).await else { return };
-    // One fails for good, one is tried again, all others succeed.
+    // In each round one trigger fails permanently, one is retried, and the others succeed.
     let act = |delivery: &v1::Delivery| match (delivery.id.as_str(), delivery.attempt) {
         (id, 1) if id.ends_with("-again") => Act::Retry(Some(Duration::from_millis(10))),
         (id, _) if id.ends_with("-dead") => Act::Fail,
@@ -82,7 +82,7 @@ async fn every_expression_returns_a_series_and_no_alert_is_raised() {
     is_silent(&prometheus).await;
 }
 
-/// Does a bit of everything, through every node.
+/// Generates some traffic of every kind, through every node.
 async fn work(scene: &Scene, round: u32) {
     let session = scene.session(1);
     for (node, kind) in (0..).zip(["a", "b", "c", "again", "dead"]) {
@@ -91,7 +91,7 @@ async fn work(scene: &Scene, round: u32) {
     }
     session.schedule(record::request(format!("{round}-pending"), "panels", in_ms(7_200_000))).await.unwrap();
     for node in scene.cluster.nodes() {
-        // Through every node, so that some calls are passed on; and one that is answered NOT_FOUND.
+        // Call every node, so that some calls are forwarded. One call returns NOT_FOUND.
         let through = caller::Caller::new(&[node.endpoint()]).unwrap();
         record::get(&through, "default", &format!("{round}-pending")).await.unwrap();
         record::get(&through, "default", "unknown").await.unwrap_err();
@@ -99,7 +99,8 @@ async fn work(scene: &Scene, round: u32) {
     sell(scene, round).await;
 }
 
-/// Two users come through the line of a sale that is open, and order. One pays from a wallet; the other's is empty, in the first round.
+/// Lets two users pass the line of an open sale and order. One pays from a wallet. In the first round, the other tries
+/// to pay from an empty wallet.
 async fn sell(scene: &Scene, round: u32) {
     let client = client::Client::connect(scene.cluster.endpoints().join(",")).await.unwrap();
     let at = |from_now: i64| Some(prost_types::Timestamp { seconds: in_ms(from_now) / 1_000, nanos: 0 });
@@ -144,7 +145,7 @@ async fn sell(scene: &Scene, round: u32) {
     }
 }
 
-/// Everything that must return a series, with where it stands.
+/// Returns every expression that must return a series, with the name of its panel or rule.
 async fn wanted(prometheus: &Prometheus) -> Vec<(String, String)> {
     let mut wanted = Vec::new();
     for dashboard in dashboards::all() {
@@ -155,7 +156,7 @@ async fn wanted(prometheus: &Prometheus) -> Vec<(String, String)> {
     let rules = prometheus.rules().await.unwrap();
     for rule in of_groups(&rules) {
         let (place, expression) = (string(&rule["name"]).to_owned(), string(&rule["query"]));
-        // An alert that is silent returns nothing; what it looks at has to be there.
+        // An inactive alert returns nothing, so check that its inputs exist.
         if rule["type"] == "alerting" {
             let selectors = selectors::of(expression).into_iter();
             wanted.extend(selectors.map(|selector| (place.clone(), selector)));
@@ -187,7 +188,7 @@ async fn missing(prometheus: &Prometheus, wanted: &[(String, String)]) -> Vec<St
         let answered = match answers.get(expression.as_str()) {
             Some(answered) => *answered,
             None => {
-                // That it parses is asked of all.
+                // Every expression must parse, even one that may be empty.
                 let series = prometheus.query(expression).await;
                 let answered = !series.unwrap_or_else(|error| panic!("{place}: {expression}: {error}")).is_empty();
                 answers.insert(expression, answered);
@@ -201,8 +202,8 @@ async fn missing(prometheus: &Prometheus, wanted: &[(String, String)]) -> Vec<St
     missing
 }
 
-/// Every rule was evaluated, and no alert is raised, not even one that waits for its `for`. A leader that moves may raise
-/// one for a moment; it has to go.
+/// Waits until every rule has been evaluated and no alert is pending or firing. A leader change may raise an alert for
+/// a short time.
 async fn is_silent(prometheus: &Prometheus) {
     let raised = async || {
         let rules = prometheus.rules().await?;

@@ -1,4 +1,4 @@
-//! What Grafana would complain about, or show wrongly, without Grafana.
+//! Finds mistakes that Grafana would reject or display wrongly, without running Grafana.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use crate::dashboards::{self, Dashboard, string};
 use crate::selectors;
 
-/// Those of Grafana's units that we use, by its ids; a wrong one is shown as a suffix of the number.
+/// The ids of the Grafana units that the dashboards use. Grafana shows an unknown id as a suffix of the number.
 const UNITS: &[&str] = &["s", "short", "locale", "percentunit", "bytes", "Bps", "ops", "reqps"];
 
-/// Every panel has a number of its own, a place of its own in 24 columns, a unit, and says what is normal.
+/// Every panel has a unique id, its own area in the 24-column grid, a unit, and a description of normal values.
 ///
-/// Turns red when `_place` in grafana/generate/panels.py stops advancing `x`.
+/// Fails if `_place` in grafana/generate/panels.py stops advancing `x`.
 #[test]
 fn panels_have_numbers_places_units_and_explanations() {
     for dashboard in dashboards::all() {
@@ -40,7 +40,7 @@ fn panels_have_numbers_places_units_and_explanations() {
     }
 }
 
-/// A query over the time shown would leave the last value on the screen, in green, after the data has stopped.
+/// A range query would keep showing the last value, in green, after the data has stopped.
 #[test]
 fn numbers_are_of_now_and_show_missing_data() {
     for dashboard in dashboards::all() {
@@ -53,16 +53,14 @@ fn numbers_are_of_now_and_show_missing_data() {
     }
 }
 
-/// Whatever asks a data source asks the one chosen, for the cluster chosen.
-///
-/// Turns red when a panel names a data source, or a selector of an expression leaves out `$cluster`.
+/// Fails if a panel names a fixed data source, or if a selector omits `$cluster`.
 #[test]
 fn everything_asks_the_chosen_data_source_and_cluster() {
     let chosen = json!({"type": "prometheus", "uid": "${datasource}"});
     for dashboard in dashboards::all() {
         let mut sources = Vec::new();
         collect(&dashboard.json, "datasource", &mut sources);
-        // Every expression has one of its own, and so has its panel.
+        // Each expression has a `datasource` field, and so does its panel.
         let expressions = dashboard.expressions().len();
         assert!(expressions > 0 && sources.len() > expressions, "{}", dashboard.name);
         for source in sources {
@@ -72,7 +70,7 @@ fn everything_asks_the_chosen_data_source_and_cluster() {
             let selectors = selectors::of(&expression);
             assert!(!selectors.is_empty(), "{title}: {expression}");
             for selector in selectors {
-                // An alert about the lack of any target has no cluster.
+                // An alert about missing scrape targets has no cluster label.
                 let chosen = [r#"cluster="$cluster""#, r#"cluster=~"$cluster|""#];
                 assert!(chosen.iter().any(|chosen| selector.contains(chosen)), "{title}: {selector} of any cluster");
             }
@@ -83,15 +81,15 @@ fn everything_asks_the_chosen_data_source_and_cluster() {
     }
 }
 
-/// Rates look over `$__rate_interval`, numbers over `$__range`, and quantiles are taken of summed buckets.
+/// Rates use `$__rate_interval`, totals use `$__range`, and quantiles are computed from summed buckets.
 ///
-/// Turns red when a window is written out, as in `[5m]`, or quantiles are averaged.
+/// Fails if a window is fixed, as in `[5m]`, or if quantiles are averaged.
 #[test]
 fn windows_follow_the_time_shown_and_quantiles_come_last() {
     for dashboard in dashboards::all() {
         for (title, expression) in dashboard.expressions() {
             let windows = expression.split('[').skip(1).filter_map(|rest| rest.split(']').next());
-            // Brackets of regular expressions hold none of these.
+            // This filter skips the character classes of regular expressions.
             for window in windows.filter(|window| window.ends_with(['s', 'm', 'h', 'd']) || window.starts_with('$')) {
                 assert!(matches!(window, "$__rate_interval" | "$__range"), "{title}: [{window}]");
             }
@@ -104,9 +102,7 @@ fn windows_follow_the_time_shown_and_quantiles_come_last() {
     }
 }
 
-/// The dashboards lead to each other, keeping time and variables.
-///
-/// Turns red when a uid changes in one place only.
+/// The links keep the time range and the variables. Fails if a uid is changed in only one place.
 #[test]
 fn dashboards_link_to_each_other() {
     let dashboards = dashboards::all();
@@ -130,7 +126,7 @@ fn dashboards_link_to_each_other() {
     }
 }
 
-/// Everything under this key, at any depth.
+/// Collects all values of `key`, at any depth.
 fn collect<'a>(value: &'a Value, key: &str, found: &mut Vec<&'a Value>) {
     match value {
         Value::Object(fields) => {

@@ -1,5 +1,8 @@
-//! Dashboards, rules and runbooks: that they fit each other, and that they fit what a real cluster exports, as a real
-//! Prometheus sees it.
+//! Checks that dashboards, alert rules and runbooks agree with each other and with the metrics of a real cluster.
+//!
+//! - Checks of the files: `dashboards`, `layout`, `rules`, `runbooks`.
+//! - Checks with a cluster and a real Prometheus: `healthy`, `faults`, `tonight`.
+//! - Support: `prometheus`, `selectors`, `tools`.
 
 mod dashboards;
 mod faults;

@@ -1,4 +1,4 @@
-//! A real Prometheus on loopback, with the committed configuration, looking at a real cluster.
+//! A real Prometheus on loopback that scrapes a real cluster with the committed configuration.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -12,20 +12,21 @@ use serde_json::Value;
 
 use crate::tools;
 
-/// It ends, and its data go, when this is dropped.
+/// A Prometheus process. Dropping it stops the process and deletes its data.
 pub struct Prometheus {
     address: SocketAddr,
     http: reqwest::Client,
-    // In this order: the process first, then what it uses.
+    // The field order matters: the process must be dropped before its ports and its data.
     process: Process,
     _ports: Ports,
     _data: tempfile::TempDir,
 }
 
 impl Prometheus {
-    /// Starts one that scrapes the nodes of `cluster` every second, and waits until it has reached all of them.
+    /// Starts a Prometheus that scrapes the nodes of `cluster` every second, and waits until it has reached all of
+    /// them.
     ///
-    /// `None` where Prometheus cannot be had, after saying so.
+    /// Prints a notice and returns `None` if `BOSINGAK_PROMETHEUS` is `skip`.
     pub async fn watch(cluster: &Cluster) -> Option<Prometheus> {
         let binary = tools::find("prometheus")?;
         let data = tempfile::Builder::new().prefix("bosingak-prometheus-").tempdir().unwrap();
@@ -47,7 +48,8 @@ impl Prometheus {
             piped: false,
         })
         .unwrap();
-        // Without it a client panics, one that only speaks http:// too. Somebody else may have installed it before.
+        // The client panics without a crypto provider, even for plain HTTP. Another test may have installed one
+        // already.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut prometheus = Prometheus { address, http: reqwest::Client::new(), process, _ports: ports, _data: data };
         for node in cluster.nodes() {
@@ -56,26 +58,23 @@ impl Prometheus {
         Some(prometheus)
     }
 
-    /// The series an expression returns now, of which at least one sample is a number.
-    ///
-    /// # Errors
-    ///
-    /// What Prometheus says is wrong with the expression.
+    /// Evaluates an expression now, and returns its series or the error from Prometheus. The result is empty if all
+    /// samples are NaN.
     pub async fn query(&self, expression: &str) -> Result<Vec<Value>, String> {
         let answer = self.ask("query", &[("query", expression)]).await?;
         let series = answer["result"].as_array().cloned().unwrap_or_default();
-        // A quotient of nothing by nothing is a sample too, and shows nothing.
+        // Zero divided by zero gives a NaN sample, which a panel does not show.
         let shows = series.iter().any(|one| one["value"][1].as_str().is_some_and(|value| value != "NaN"));
         Ok(if shows { series } else { Vec::new() })
     }
 
-    /// The values of a label over the series that a selector selects.
+    /// Returns the values of a label in the series that match a selector.
     pub async fn label_values(&self, label: &str, selector: &str) -> Result<Vec<Value>, String> {
         let answer = self.ask(&format!("label/{label}/values"), &[("match[]", selector)]).await?;
         Ok(answer.as_array().cloned().unwrap_or_default())
     }
 
-    /// The rules it has loaded, with what came of evaluating them.
+    /// Returns the loaded rules and the results of their evaluation.
     pub async fn rules(&self) -> Result<Value, String> {
         self.ask("rules", &[]).await
     }
@@ -105,7 +104,7 @@ impl Prometheus {
     }
 }
 
-/// The committed configuration with the addresses of this cluster, and a quicker beat.
+/// Returns the committed configuration with this cluster's addresses and shorter intervals.
 fn configuration(cluster: &Cluster) -> String {
     let mut text = tools::text("grafana/prometheus.yml");
     let mut replace = |from: &str, to: &str| {

@@ -1,4 +1,4 @@
-//! The rules, by Prometheus's own tool, and what it does not check.
+//! Checks the rules with `promtool`, and adds checks that it lacks.
 
 use std::process::Command;
 
@@ -6,14 +6,13 @@ use crate::tools;
 
 /// A rule of grafana/rules/alerts.yml.
 pub struct Alert {
-    /// Its name.
     pub name: String,
-    /// Its lines.
+    /// The YAML text of the rule.
     text: String,
 }
 
 impl Alert {
-    /// What is written behind `key:`, on that line.
+    /// Returns the rest of the line after `key:`.
     fn value(&self, key: &str) -> &str {
         let key = format!(" {key}: ");
         let line = self.text.lines().find(|line| line.contains(&key));
@@ -22,7 +21,7 @@ impl Alert {
     }
 }
 
-/// All alerts, in order; a name may come twice, with another severity.
+/// Returns all alerts in file order. A name may occur twice, with different severities.
 pub fn alerts() -> Vec<Alert> {
     let text = tools::text("grafana/rules/alerts.yml");
     let parts = text.split("- alert: ").skip(1);
@@ -40,9 +39,7 @@ fn all_in(directory: &str) -> Vec<String> {
     tools::names(directory, ".yml").into_iter().map(|name| format!("{directory}/{name}.yml")).collect()
 }
 
-/// Prometheus takes the configuration and the rules it names.
-///
-/// Turns red when a rule does not parse, or `rule_files` names nothing.
+/// Fails if a rule does not parse, or if `rule_files` matches no file.
 #[test]
 fn promtool_accepts_configuration_and_rules() {
     promtool(&["check", "config"], &["grafana/prometheus.yml".into()]);
@@ -50,17 +47,12 @@ fn promtool_accepts_configuration_and_rules() {
     assert!(tools::text("grafana/prometheus.yml").contains("rules/*.yml"));
 }
 
-/// Alerts fire when they should, say what they should, and are silent when they should be.
-///
-/// Turns red when a threshold, a `for`, or a word of an annotation changes.
+/// Fails if a threshold, a `for` duration or the text of an annotation changes without its unit test.
 #[test]
 fn unit_tests_of_alerts_pass() {
     promtool(&["test", "rules"], &all_in("grafana/rules/tests"));
 }
 
-/// Every alert has a unit test in which it fires and one in which it does not.
-///
-/// Turns red when an alert is added without either.
 #[test]
 fn every_alert_has_a_test_that_fires_and_one_that_does_not() {
     let tests: String = all_in("grafana/rules/tests").iter().map(|file| tools::text(file)).collect();
@@ -75,9 +67,7 @@ fn every_alert_has_a_test_that_fires_and_one_that_does_not() {
     }
 }
 
-/// Every alert says how urgent it is, what happens, and where to read on.
-///
-/// Turns red when an annotation is missing or a runbook_url names another page.
+/// Every alert has a severity, a summary, a description, and a `runbook_url` that names its own page.
 #[test]
 fn every_alert_says_what_it_is() {
     let alerts = alerts();
@@ -91,9 +81,9 @@ fn every_alert_says_what_it_is() {
     }
 }
 
-/// What the compose file mounts is there, and Grafana looks for dashboards where they are mounted.
+/// The paths that the compose file mounts exist, and Grafana looks for dashboards where they are mounted.
 ///
-/// Turns red when a directory is renamed in one place only.
+/// Fails if a directory is renamed in only one place.
 #[test]
 fn compose_mounts_what_is_there() {
     let compose = tools::text("grafana/compose.yml");

@@ -1,4 +1,4 @@
-//! The runbooks: one page per alert, and what they tell to do can be done.
+//! Checks that each alert has a runbook, and that the commands and panels in the runbooks exist.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -9,7 +9,7 @@ use crate::{rules, tools};
 const SECTIONS: &[&str] =
     &["## What it means", "## What users see", "## How to diagnose", "## What to do", "## When it is safe to ignore"];
 
-/// The pages of alerts. The others describe tasks, and the drills of tests/chaos run them.
+/// Returns the runbooks of alerts. The other runbooks describe tasks, and the drills of tests/chaos run them.
 fn alert_pages() -> impl Iterator<Item = (String, String)> {
     pages().into_iter().filter(|(name, _)| name.starts_with("Bosingak"))
 }
@@ -22,9 +22,7 @@ fn pages() -> Vec<(String, String)> {
         .collect()
 }
 
-/// Each alert has a page, each page an alert, and the list of pages all of them.
-///
-/// Turns red when an alert is added or renamed without its page.
+/// Also checks that the index lists every page. Fails if an alert is added or renamed without its page.
 #[test]
 fn every_alert_has_a_page_and_every_page_an_alert() {
     let alerts: BTreeSet<String> = rules::alerts().into_iter().map(|alert| alert.name).collect();
@@ -35,9 +33,7 @@ fn every_alert_has_a_page_and_every_page_an_alert() {
     }
 }
 
-/// Every page of an alert answers the same five questions.
-///
-/// Turns red when a section is left out.
+/// Every runbook of an alert has the same five sections.
 #[test]
 fn every_page_answers_every_question() {
     for (name, text) in alert_pages() {
@@ -47,9 +43,7 @@ fn every_page_answers_every_question() {
     }
 }
 
-/// The commands are ours, with options that exist.
-///
-/// Turns red when a verb or an option of `bosingak` is renamed and a page is not.
+/// Fails if a subcommand or option of `bosingak` is renamed and a runbook still uses the old name.
 #[test]
 fn commands_on_the_pages_exist() {
     let program = harness::binary::find("bosingak").unwrap();
@@ -57,7 +51,7 @@ fn commands_on_the_pages_exist() {
     for (name, text) in pages() {
         for command in text.split('`').filter(|code| code.starts_with("bosingak ")) {
             let words: Vec<&str> = command.split_whitespace().skip(1).collect();
-            // Verbs are lower case; what is to be filled in is upper case.
+            // Subcommands are in lower case, and placeholders in upper case.
             let is_verb = |word: &&&str| word.starts_with(|c: char| c.is_ascii_lowercase());
             let verbs = words.iter().take_while(is_verb);
             let help = tools::run(Command::new(&program).args(verbs).arg("--help"));
@@ -74,9 +68,7 @@ fn commands_on_the_pages_exist() {
     assert!(seen > 20, "only {seen} commands found");
 }
 
-/// The panels are on the dashboards. They are written `Overview → *Title*`.
-///
-/// Turns red when a panel is renamed and a page is not.
+/// Runbooks name a panel as `Overview → *Title*`. Fails if a panel is renamed and a runbook still uses the old name.
 #[test]
 fn panels_on_the_pages_exist() {
     let mut panels = BTreeSet::new();

@@ -1,6 +1,6 @@
-//! Finds what an expression selects.
+//! Extracts the selectors from a PromQL expression.
 
-/// Every selector of an expression whose metric is ours, a recorded one, or one Prometheus makes, labels included.
+/// Returns the selectors, with their labels, of Bosingak's metrics, recorded metrics and Prometheus's own metrics.
 pub fn of(expression: &str) -> Vec<String> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == ':';
     let mut found = Vec::new();
@@ -30,7 +30,7 @@ pub fn of(expression: &str) -> Vec<String> {
     found
 }
 
-/// Turns red when labels are cut off, or names inside of texts are taken for metrics.
+/// Fails if labels are cut off, or if a name inside a string is taken for a metric.
 #[test]
 fn selectors_are_found() {
     let expression =

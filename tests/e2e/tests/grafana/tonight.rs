@@ -1,4 +1,4 @@
-//! The numbers of the dashboard Tonight, before and after a real midnight.
+//! The numbers on the Tonight dashboard, before and after a midnight burst of gifts.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use jiff::Timestamp;
 use crate::dashboards;
 use crate::prometheus::Prometheus;
 
-/// The nodes' clocks start a day behind, so that they can be moved on.
+/// The offset of the nodes' clocks. They start a day behind, so that the test can advance them.
 const BEHIND: Duration = Duration::from_secs(86_400);
 const UNTIL_MIDNIGHT: Duration = Duration::from_secs(3_600);
-/// The longest wait between two tries to send a gift.
+/// The longest wait between two attempts to send a gift.
 const RETRY: Duration = Duration::from_secs(80);
 
-/// An expression that returns a series when the panel shows the number.
+/// Returns an expression that has a result only when the panel shows `number`.
 fn shows(panel: &str, number: usize) -> String {
     format!("({}) == {number}", dashboards::expression(&format!("tonight: {panel}")))
 }
 
-/// Ten of the gifts have no working channel. `TONIGHT_GIFTS=1000` runs it with more gifts.
+/// Ten of the gifts have no working channel. `TONIGHT_GIFTS=1000` runs the test with more gifts.
 ///
-/// Turns red when a panel sums over replicas, or misses what happened before a series appeared.
+/// Fails if a panel sums over replicas, or misses events from before a series appeared.
 #[tokio::test]
 async fn gifts_are_due_and_then_sent_or_failed() {
     let count = std::env::var("TONIGHT_GIFTS").map_or(100, |text| text.parse().unwrap());

@@ -3,21 +3,21 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// A directory with `prometheus` and `promtool`, or `skip` where they cannot be had.
+/// The variable that names a directory with `prometheus` and `promtool`. The value `skip` skips their checks.
 const WHERE: &str = "BOSINGAK_PROMETHEUS";
 
-/// A file of this repository.
+/// Returns the full path of a file in this repository.
 pub fn file(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
 }
 
-/// Its text.
+/// Reads a file in this repository.
 pub fn text(path: &str) -> String {
     let path = file(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The files of a directory of this repository with this ending, by name without it, in order.
+/// Returns the sorted names of the files in a directory of this repository that end with `ending`, without that ending.
 pub fn names(directory: &str, ending: &str) -> Vec<String> {
     let entries = std::fs::read_dir(file(directory)).unwrap_or_else(|error| panic!("{directory}: {error}"));
     let mut names: Vec<String> = entries
@@ -27,11 +27,8 @@ pub fn names(directory: &str, ending: &str) -> Vec<String> {
     names
 }
 
-/// `prometheus` or `promtool`; `None` after saying so where the environment says that they cannot be had.
-///
-/// # Panics
-///
-/// If it is nowhere and nobody said that this is all right.
+/// Finds `prometheus` or `promtool`, and panics if it is missing. Prints a notice and returns `None` if
+/// `BOSINGAK_PROMETHEUS` is `skip`.
 pub fn find(name: &str) -> Option<PathBuf> {
     let mut places = Vec::new();
     match std::env::var_os(WHERE) {
@@ -42,7 +39,7 @@ pub fn find(name: &str) -> Option<PathBuf> {
         Some(place) => places.push(PathBuf::from(place)),
         None => {}
     }
-    // Where ./dev puts them, beside the target directory.
+    // ./dev installs them next to the target directory.
     if let Ok(binaries) = harness::binary::directory() {
         places.push(binaries.join("../../prometheus/usr/bin"));
     }
@@ -53,12 +50,12 @@ pub fn find(name: &str) -> Option<PathBuf> {
     }))
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion.
 pub fn run(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"))
 }
 
-/// Runs a command that must succeed; its standard output.
+/// Runs a command that must succeed, and returns its standard output.
 pub fn succeed(command: &mut Command) -> String {
     let output = run(command);
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));

@@ -27,7 +27,7 @@ impl Payments {
             Some(gift::Party { id: id.into(), name: "Kim".into(), phone, ..Default::default() })
         };
         let when = Some(gift::send_time::When::At(clock::timestamp(e2e::in_ms(TWO_DAYS_MS))));
-        // All at once, because each call waits a few seconds for its payment.
+        // Reserve concurrently, because each call waits a few seconds for its payment.
         let reservations = (0..JOBS).map(async |number| {
             let id = format!("gift-{number:04}");
             let request = gift::ReserveRequest {

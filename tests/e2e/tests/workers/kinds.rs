@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 use crate::gift::{self, Payments};
 use crate::{CONCURRENCY, JOB, JOBS};
 
-/// The folder with the Python tools and `wheels`, or `skip`.
+/// The variable that names the folder with the Python tools and `wheels`. The value `skip` skips the Python workers.
 const PYTHON_TOOLS: &str = "BOSINGAK_PYTHON";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

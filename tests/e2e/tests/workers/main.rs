@@ -1,7 +1,10 @@
 //! The worker matrix: every kind of worker runs the same scenario on real processes.
 //!
-//! Jobs take two thirds of the lease, and the backlog is ten times the concurrency. Halfway through it the worker gets a
-//! signal and is replaced. The lease and the concurrency are scaled down; every other setting has its default.
+//! Jobs take two thirds of the lease, and the backlog is ten times the concurrency. Halfway through the backlog, the
+//! worker gets a signal and is replaced. The lease and the concurrency are scaled down; every other setting has its
+//! default.
+//!
+//! This file has the scenario. `kinds` prepares each kind of worker, and `gift` provides the gift executor's jobs.
 
 mod gift;
 mod kinds;
@@ -19,7 +22,7 @@ use proto::v1;
 
 use kinds::{Kind, Workload};
 
-/// It leaves a slow machine three seconds for each job, and lets the backlog take one minute.
+/// A lease that leaves a slow machine three spare seconds per job, and lets the backlog take one minute.
 const LEASE: Duration = Duration::from_secs(9);
 const JOB: Duration = Duration::from_secs(LEASE.as_secs() * 2 / 3);
 const CONCURRENCY: usize = 2;

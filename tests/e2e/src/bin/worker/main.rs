@@ -1,6 +1,8 @@
 //! `bosingak-test-worker`: the workers of `tests/workers` that an application team would write itself.
 //!
 //! Usage: `bosingak-test-worker library|polling ENDPOINT TOPIC CONCURRENCY JOB_SECONDS JOURNAL`
+//!
+//! This file has the worker that uses the executor library. `polling` has the one that uses only HTTP.
 
 mod polling;
 

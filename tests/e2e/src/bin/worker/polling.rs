@@ -12,7 +12,7 @@ use crate::Settings;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub async fn run(settings: &Settings) -> Result<()> {
-    // The HTTP client needs a provider even without TLS.
+    // The HTTP client needs a crypto provider even without TLS.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let http = reqwest::Client::builder().no_proxy().build()?;
     let worker = Worker { settings, http, name: format!("poller-{}", std::process::id()), stopping: Cell::new(false) };

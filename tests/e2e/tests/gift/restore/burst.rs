@@ -1,4 +1,4 @@
-//! A backup in the middle of a midnight.
+//! A backup in the middle of a midnight burst of gifts.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use proto::gift::v1::GiftState;
 use super::Site;
 
 const BURST: usize = 1_000;
-/// After the backup this gift waits out an outage, so it is sent under the key of a later round.
+/// A gift that meets a provider outage after the backup, and is sent with the idempotency key of a later round.
 const RETRIED: usize = BURST;
-/// This one falls due while there is no cluster.
+/// A gift that becomes due while the cluster is down.
 const MISSED: usize = BURST + 1;
-/// This one is cancelled and refunded after the backup.
+/// A gift that is cancelled and refunded after the backup.
 const CANCELLED: usize = BURST + 2;
 
 async fn advance(site: &Site, seconds: u64) {
@@ -28,7 +28,8 @@ async fn advance(site: &Site, seconds: u64) {
     }
 }
 
-/// Red when the restored cluster sends without asking the provider, asks for the first round only, or draws other links and codes.
+/// Fails if the restored cluster sends without querying the provider, queries only the first round, or generates
+/// different links and codes.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_gift_arrives_once_and_its_link_opens() {
     let mut site = Site::start(&[("clock.behind", "\"1h\"")]).await;

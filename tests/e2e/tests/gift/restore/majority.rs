@@ -1,4 +1,4 @@
-//! Two of three nodes are lost.
+//! A restore after two of three nodes are lost.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -8,7 +8,8 @@ use proto::v1::{GetRequest, TriggerState};
 
 use super::Site;
 
-/// Red when a restore ignores the log behind the rows, takes the older of two logs, or lets anything fire.
+/// Fails if a restore ignores log entries newer than the stored rows, picks the older of two logs, or lets a trigger
+/// fire before the operator resumes.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_newest_log_is_restored_and_a_node_joins() {
     let mut site = Site::start(&[]).await;

@@ -1,4 +1,4 @@
-//! Clusters are backed up, lost and restored.
+//! Backup and restore of a lost cluster.
 
 mod burst;
 mod majority;
@@ -17,7 +17,7 @@ use tokio::process::Command;
 
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// Three nodes, and the directory in which their operator runs commands. It has `gift.key`.
+/// Three nodes, and the operator's working directory, which contains `gift.key`.
 struct Site {
     cluster: Cluster,
     client: Client,
@@ -25,7 +25,7 @@ struct Site {
 }
 
 impl Site {
-    /// `first` are settings of the first start only.
+    /// Starts the cluster. The settings in `first` apply only to this first start.
     async fn start(first: &[(&str, &str)]) -> Site {
         let dir = tempfile::tempdir().unwrap();
         let key = format!("{:?}", gifts::write_key(dir.path()).unwrap());
@@ -63,7 +63,8 @@ impl Site {
         serde_json::from_str(&self.exits(0, line).await).expect(line)
     }
 
-    /// Kills all nodes and deletes their data, then starts node 1 on a restored directory. Returns the report of the restore.
+    /// Kills all nodes and deletes their data, then starts node 1 on a restored directory. Returns the report of the
+    /// restore.
     async fn restore(&mut self, from: &str) -> Value {
         self.cluster.kill_all().unwrap();
         for node in self.cluster.nodes().iter().filter(|node| node.data().exists()) {

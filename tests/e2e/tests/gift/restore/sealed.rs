@@ -1,4 +1,4 @@
-//! Sealed payloads on real nodes, in their files and in their backups.
+//! Encrypted (sealed) payloads on real nodes, in their files and in their backups.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,10 @@ use proto::v1::GetRequest;
 use super::{PATIENCE, Site};
 
 const SEALED: &str = "010-3333-4444";
-/// In another namespace. That it is found shows that the search reads the right files.
+/// A payload in an unencrypted namespace. Finding it proves that the search reads the right files.
 const PLAIN: &str = "Qz7#kW2!xV9$mB";
 
-/// The files below a directory that contain a text.
+/// Returns the files under `path` that contain `text`.
 fn files_with(text: &str, path: &Path) -> Vec<PathBuf> {
     if let Ok(entries) = std::fs::read_dir(path) {
         return entries.flatten().flat_map(|entry| files_with(text, &entry.path())).collect();

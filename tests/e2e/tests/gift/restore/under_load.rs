@@ -1,4 +1,4 @@
-//! A backup while money moves between partitions; what `verify` and `restore` refuse.
+//! A backup while money moves between partitions, and the inputs that `verify` and `restore` reject.
 
 use std::cell::Cell;
 use std::fs;
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::Site;
 
-/// A user charges 300 won and spends 100.
+/// Adds 300 won to a user's wallet and spends 100 of them.
 async fn buy(site: &Site, number: usize) {
     let (id, sale) = (|| format!("user-{number}"), || "noon".to_owned());
     site.client.schedule("load", id()).after(Duration::from_secs(3_600)).send().await.unwrap();
@@ -29,7 +29,7 @@ async fn buy(site: &Site, number: usize) {
     site.client.send(pay).await.unwrap();
 }
 
-/// Red when a backup misses an acknowledged write, or has a debit without its order.
+/// Fails if a backup misses an acknowledged write, or contains a debit without its order.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_is_consistent_and_only_a_sound_one_is_restored() {
     let mut site = Site::start(&[]).await;
