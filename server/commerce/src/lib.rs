@@ -1,9 +1,9 @@
-//! The handlers of the businesses' calls. [`Commerce`] composes them. Each module has the name of the module in the crate
-//! `domain` that holds its rules.
+//! The call handlers of the commerce modules. [`Commerce`] composes them. Each module is named after the module of the
+//! crate `domain` that holds its rules.
 //!
 //! # Invariants
 //!
-//! - A handler validates and normalizes input, and generates codes and links. Every decision about state is made in apply.
+//! - A handler validates and normalizes input, and generates codes and links. Every state change is decided in apply.
 //! - Codes and links are stored encrypted, are found by keyed hashes, and are never logged.
 //!
 //! # Modules, in reading order
@@ -14,7 +14,7 @@
 //! - `gift`, `notification`: gifts, the recipient's page, and the messages about them.
 //! - [`sale`]: sales, orders, vouchers and waiting lines.
 //! - `users`: accounts, sessions, and the rights of a signed-in user.
-//! - [`steps`]: requests from one partition to another.
+//! - [`steps`]: cross-partition steps, which are requests from one partition to another.
 
 mod gift;
 mod notification;
@@ -56,7 +56,7 @@ use steps::fences::Fences;
 use users::UserHandler;
 use wallet::WalletHandler;
 
-/// All handlers of the businesses on one node. Clones share their memory.
+/// All commerce handlers of one node. Clones share their in-memory state.
 #[derive(Clone)]
 pub struct Commerce {
     node: Node,
@@ -67,7 +67,7 @@ pub struct Commerce {
 }
 
 impl Commerce {
-    /// Fails if the file `gift.kakao_directory` is wrong.
+    /// Creates the handlers. Fails if the file `gift.kakao_directory` is unreadable or malformed.
     pub fn new(node: &Node) -> anyhow::Result<Commerce> {
         let config = node.config();
         let setting = match node.gift_vault() {
@@ -113,7 +113,7 @@ impl Commerce {
         })
     }
 
-    /// Returns the declared calls.
+    /// Returns the unary calls that the .proto files declare.
     pub fn calls(&self) -> Vec<Arc<Served>> {
         let node = || self.node.clone();
         [
@@ -136,18 +136,18 @@ impl Commerce {
         routes.add_service(with_gzip!(SaleServiceServer::new(self.sales.clone()), SMALL_BYTES_MAX));
     }
 
-    /// Returns the HTTP routes that are not declared.
+    /// Returns the HTTP routes that are written by hand, which are those of the streams.
     pub fn http(&self, api: &Api) -> Router {
         let gifts: OpenApiRouter = gift::http::routes().with_state(api.with(&self.gifts));
         gifts.merge(sale::http::routes().with_state(api.with(&self.sales))).into()
     }
 
-    /// Describes the routes of [`http`](Self::http).
+    /// Returns the OpenAPI description of the routes of [`http`](Self::http).
     pub fn document() -> OpenApi {
         gift::http::routes().into_openapi().merge_from(sale::http::routes().into_openapi())
     }
 
-    /// Returns the pages for people.
+    /// Returns the routes of the web pages.
     pub fn pages(&self) -> Router {
         let pages = gift::page::router(self.gifts.clone());
         if self.node.config().trial_page { pages.merge(sale::trial::router()) } else { pages }

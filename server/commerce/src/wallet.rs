@@ -1,4 +1,4 @@
-//! Charges, debits and reads wallets. Orders spend them by steps to another partition ([`crate::steps`]).
+//! Charges, debits and reads wallets. Orders are paid from wallets by cross-partition steps ([`crate::steps`]).
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use scheduler::store::Read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_CONTROL;
 
-/// Answers the calls about wallets.
+/// The handler of the calls about wallets.
 #[derive(Clone)]
 pub(crate) struct WalletHandler {
     pub node: Node,
@@ -76,7 +76,7 @@ impl Lead<v1::ListMovementsRequest> for WalletHandler {
             if message.page_token.is_empty() { Some(Cursor::START) } else { Cursor::parse(&message.page_token) };
         v.require(after.is_some(), "page_token", || "expected next_page_token of the page before".into());
         let after = v.finish(after.unwrap_or(Cursor::START))?;
-        // One more than the page holds shows whether another page follows.
+        // Read one extra movement to find out whether another page follows.
         let read = |rows: &dyn Read| wallet::history(rows, at.namespace, &message.user_id, after, size + 1);
         let found = at.partition.find(read).await?;
         let next_page_token = if found.len() > size { found[size - 1].0.to_string() } else { String::new() };
@@ -108,7 +108,7 @@ fn movement(movement: Movement) -> v1::Movement {
     }
 }
 
-/// Writes what is in the wallets of partitions led here.
+/// Writes the total balance of the wallets in the partitions that this node leads.
 pub fn figures(page: &mut Page, led: &[&Partition]) {
     let mut sums = BTreeMap::new();
     for (namespace, won) in led.iter().flat_map(|partition| partition.read_local(wallet::totals).unwrap_or_default()) {
@@ -120,7 +120,8 @@ pub fn figures(page: &mut Page, led: &[&Partition]) {
     }
 }
 
-/// Refuses unless wallets are turned on. Steps do not ask: money that is owed to a wallet always arrives.
+/// Fails unless wallets are enabled. Cross-partition steps skip this check, so that money owed to a wallet always
+/// arrives.
 pub(crate) fn require_wallets(node: &Node) -> Result<(), Error> {
     if node.config().wallet_enabled { Ok(()) } else { Err(Error::NotConfigured { what: "wallet.enabled" }) }
 }

@@ -1,4 +1,5 @@
-//! When a gift expires and its recipient is reminded: days of the recipient's zone, resolved before proposing.
+//! Computes when a gift expires and when its recipient is reminded. Days are those of the recipient's time zone, and
+//! are resolved to timestamps before a command is proposed.
 
 use domain::product::Product;
 use jiff::civil::Date;
@@ -8,20 +9,19 @@ use node::error::Error;
 use node::time::zones::Zones;
 use scheduler::time::Timestamp;
 
-/// The moments of a gift that is sent now.
+/// The expiry and reminder times of a gift.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Moments {
-    /// The midnight after its last day.
+    /// The midnight that ends the gift's last valid day.
     pub expires_at: u64,
-    /// On the days the product says, in order.
+    /// One time for each of the product's reminder days, in the same order.
     pub remind_at: Vec<u64>,
 }
 
-/// The day it is sent is not counted: what is sent on the 14th and valid for 30 days can be used until the end of the 30th day after.
+/// Computes the times for a gift that is sent at `now`. The day of sending does not count: a gift that is valid for 30
+/// days can be used until the end of the 30th day after it.
 ///
-/// # Errors
-///
-/// The zone is not known here, or the moments are beyond the calendar.
+/// Fails if this node does not know the zone, or if a date is out of range.
 pub(crate) fn moments(zones: &Zones, zone: &str, product: &Product, now: Timestamp) -> Result<Moments, Error> {
     let (_, zone) = zones.zone(zone).map_err(|error| Error::invalid("recipient.time_zone", error.to_string()))?;
     let beyond = || Error::Internal("the validity of a gift ends beyond the calendar".to_owned());
@@ -40,7 +40,8 @@ pub(crate) fn moments(zones: &Zones, zone: &str, product: &Product, now: Timesta
     Ok(Moments { expires_at, remind_at })
 }
 
-/// An hour that a clock change skips is the one after the change, as everywhere.
+/// Returns the timestamp of a local hour. If a clock change skips that hour, returns the time after the change, as for
+/// other local times.
 fn at_hour(zone: &TimeZone, date: Date, hour: u32) -> Option<u64> {
     let time = date.at(i8::try_from(hour).ok()?, 0, 0, 0);
     let moment = zone.to_ambiguous_zoned(time).compatible().ok()?;
@@ -76,7 +77,7 @@ mod tests {
         let sent = at("2027-02-13T15:00:00Z");
         let seoul = moments(&zones, "Asia/Seoul", &product(), sent).expect("moments");
         assert_eq!(texts(&seoul, "Asia/Seoul"), ["2027-03-13T10:00:00", "2027-03-15T10:00:00", "2027-03-17T00:00:00"]);
-        // The same moment is 13 February in New York, whose clocks are set forward on 14 March.
+        // The same instant is 13 February in New York, where the clocks move forward on 14 March.
         let new_york = moments(&zones, "America/New_York", &product(), sent).expect("moments");
         assert_eq!(
             texts(&new_york, "America/New_York"),

@@ -1,4 +1,4 @@
-//! Gifts in the public protocol and as they are stored.
+//! Converts gifts between their stored form and the public protocol.
 
 use domain::Reply;
 use domain::gift::{Event, Gift, State};
@@ -12,7 +12,7 @@ use scheduler::time::Timestamp;
 
 use super::people;
 
-/// As its sender sees it.
+/// Returns the sender's view of a gift.
 pub(crate) fn shown(gift: Gift) -> v1::Gift {
     let channel = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).map(|sent| sent.channel());
     v1::Gift {
@@ -36,7 +36,7 @@ pub(crate) fn shown(gift: Gift) -> v1::Gift {
     }
 }
 
-/// As its recipient sees it: without the sender's addresses and what went on behind the scenes.
+/// Returns the recipient's view of a gift, which omits all addresses, the events and the details of failures.
 pub(crate) fn shown_to_recipient(gift: Gift) -> v1::Gift {
     let name = gift.sender().name.clone();
     let recipient = gift.recipient().clone();
@@ -54,7 +54,7 @@ pub(crate) fn shown_to_recipient(gift: Gift) -> v1::Gift {
     shown
 }
 
-/// As a shop sees it: what it is, and nothing about people.
+/// Returns a shop's view of a gift, which has no personal data.
 pub(crate) fn shown_to_shop(gift: Gift) -> v1::Gift {
     let mut shown = shown_to_recipient(gift);
     shown.sender = None;
@@ -72,7 +72,6 @@ fn event(event: Event) -> v1::GiftEvent {
     }
 }
 
-/// The state's number in the protocol.
 pub(crate) fn state(state: State) -> v1::GiftState {
     match state {
         State::Unspecified => v1::GiftState::Unspecified,
@@ -90,7 +89,6 @@ pub(crate) fn state(state: State) -> v1::GiftState {
     }
 }
 
-/// A channel as the protocol numbers it.
 pub(crate) fn shown_channel(channel: Channel) -> v1::Channel {
     match channel {
         Channel::Unspecified => v1::Channel::Unspecified,
@@ -102,13 +100,14 @@ pub(crate) fn shown_channel(channel: Channel) -> v1::Channel {
     }
 }
 
-/// Proof of what the log decided.
+/// Returns the receipt for the log entry that produced `reply`.
 pub(crate) fn receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
     let decided = Some(moment(Timestamp::from_millis(reply.time)));
     v1::GiftReceipt { partition, log_index: reply.log_index, decided }
 }
 
-/// When a gift is to be sent: a moment, or a local time in the recipient's zone unless it names one; a date alone is its midnight.
+/// Resolves the send time of a gift, given as a timestamp or a local time. A local time without a zone is in the
+/// recipient's `zone`. A date without a time means the start of that day.
 pub(crate) fn send_time(
     v: &mut Violations,
     given: Option<v1::SendTime>,
@@ -122,7 +121,7 @@ pub(crate) fn send_time(
             (0, None)
         }
         Some(When::At(at)) => (moment_of(v, "send.at", &at).as_millis(), None),
-        // The recipient's zone was refused already.
+        // The recipient's zone has already been reported as invalid.
         Some(When::Local(local)) if local.time_zone.is_empty() && zone.is_empty() => (0, None),
         Some(When::Local(local)) => {
             let date_time = input::time::day(&local.date_time).map_or(local.date_time, |day| format!("{day}T00:00"));
@@ -162,13 +161,13 @@ mod tests {
         Ok(jiff::Timestamp::from_millisecond(ms as i64).expect("a moment").to_string())
     }
 
-    /// "Midnight in New York for a friend there", on both sides of a change of clocks and on the day of one.
+    /// Covers standard time, daylight saving time, and the day of a clock change.
     #[test]
     fn a_date_is_its_midnight_where_the_recipient_is() {
         assert_eq!(resolved(local("2027-02-14", ""), "Asia/Seoul").as_deref(), Ok("2027-02-13T15:00:00Z"));
         assert_eq!(resolved(local("2027-02-14", ""), "America/New_York").as_deref(), Ok("2027-02-14T05:00:00Z"));
         assert_eq!(resolved(local("2027-07-04", ""), "America/New_York").as_deref(), Ok("2027-07-04T04:00:00Z"));
-        // The clocks of Santiago are set forward at midnight: that day begins at one.
+        // Santiago moves its clocks forward at midnight, so this day starts at 01:00.
         assert_eq!(resolved(local("2027-09-05", ""), "America/Santiago").as_deref(), Ok("2027-09-05T04:00:00Z"));
         let there = local("2027-02-14T09:30", "Europe/Paris");
         assert_eq!(resolved(there, "Asia/Seoul").as_deref(), Ok("2027-02-14T08:30:00Z"));

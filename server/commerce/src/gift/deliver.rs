@@ -1,4 +1,4 @@
-//! What executors ask for while they send: their turn, and links.
+//! The calls that executors make while they send gifts: starting a send attempt (a turn), and getting a gift's link.
 
 use domain::Kind;
 use domain::gift::{self, Attempt, Gift};
@@ -16,13 +16,14 @@ use super::manage::check_id;
 use super::receive::{DRAWS_MAX, is_collision};
 use super::{GiftHandler, calendar, convert, link, people, restored};
 
-/// Rejections that are taken note of in one call.
+/// The maximum number of channel rejections that one call may report.
 const REJECTED_MAX: usize = 8;
-/// Turns that are given in one call.
+/// The maximum number of send attempts that one batch may start.
 const TURNS_MAX: usize = 100;
 
-/// When a gift is sent, of which an executor has the trigger. A node that has only begun to lead may not have come to that moment yet: at midnight its
-/// time is of the day before, and the gift would end a day early.
+/// Returns the time at which a gift counts as sent, given that an executor holds its send trigger. A new leader's
+/// watermark may still be before the send time. At midnight that is the previous day, and the gift would expire a day
+/// early.
 fn sent_at(gift: &Gift, watermark: Timestamp) -> Timestamp {
     watermark.max(Timestamp::from_millis(gift.send_at))
 }
@@ -34,7 +35,7 @@ impl Lead<v1::BeginSendRequest> for GiftHandler {
 }
 
 impl GiftHandler {
-    /// `known` is the gift as it is here, if somebody has read it already.
+    /// Starts or resumes a send attempt. `known` is the gift from the local replica, if the caller has already read it.
     async fn turn(
         &self,
         partition: &Partition,
@@ -47,8 +48,8 @@ impl GiftHandler {
         if message.rejected.len() > REJECTED_MAX {
             return Err(Error::invalid("rejected", format!("expected at most {REJECTED_MAX}")));
         }
-        // As it is here, without asking whether that is the newest: the product of a gift never changes, its recipient not within the
-        // hour before it is sent, and the command is decided on what is the newest.
+        // A stale read is enough. A gift's product never changes, its recipient cannot change in the last hour before
+        // sending, and apply checks the command against the current state.
         let look = |rows: &dyn Read| gift::get(rows, namespace, &message.gift_id);
         let found = match known {
             Some(gift) => Some(gift),
@@ -91,7 +92,8 @@ impl GiftHandler {
                     if turn.over {
                         return Ok(v1::BeginSendResponse { over: true, ..Default::default() });
                     }
-                    // Without a channel it looks to an older executor like a gift that its giver passes on.
+                    // An older executor would take a response without a channel to mean that the sender must forward
+                    // the gift.
                     if turn.later && !message.can_wait {
                         return Err(Error::WaitsForAccount);
                     }
@@ -119,8 +121,8 @@ impl GiftHandler {
         }
     }
 
-    /// The gifts that are asked for, as they are here, those of a partition from one snapshot. `None` for those that cannot be read here:
-    /// their turns find out why.
+    /// Reads the requested gifts from the partitions that this node leads, with one snapshot per partition. An element
+    /// is `None` if its gift cannot be read here; the send attempt then reports the reason.
     fn gifts_here(&self, items: &[v1::BeginSendRequest]) -> Vec<Option<Gift>> {
         let mut known = vec![None; items.len()];
         let mut places: Vec<(&Partition, usize, String)> = Vec::with_capacity(items.len());
@@ -153,7 +155,8 @@ impl GiftHandler {
     }
 }
 
-/// Each as if it had been asked for alone. Those of one partition are decided together.
+/// Handles each item like a single `BeginSend` call. Items run concurrently, so those of one partition are committed
+/// together.
 impl Anywhere<v1::BatchBeginSendRequest> for GiftHandler {
     async fn anywhere(
         &self,
@@ -200,7 +203,8 @@ impl Lead<v1::GetLinkRequest> for GiftHandler {
     }
 }
 
-/// The same for every attempt of a gift on a channel in a round. In a later round the one before was certainly not accepted.
+/// Returns the idempotency key, which all attempts for one gift, channel and retry round share. A new round starts only
+/// if the previous message was certainly not accepted.
 fn key(namespace: &str, gift: &Gift, channel: &str) -> String {
     let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
     format!("{}{round}", restored::key_prefix(namespace, gift, channel))
@@ -210,7 +214,7 @@ fn key(namespace: &str, gift: &Gift, channel: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Red when the day that a gift is sent on is that of a node that lags.
+    /// Fails if the day of sending is taken from a watermark that lags.
     #[test]
     fn a_gift_of_midnight_is_sent_on_the_day_that_begins() {
         let midnight = 1_802_530_800_000;

@@ -1,5 +1,5 @@
-//! Erases a sender or a recipient from gifts. The node that takes the call goes through the partitions in steps, and
-//! each partition's leader searches its own rows.
+//! Erases a sender or a recipient from gifts. The node that receives the call visits the partitions in steps, and each
+//! partition's leader searches its own rows.
 
 use domain::gift::{self, ERASE_GIFTS_MAX, Erase, Gift, GiftVersion, Privacy, PrivacyCommand, PrivacyKind};
 use node::call::Call;
@@ -15,7 +15,7 @@ use scheduler::upgrade::LEVEL_CONTROL;
 use super::GiftHandler;
 use super::person::Person;
 
-/// Recipients have no index, so a step reads this many of all gifts.
+/// The number of gifts that one step scans. There is no index by recipient.
 const GIFTS_PER_STEP: usize = 1_000;
 
 impl Anywhere<v1::EraseGiftDataRequest> for GiftHandler {
@@ -93,7 +93,7 @@ impl GiftHandler {
     }
 }
 
-/// Returns as many of a person's gifts as one command takes, and the position at which to continue.
+/// Returns up to `ERASE_GIFTS_MAX` gifts of a person, and the position at which to continue.
 fn search(
     rows: &dyn Read,
     namespace: &str,

@@ -1,4 +1,4 @@
-//! Tokens of links: the slot of the gift and 128 drawn bits, in base64 for URLs.
+//! The tokens in gift links. A token is the gift's hash slot and 128 unpredictable bits, in URL-safe base64.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -9,26 +9,27 @@ use node::replica::routing::SLOTS;
 use node::security::vault::Vault;
 use node::validate::DEFAULT_NAMESPACE;
 
-/// Bytes that are drawn.
+/// The number of unpredictable bytes in a token.
 const DRAWN_BYTES: usize = 16;
-/// Characters of a token: two bytes of slot and what is drawn, in base64.
+/// The length of a token: two bytes of slot and the unpredictable bytes, in base64.
 const TOKEN_CHARS: usize = 24;
-/// Stands between a namespace and a token. No namespace has one.
+/// The separator between a namespace and a token. Namespaces cannot contain it.
 const BETWEEN: char = '_';
 
-/// A token that was read: where its gift is, and the hash it is found by.
+/// A parsed token: the hash slot of its gift, and the keyed hash that identifies the link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Token {
     pub slot: u16,
     pub hash: Bytes,
 }
 
-/// Draws a token. It ends in a letter or digit: chats take a hyphen or underscore at the end of a link for one of the text around it.
+/// Generates a random token. It ends in a letter or digit, because chat apps treat a final hyphen or underscore as text
+/// outside the link.
 pub(crate) fn draw(slot: u16) -> String {
     draw_with(slot, rand::random)
 }
 
-/// As [`draw`], from these bytes.
+/// Generates a token like [`draw`], with bytes from `dice`.
 pub(crate) fn draw_with(slot: u16, mut dice: impl FnMut() -> [u8; DRAWN_BYTES]) -> String {
     loop {
         let drawn = dice();
@@ -39,22 +40,15 @@ pub(crate) fn draw_with(slot: u16, mut dice: impl FnMut() -> [u8; DRAWN_BYTES]) 
     }
 }
 
-/// Reads what a request has as token: a link, its last part, or its token alone, which is of the namespace that was asked for.
-///
-/// # Errors
-///
-/// [`Error::Domain`]: there is no such link.
+/// Parses the token field of a request. It may hold a whole link, the link's last path segment, or a bare token of
+/// `namespace`. Anything else is NOT_FOUND.
 pub(crate) fn token(vault: &Vault, namespace: &str, given: &str) -> Result<Token, Error> {
     let given = &input::link::token(given);
     let (of, bare) = take_apart(given);
     read(vault, namespace, if of == namespace { bare } else { given })
 }
 
-/// Reads a token; whatever is none leads nowhere.
-///
-/// # Errors
-///
-/// [`Error::Domain`]: there is no such link.
+/// Parses a bare token. A malformed token is NOT_FOUND, like an unknown one.
 pub(crate) fn read(vault: &Vault, namespace: &str, text: &str) -> Result<Token, Error> {
     let slot = URL_SAFE_NO_PAD.decode(text).ok().and_then(|bytes| {
         let (slot, drawn) = bytes.split_first_chunk::<2>()?;
@@ -65,13 +59,14 @@ pub(crate) fn read(vault: &Vault, namespace: &str, text: &str) -> Result<Token, 
     Ok(Token { slot, hash: hash(vault, namespace, text) })
 }
 
-/// The last part of a link: the token, behind the namespace unless that is the default one. So a page needs nothing else to find
-/// the gift.
+/// Returns the last path segment of a link: the token, prefixed with its namespace unless that is the default. The page
+/// needs nothing else to find the gift.
 pub(crate) fn last_part(namespace: &str, token: &str) -> String {
     if namespace == DEFAULT_NAMESPACE { token.to_owned() } else { format!("{namespace}{BETWEEN}{token}") }
 }
 
-/// Namespace and token of the last part of a link. What is none is some token of the default namespace, which leads nowhere.
+/// Splits the last path segment of a link into namespace and token. Malformed input is returned as a token of the
+/// default namespace, which matches no gift.
 pub(crate) fn take_apart(last: &str) -> (&str, &str) {
     let found = last.len().checked_sub(TOKEN_CHARS).and_then(|at| last.split_at_checked(at));
     let namespace = found.and_then(|(before, token)| Some((before.strip_suffix(BETWEEN)?, token)));
@@ -82,26 +77,23 @@ fn hash(vault: &Vault, namespace: &str, text: &str) -> Bytes {
     vault.hash(&["link", namespace], text)
 }
 
-/// The hash of a code.
+/// Returns the keyed hash by which a code is looked up.
 pub(crate) fn code_hash(vault: &Vault, namespace: &str, code: &str) -> Bytes {
     vault.hash(&["code", namespace], code)
 }
 
-/// A token as it is stored.
+/// Returns the stored form of a token: its keyed hash and its ciphertext.
 pub(crate) fn sealed_token(vault: &Vault, namespace: &str, gift: &str, token: &str) -> Secret {
     Secret { hash: hash(vault, namespace, token), sealed: vault.seal(&["link", namespace, gift], token) }
 }
 
-/// A code as it is stored.
+/// Returns the stored form of a code: its keyed hash and its ciphertext.
 pub(crate) fn sealed_code(vault: &Vault, namespace: &str, gift: &str, code: &str) -> Secret {
     Secret { hash: code_hash(vault, namespace, code), sealed: vault.seal(&["code", namespace, gift], code) }
 }
 
-/// What was sealed under this name.
-///
-/// # Errors
-///
-/// [`Error::Internal`]: this node has another key than the one it was sealed with.
+/// Decrypts a gift's token (`name` is "link") or code (`name` is "code"). Fails with [`Error::Internal`] if it was
+/// encrypted with a key other than this node's.
 pub(crate) fn open(
     vault: &Vault,
     name: &str,
@@ -121,7 +113,7 @@ mod tests {
 
     #[test]
     fn the_last_part_of_a_link_says_whose_it_is() {
-        // One that looks as if a namespace came before something.
+        // This token looks as if it had a namespace prefix.
         let token = "default_AAAAAAAAAAAAAAAA";
         for namespace in ["default", "shop", "a", &"x".repeat(64)] {
             let last = last_part(namespace, token);
@@ -133,7 +125,7 @@ mod tests {
         }
     }
 
-    /// One in 32 would not, if nobody saw to it.
+    /// Without the check, one token in 32 would end in a hyphen or an underscore.
     #[test]
     fn links_end_in_a_letter_or_digit() {
         for slot in 0..1_000 {

@@ -1,4 +1,4 @@
-//! Lists of gifts: of a sender, a shop or a period.
+//! Lists gifts by sender, shop or period.
 
 use domain::gift::{self, Gift};
 use node::call::Call;
@@ -20,7 +20,7 @@ impl Anywhere<v1::ListGiftsRequest> for GiftHandler {
     ) -> Result<v1::ListGiftsResponse, Error> {
         let v1::ListGiftsRequest { sender_id, page_size, page_token, .. } = message;
         let mut v = Violations::new();
-        // A caller that has lost the id of its user must not show the gifts of all.
+        // Require the sender, so that a caller that omits its user's id by mistake does not show every user's gifts.
         v.id("sender_id", &sender_id);
         let search = v.finish(v1::SearchGiftsRequest { sender_id, page_size, page_token, ..Default::default() })?;
         let v1::SearchGiftsResponse { gifts, next_page_token } = self.anywhere(namespace, search, call).await?;

@@ -1,4 +1,4 @@
-//! What senders and operators do with gifts: look, change, take back, find out.
+//! The calls with which senders and operators read, edit and cancel gifts, and resolve unknown send results.
 
 use domain::gift::{self, Found, Gift};
 use domain::{Kind, Reason};
@@ -39,7 +39,8 @@ impl Lead<v1::EditGiftRequest> for GiftHandler {
 }
 
 impl GiftHandler {
-    /// What the request leaves out is taken from the gift as it is read here. The change counts only for that version, or it could undo another.
+    /// Makes one attempt at an edit. Omitted fields are filled in from the stored gift, so the command applies only to
+    /// the version that was read. Otherwise it could undo a concurrent edit.
     async fn edit_gift_once(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
         let setting = self.gifts()?;
         check_id(&message.gift_id)?;
@@ -59,7 +60,7 @@ impl GiftHandler {
             None => (0, None),
         };
         v.finish(())?;
-        // Needed only where the one there was reached nobody.
+        // The new link and code are used only if the current link has not reached the recipient.
         let draw = now.state().is_held().then(|| drawn(&setting.vault, at.namespace, &now));
         let command = Kind::Edit(gift::Edit {
             draw,
@@ -88,7 +89,8 @@ fn checksum(vault: &Vault, namespace: &str, request: &v1::EditGiftRequest) -> u3
     u16::from_be_bytes([hash[0], hash[1]]).into()
 }
 
-/// A gift for the recipient's midnight is still for their midnight when they turn out to be in another zone.
+/// Returns the new send time if the recipient of a reserved gift moves to another zone. A gift that was scheduled for
+/// the recipient's midnight is still sent at their midnight.
 fn same_local_time(gift: &Gift, zone: &str) -> Option<v1::SendTime> {
     let local = gift.local.clone().filter(|local| local.zone == gift.recipient().zone && local.zone != zone)?;
     let local = proto::v1::LocalTime { time_zone: zone.to_owned(), ..local_time(local) };
@@ -153,7 +155,7 @@ impl Lead<v1::ResolveGiftRequest> for GiftHandler {
 }
 
 impl GiftHandler {
-    /// The namespace and partition of a gift.
+    /// Validates a gift's namespace and id, and returns the namespace and the gift's partition.
     pub(crate) fn place(&self, namespace: &str, gift: &str) -> Result<(String, &Partition), Error> {
         let mut v = Violations::new();
         let namespace = v.namespace("namespace", namespace.to_owned());
@@ -170,7 +172,7 @@ pub(super) fn check_id(gift: &str) -> Result<(), Error> {
     v.finish(())
 }
 
-/// Another sender's gifts are not there.
+/// Returns the gift, or NOT_FOUND if it is missing or belongs to another sender. An empty `sender` matches every gift.
 pub(super) fn of_sender(partition: &Partition, gift: Option<Gift>, sender: &str) -> Result<Gift, Error> {
     gift.filter(|gift| sender.is_empty() || gift.sender().id == sender)
         .ok_or_else(|| not_found(partition.number(), "gift"))

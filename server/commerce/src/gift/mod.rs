@@ -1,4 +1,4 @@
-//! GiftService and GiftDeliveryService: gifts from the wish to the shop.
+//! The handlers of `GiftService` and `GiftDeliveryService`, which cover a gift from reservation to redemption.
 
 mod calendar;
 mod convert;
@@ -42,7 +42,7 @@ pub use summary::figures;
 
 use crate::product::ProductHandler;
 
-/// Answers the calls about gifts.
+/// The handler of the calls about gifts.
 #[derive(Clone)]
 pub(crate) struct GiftHandler {
     pub node: Node,
@@ -59,14 +59,14 @@ rpc::handler! {
     }
 }
 
-/// What gifts need beside the cluster: its key, where links lead, who has which Kakao id.
+/// The node's configuration for gifts.
 #[derive(Clone, Debug)]
 pub struct Setting {
-    /// Seals codes and links.
+    /// The key that encrypts and hashes codes and links.
     pub vault: Vault,
-    /// What links begin with, such as `https://gift.example.com/g/`.
+    /// The prefix of links, such as `https://gift.example.com/g/`.
     pub link_base: String,
-    /// Resolves Kakao ids.
+    /// The directory that resolves Kakao ids.
     pub directory: Directory,
 }
 
@@ -90,11 +90,7 @@ fn answers<T: Send + 'static>(stream: impl Stream<Item = Result<T, Error>> + Sen
 }
 
 impl GiftHandler {
-    /// What gifts need.
-    ///
-    /// # Errors
-    ///
-    /// This node was not told.
+    /// Returns the configuration for gifts, or NOT_CONFIGURED if the node has no `gift.key_file`.
     pub fn gifts(&self) -> Result<&Setting, Error> {
         self.setting.as_deref().ok_or(Error::NotConfigured { what: "gift.key_file" })
     }

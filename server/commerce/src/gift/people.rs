@@ -1,4 +1,4 @@
-//! People: names, addresses, zones and languages as callers write them, in the one form in which they are stored.
+//! Validates and normalizes the names, addresses, time zones and languages of senders and recipients.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,10 +11,10 @@ use node::time::zones::Zones;
 use node::validate::Violations;
 use proto::gift::v1;
 
-/// What people speak who do not say so.
+/// The default language.
 const LANGUAGE: &str = "ko";
 
-/// Who has which Kakao id: the id on the left, what messages are addressed to on the right. Cheap to clone.
+/// A map from Kakao ids to the addresses that messages are sent to. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Directory(Option<Arc<DirectoryFile>>);
 
@@ -25,11 +25,8 @@ struct DirectoryFile {
 }
 
 impl Directory {
-    /// From a TOML file of `id = "address"` lines; without a path nobody has a Kakao id.
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be read, or is no such file.
+    /// Reads a TOML file of `id = "address"` lines. Without a path, every Kakao id is rejected. Fails if the file is
+    /// unreadable or malformed.
     pub fn open(path: Option<&Path>) -> anyhow::Result<Directory> {
         let file = path.map(|path| Arc::new(DirectoryFile { path: path.into(), entries: RwLock::default() }));
         let directory = Directory(file);
@@ -55,7 +52,7 @@ impl Directory {
     }
 }
 
-/// Checks a person and writes it in its one form.
+/// Validates a sender or recipient, and returns the normalized form that is stored.
 pub(crate) fn party(v: &mut Violations, field: &str, given: v1::Party, zones: &Zones, directory: &Directory) -> Party {
     let path = |name: &str| format!("{field}.{name}");
     let phone = match phone(&given.phone) {
@@ -108,8 +105,9 @@ pub(crate) fn party(v: &mut Violations, field: &str, given: v1::Party, zones: &Z
     party
 }
 
-/// A person with what was given of it instead of what was known. What is empty stays, but addresses are replaced together: who changes
-/// the phone number means somebody else, whose gift must not go to the old e-mail address when the phone does not answer.
+/// Applies the changes in `given` to a stored person. Empty fields keep their values, except that all addresses are
+/// replaced together. A new phone number means a different person, whose gift must not fall back to the old e-mail
+/// address.
 pub(crate) fn changed(
     v: &mut Violations,
     field: &str,
@@ -120,7 +118,8 @@ pub(crate) fn changed(
 ) -> Party {
     let or = |given: String, known: String| if plain(&given).is_empty() { known } else { given };
     let stays = [&given.phone, &given.kakao, &given.email, &given.push_token].iter().all(|one| plain(one).is_empty());
-    // What was answered is what the directory had found, and no id any more.
+    // A caller may send back the value from a response. That is a resolved address and not an id, so do not resolve it
+    // again.
     let kakao = if stays || given.kakao == known.kakao { known.kakao } else { String::new() };
     let given = v1::Party {
         id: or(given.id, known.id),
@@ -133,7 +132,7 @@ pub(crate) fn changed(
         language: or(given.language, known.language),
     };
     let party = party(v, field, given, zones, directory);
-    // Addresses that stay are not checked again: they may be older than a rule.
+    // Unchanged addresses are not validated again, because they may predate the current rules.
     let party = if stays {
         Party { phone: known.phone, email: known.email, push_token: known.push_token, ..party }
     } else {
@@ -142,32 +141,33 @@ pub(crate) fn changed(
     if kakao.is_empty() { party } else { Party { kakao, ..party } }
 }
 
-/// A phone number in E.164; empty stays empty. Without a country it is one of Korea.
+/// Normalizes a phone number to E.164, or returns `None` if it is invalid. The default country is Korea. Empty input
+/// stays empty.
 fn phone(given: &str) -> Option<String> {
     input::contact::phone(given).filter(|phone| phone.is_empty() || is_phone(phone))
 }
 
-/// An e-mail address that can be written to; empty stays empty.
+/// Normalizes an e-mail address, or returns `None` if it is invalid. Empty input stays empty.
 fn email(given: &str) -> Option<String> {
     input::contact::email(given).filter(|email| email.is_empty() || is_email(email))
 }
 
-/// How somebody can be reached, as one line in a form.
+/// An address from a form field that accepts a phone number or an e-mail address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Contact {
-    /// In E.164.
+    /// A number in E.164.
     Phone(String),
-    /// In the case in which it was typed.
+    /// An address with its letter case preserved.
     Email(String),
 }
 
-/// Reads a phone number or an e-mail address; `None` when it is neither.
+/// Parses a phone number or an e-mail address. Returns `None` if the input is neither.
 pub(crate) fn contact(typed: &str) -> Option<Contact> {
     let email = email(typed).filter(|email| !email.is_empty()).map(Contact::Email);
     email.or_else(|| phone(typed).filter(|phone| !phone.is_empty()).map(Contact::Phone))
 }
 
-/// As the protocol shows it.
+/// Converts a person to the protocol's type.
 pub(crate) fn shown(party: Party) -> v1::Party {
     v1::Party {
         id: party.id,
@@ -243,7 +243,8 @@ mod tests {
         assert!(error.contains("Asia/Seoul"), "{error}");
     }
 
-    /// Red when a change of one thing loses the others, or a gift can still go to an address of somebody it is not for any more.
+    /// Fails if changing one field clears the others, or if a gift can still go to an address of its previous
+    /// recipient.
     #[test]
     fn what_is_not_said_of_a_person_stays() {
         let known = Party {
@@ -262,7 +263,7 @@ mod tests {
         };
         let name = "이종각".to_owned();
         assert_eq!(change(v1::Party { name: name.clone(), ..v1::Party::default() }), Party { name, ..known.clone() });
-        // As it was answered.
+        // Sending a response back changes nothing.
         assert_eq!(change(shown(known.clone())), known);
         let phone = "+821055556666".to_owned();
         let somebody = change(v1::Party { phone: phone.clone(), ..v1::Party::default() });

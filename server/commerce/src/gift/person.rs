@@ -1,4 +1,4 @@
-//! The person whom an erasure is about, and the gifts that name this person.
+//! Identifies the person whose data is to be erased, and matches gifts against that person.
 
 use domain::gift::Party;
 use input::text::plain;
@@ -7,7 +7,7 @@ use proto::gift::v1;
 
 use super::Directory;
 
-/// It has no `Debug`, and no error quotes it, so that an address cannot reach a log.
+/// The subject of an erasure. It has no `Debug`, and no error quotes it, so that an address cannot reach a log.
 pub(super) enum Person {
     Sender(String),
     /// A recipient's number in E.164.
@@ -50,7 +50,7 @@ impl Person {
     }
 }
 
-/// Accepts more than a reservation does, because stored addresses may be older than its rules.
+/// Parses an address. It accepts more than a reservation does, because stored addresses may predate the current rules.
 fn of_address(typed: &str) -> Option<Person> {
     let in_brackets = typed.strip_suffix('>').and_then(|rest| rest.split_once('<'));
     let address = in_brackets.map_or(typed, |(_, address)| address).trim().to_ascii_lowercase();

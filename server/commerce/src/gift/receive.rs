@@ -1,4 +1,4 @@
-//! What recipients and shops do: open the link, accept, pass on, use.
+//! The calls with which recipients open, accept and transfer gifts, and shops redeem them.
 
 use bytes::Bytes;
 use domain::gift::{self, Draw, Gift, Party, State};
@@ -20,7 +20,7 @@ use scheduler::time::Timestamp;
 use super::link::{self, Token};
 use super::{GiftHandler, convert, people, terminal};
 
-/// How often a code or link is drawn when what was drawn is taken. Once is more than will ever happen.
+/// The maximum number of attempts to generate an unused code and link. In practice the first one succeeds.
 pub(super) const DRAWS_MAX: usize = 4;
 
 impl Lead<v1::OpenGiftRequest> for GiftHandler {
@@ -53,7 +53,7 @@ impl Lead<v1::AcceptGiftRequest> for GiftHandler {
         let token = link::token(vault, namespace, &message.token)?;
         let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
         let reply = match gift.state() {
-            // Pressed twice.
+            // A duplicate request, such as a double click.
             State::Accepted => gift,
             _ => {
                 let command = Kind::Accept(gift::Accept { link: token.hash, request: Bytes::new() });
@@ -76,7 +76,7 @@ impl Lead<v1::TransferGiftRequest> for GiftHandler {
         v.finish(())?;
         let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
         if is_same(&to, gift.recipient()) {
-            // The field is the person, not the address: this is what the page tells apart.
+            // The error names the whole person and not an address field. The page recognizes this case by that name.
             return Err(Error::invalid("to", "expected somebody else than who has the gift"));
         }
         let mut draws = 0;
@@ -99,7 +99,8 @@ impl Lead<v1::TransferGiftRequest> for GiftHandler {
     }
 }
 
-/// Asks the leader of the shop, if a terminal takes the code, and the leader of the gift.
+/// Calls the leader of the shop's partition if the request comes from a terminal, and then the leader of the gift's
+/// partition.
 impl Anywhere<v1::RedeemGiftRequest> for GiftHandler {
     async fn anywhere(
         &self,
@@ -142,7 +143,7 @@ impl Anywhere<v1::RedeemGiftRequest> for GiftHandler {
 }
 
 impl GiftHandler {
-    /// Redeems, whoever asks.
+    /// Redeems a code without authenticating a terminal.
     pub(crate) async fn redeem_code(
         &self,
         message: v1::RedeemGiftRequest,
@@ -167,7 +168,7 @@ impl GiftHandler {
         })
     }
 
-    /// The gift behind a link, when the nonce is of its holder.
+    /// Returns the gift of a link, if both the link and the nonce belong to its current holder.
     async fn with_nonce(
         &self,
         partition: &Partition,
@@ -188,18 +189,19 @@ impl GiftHandler {
     }
 }
 
-/// Whether a message to one would reach the other.
+/// Returns whether two people share an address.
 fn is_same(one: &Party, other: &Party) -> bool {
     let same = |one: &str, other: &str| !one.is_empty() && one.eq_ignore_ascii_case(other);
     same(&one.phone, &other.phone) || same(&one.kakao, &other.kakao) || same(&one.email, &other.email)
 }
 
-/// Whether the link is that of who has the gift now.
+/// Returns whether the link belongs to the gift's current holder.
 fn is_of(gift: &Gift, token: &Token) -> bool {
     gift.draw.as_ref().and_then(|draw| draw.link.as_ref()).is_some_and(|link| link.hash == token.hash)
 }
 
-/// What has run out is expired, whether or not the trigger that says so has come.
+/// Returns the recipient's view at `now`. A gift past its expiry is shown as expired even if its expiry trigger has not
+/// fired yet.
 fn seen_at(gift: Gift, now: Timestamp) -> v1::Gift {
     let expired = gift.state().is_held() && !gift.is_valid_at(now);
     let mut shown = convert::shown_to_recipient(gift);
@@ -218,12 +220,13 @@ fn nonce_names<'a>(namespace: &'a str, gift: &'a str, holder: &'a str) -> [&'a s
     [namespace, gift, holder]
 }
 
-/// Good for one holder: whoever has the link can do once what can be done once, and no page of an earlier holder can.
+/// Returns the nonce of the gift's current holder. A transfer changes it, so the pages of an earlier holder stop
+/// working.
 fn nonce_of(vault: &Vault, namespace: &str, gift: &Gift) -> String {
     vault.nonce(&nonce_names(namespace, &gift.id, &gift.holder.to_string()))
 }
 
-/// A link and a code for a gift, with the slot that leads to it.
+/// Generates a random link and code for a gift. Both contain the gift's hash slot.
 pub(super) fn drawn(vault: &Vault, namespace: &str, gift: &Gift) -> Draw {
     let slot = routing::slot(namespace, &gift.id);
     let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
@@ -234,7 +237,7 @@ pub(super) fn drawn(vault: &Vault, namespace: &str, gift: &Gift) -> Draw {
     }
 }
 
-/// Whether what was drawn is taken.
+/// Returns whether a generated code or link is already in use.
 pub(super) fn is_collision(error: &Error) -> bool {
     matches!(error, Error::Domain { refusal, .. } if refusal.reason() == Reason::Collision)
 }

@@ -1,4 +1,4 @@
-//! Reserving: the gift is in the log before the payment begins, and the caller waits for what becomes of it.
+//! Reserves gifts. The gift is committed before its payment starts, and the call waits for the payment's result.
 
 use std::time::Duration;
 
@@ -16,9 +16,9 @@ use sha2::{Digest, Sha256};
 
 use super::{GiftHandler, convert, people};
 
-/// The only one there are executors for.
+/// The only payment provider that executors support.
 const PROVIDER: &str = "toss";
-/// Kept between the end of the waiting and the end of the call, for the answer.
+/// The time before the call's deadline at which waiting ends, so that the response still arrives.
 const ANSWER_MARGIN: Duration = Duration::from_millis(300);
 
 impl Lead<v1::ReserveRequest> for GiftHandler {
@@ -43,7 +43,7 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
             format!("expected {PROVIDER}, or none")
         });
         if let Err(error) = v.finish(()) {
-            // The same request may have been taken, and paid, before a rule was there.
+            // This may be a retry of a request that was accepted, and paid, before a validation rule was added.
             let found = partition.find_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
             found.filter(|gift| gift.fingerprint == fingerprint(&message)).ok_or(error)?;
         }
@@ -65,7 +65,7 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
             fingerprint: fingerprint(&message),
             payment: Some(payment),
         };
-        // Before it is proposed, so that no change is missed.
+        // Subscribe before proposing, so that no change is missed.
         let waiting = partition.feed().records().wait_for(namespace, &gift::watched(&message.gift_id));
         let reply = self.reserve_once(at, command).await?;
         let receipt = convert::receipt(partition.number(), &reply);
@@ -73,7 +73,7 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
         let waited = tokio::time::timeout(call.left().saturating_sub(ANSWER_MARGIN), settled).await;
         let (gift, payment) = match waited {
             Ok(settled) => settled?,
-            // Nothing is lost: the payment goes on, and whoever repeats the call learns of it.
+            // The payment continues, and a retry of the call returns its result.
             Err(_) => read(partition, namespace, &message.gift_id)?,
         };
         let (Some(gift), payment) = (gift, payment) else {
@@ -89,7 +89,8 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
 }
 
 impl GiftHandler {
-    /// The log knows a repeat by the hash of the request as it was sent. One that is written another way is known by the gift that it asks for.
+    /// Proposes the reservation. Apply recognizes a retry by the hash of the request as it was sent. A retry that is
+    /// written differently is recognized here, by comparing it with the stored gift.
     async fn reserve_once(&self, at: At<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let _admission =
@@ -114,7 +115,7 @@ fn asks_for(command: &gift::Reserve, gift: &Gift, payment: &Payment) -> bool {
         && command.payment.as_ref().is_some_and(|ask| (&ask.payment_key, &ask.order_id, ask.amount_won) == paid)
 }
 
-/// Waits until the payment has come to something, if only to that nobody knows.
+/// Waits until the payment is no longer in progress. Its result may be UNKNOWN.
 async fn settled(
     partition: &Partition,
     namespace: &str,
@@ -136,13 +137,13 @@ fn read(partition: &Partition, namespace: &str, id: &str) -> Result<(Option<Gift
     partition.find_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
 }
 
-/// The hash of a request as it was sent: what makes a repeat the same request.
+/// Returns the hash of a request as it was sent, by which retries are recognized.
 fn fingerprint(request: &v1::ReserveRequest) -> u64 {
     let digest = Sha256::digest(request.encode_to_vec());
     u64::from_le_bytes(digest[..8].try_into().expect("8 of 32 bytes"))
 }
 
-/// Checks the id of a gift.
+/// Validates the id of a gift.
 pub(crate) fn gift_id(v: &mut Violations, id: &str) {
     id_of_length(v, id, 1);
 }

@@ -1,4 +1,5 @@
-//! What lets a gift survive a restore: the same link and code again, and where to look for a message that was forgotten.
+//! Lets gifts survive a restore from a backup. The restored cluster generates the same link and code, and gives
+//! executors the keys to look up messages that were sent after the backup.
 
 use domain::gift::{Draw, Gift};
 use domain::notification::Channel;
@@ -11,8 +12,8 @@ use scheduler::time::Timestamp;
 
 use super::{convert, link};
 
-/// The first link and code of a gift. They are derived from the key, so a restored cluster draws what the lost one has sent.
-/// `number` counts from 1 and grows after a collision.
+/// Returns the first link and code of a gift. They are derived from the key, so a restored cluster generates the same
+/// ones that the lost cluster sent. `number` starts at 1 and increases after each collision.
 pub(super) fn first_draw(vault: &Vault, namespace: &str, gift: &Gift, number: usize) -> Draw {
     let slot = routing::slot(namespace, &gift.id);
     let seed = format!("{namespace} {} {} {} {} {number}", gift.id, gift.made, gift.created, gift.fingerprint);
@@ -34,17 +35,18 @@ fn dice<const N: usize>(vault: &Vault, purpose: &str, seed: &str) -> impl FnMut(
     }
 }
 
-/// The idempotency key of a message, without its round.
+/// Returns the idempotency key of a message, without its retry round.
 pub(super) fn key_prefix(namespace: &str, gift: &Gift, channel: &str) -> String {
     format!("{namespace}/{}/{}/send/{channel}/", gift.id, gift.made)
 }
 
-/// Since when a message may be on its way, if the recorded attempt began at `begun_ms`.
+/// Returns the earliest time at which a message may have been sent, given that the recorded attempt began at
+/// `begun_ms`.
 pub(super) fn begun(gift: &Gift, begun_ms: u64) -> prost_types::Timestamp {
     moment(Timestamp::from_millis(if gift.restored_at == 0 { begun_ms } else { begun_ms.min(gift.send_at) }))
 }
 
-/// The attempts that the lost cluster may have made.
+/// Describes the send attempts that the lost cluster may have made. Returns `None` if the gift was not restored.
 pub(super) fn lost_sends(namespace: &str, gift: &Gift, resumed: bool) -> Option<v1::LostSends> {
     let keys = |channel: Channel| v1::lost_sends::Keys {
         channel: convert::shown_channel(channel).into(),
@@ -62,7 +64,7 @@ pub(super) fn lost_sends(namespace: &str, gift: &Gift, resumed: bool) -> Option<
 mod tests {
     use super::*;
 
-    /// A later build must draw the same, or links that were sent before its restore are dead.
+    /// Later builds must derive the same values. Otherwise a restore would break the links that were sent before it.
     #[test]
     fn the_derivation_never_changes() {
         let file = tempfile::NamedTempFile::new().unwrap();

@@ -1,4 +1,4 @@
-//! The retention of ended gifts: its setting, and the daily pass in which each leader deletes what is past it.
+//! The retention period of ended gifts, and the daily pass in which each leader deletes the gifts that are past it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -47,8 +47,8 @@ impl Lead<v1::SetGiftRetentionRequest> for GiftHandler {
     }
 }
 
-/// Makes a pass over each namespace that has a retention once a day, and when the retention changes. A pass stores no
-/// progress, so a new leader makes its own.
+/// Runs a pass over each namespace that has a retention period, once a day and whenever the period changes. A pass
+/// stores no progress, so a new leader starts from the beginning.
 pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     let mut passed: BTreeMap<String, (Day, u32)> = BTreeMap::new();
     loop {
@@ -165,7 +165,8 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Asks the leader of partition 0, because this node's replica may lack an operator's latest change.
+    /// Interrupts the pass if the retention period has changed. It asks the leader of partition 0, because this node's
+    /// replica may lack an operator's latest change.
     async fn confirm_retention(&self) -> Result<(), Stop> {
         let request = v1::GetGiftRetentionRequest { namespace: self.namespace.to_owned() };
         let current = self.handler.ask(request, Call::within(CONFIRM_WITHIN)).await?;

@@ -1,4 +1,4 @@
-//! Gifts in numbers, for operators.
+//! Counts gifts by state, for operators and for metrics.
 
 use domain::gift::{self, Gift, State};
 use domain::triggers::GIFT_SEND;
@@ -15,7 +15,7 @@ use scheduler::time::Timestamp;
 
 use super::GiftHandler;
 
-/// Gifts that are read at a time.
+/// The number of gifts per read.
 const CHUNK: usize = 1_000;
 impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
     async fn anywhere(
@@ -53,7 +53,7 @@ impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
 
 fn count(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Timestamp) {
     let states = || gift.events.iter().rev().map(gift::Event::state);
-    // A refund follows every end but one, and does not say which.
+    // REFUNDED can follow several final states and does not show which, so use the state before it.
     let state = states().find(|state| *state != State::Refunded).unwrap_or(gift.state());
     let was_paid = gift.sending.is_some() || states().any(|state| state == State::Reserved);
     *match state {

@@ -1,8 +1,12 @@
-//! A terminal takes a code: who it is is checked, and for codes of digits the attempt is counted, before the code is looked up.
+//! Redeems codes at terminals. Before the code is looked up, the terminal is authenticated, and an attempt with a
+//! numeric code is counted as a failure.
 //!
-//! The shop's leader counts; then it asks the leader of the gift, with a word that only the cluster can have made, so that nobody is
-//! asked who was not counted; then it forgets what was no failure. A node that dies in between leaves the attempt counted: the same
-//! request again is not counted a second time, and forgotten when its code turns out to be right.
+//! The leader of the shop's partition counts the attempt. It then calls the leader of the gift's partition with a proof
+//! that only a node can create, so that no lookup bypasses the count. If the attempt did not fail, it is removed from
+//! the count afterwards.
+//!
+//! If a node dies in between, the attempt stays counted. A retry of the request is not counted again, and removes the
+//! attempt if its code is right.
 
 use bytes::Bytes;
 use domain::gifticon::Code;
@@ -20,10 +24,10 @@ use proto::gift::v1;
 use super::{GiftHandler, code_hash};
 use crate::shop::secret::secret_hash;
 
-/// Longest secret that is looked at, in bytes.
+/// The maximum length of a terminal's secret in a request.
 const SECRET_BYTES_MAX: usize = 64;
 
-/// Checks what a request says about the terminal, and whether a node of the cluster says that it was counted.
+/// Validates the terminal fields of a request. Returns whether it carries a node's proof that the attempt was counted.
 pub(crate) fn check(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftRequest, code: &Code) -> bool {
     if message.terminal.is_empty() {
         let expected = || "expected nothing without a terminal".to_owned();
@@ -43,13 +47,14 @@ pub(crate) fn check(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftR
     counted
 }
 
-/// What the word of a counted attempt is made of. None of them holds a zero byte.
+/// Returns the inputs of the proof that an attempt was counted. None of them contains a zero byte.
 fn names<'a>(message: &'a v1::RedeemGiftRequest, code: &'a Code) -> [&'a str; 6] {
     ["counted", &message.namespace, &message.shop, &message.terminal, &code.text, &message.request_id]
 }
 
 impl GiftHandler {
-    /// Redeems at a terminal: checked and counted by the leader of the shop.
+    /// Redeems a code at a terminal. The leader of the shop's partition authenticates the terminal and counts the
+    /// attempt.
     pub(crate) async fn redeem_at_terminal(
         &self,
         message: v1::RedeemGiftRequest,
@@ -64,14 +69,14 @@ impl GiftHandler {
             return Ok(answer);
         }
         let number = self.admitted(partition, vault, namespace, &message, &request, &code).await?;
-        // The gift's leader needs no secret, and takes the word for it.
+        // The gift's leader gets the proof instead of the secret.
         let (shop, terminal) = (message.shop.clone(), message.terminal.clone());
         let passed = v1::RedeemGiftRequest {
             counted: vault.nonce(&names(&message, &code)),
             terminal_secret: String::new(),
             ..message
         };
-        // It goes on from here: that it was passed on to here does not count.
+        // Start a new call, so that it can be forwarded even if the request was already forwarded to this node.
         let answer = self.redeem_code(passed, namespace, request, code, Call::within(call.left())).await;
         let failed = answer.as_ref().is_err_and(is_no_such_code);
         metrics::attempted(if failed { Attempt::WrongCode } else { Attempt::Right });
@@ -84,11 +89,8 @@ impl GiftHandler {
         answer
     }
 
-    /// Checks who it is, and counts an attempt with a code of digits: the number it is to be forgotten by.
-    ///
-    /// # Errors
-    ///
-    /// The terminal is not known by what it showed, or is locked.
+    /// Authenticates the terminal, and counts the attempt if the code is numeric. Returns the number by which a counted
+    /// attempt can be removed. Fails if the credentials are wrong or the terminal is locked.
     async fn admitted(
         &self,
         partition: &Partition,
@@ -113,7 +115,7 @@ impl GiftHandler {
                 metrics::attempted(Attempt::Locked);
                 return refused(Refusal::locked(until, now));
             }
-            // Whoever it is: a wrong secret is counted.
+            // A wrong secret is counted for every kind of code.
         }
         let count = Count {
             shop: shop.clone(),
@@ -145,7 +147,8 @@ impl GiftHandler {
     }
 }
 
-/// Whether somebody has learnt that a code leads nowhere. All else says nothing about the code, or that it leads somewhere.
+/// Returns whether an error reveals that the code does not exist. Any other error reveals nothing about the code, or
+/// implies that it exists.
 fn is_no_such_code(error: &Error) -> bool {
     match error {
         Error::Domain { refusal, .. } => refusal.reason() == Reason::NotFound,

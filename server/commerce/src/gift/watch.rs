@@ -1,7 +1,8 @@
-//! Watching a gift: as it is, then after every change, until it has ended.
+//! Streams a gift: its current state, and then each change until it has ended.
 //!
-//! Any node tells it, from its own replica, which may be a moment behind. That a gift is not there is nothing such a replica can know:
-//! somebody may have been answered by the leader that it is reserved. So the leader is asked before anybody is told so.
+//! Any node serves the stream from its own replica, which may lag. Such a replica cannot know that a gift does not
+//! exist, because the leader may already have acknowledged its reservation. So the leader is asked before NOT_FOUND is
+//! returned.
 
 use std::time::Duration;
 
@@ -17,28 +18,28 @@ use rpc::calls::Lead;
 use super::manage::of_sender;
 use super::{GiftHandler, convert};
 
-/// A replica that was far behind gets a change with all its rows at once, and not as one that anybody is told of.
+/// The polling interval. A replica that catches up from a snapshot does not notify watchers.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// A gift that somebody looks at.
+/// The state of one stream.
 struct Watch {
     handler: GiftHandler,
     partition: Partition,
     request: v1::GetGiftRequest,
     waiting: Waiting,
-    /// Version that was told last. They grow.
+    /// The last version that was sent. Versions only increase.
     told: u64,
     over: bool,
 }
 
 impl GiftHandler {
-    /// The gift as it is, then after every change, until it has ended.
+    /// Returns a stream of the gift's current state and each change, until the gift has ended.
     pub(crate) fn watch_gift(
         &self,
         message: v1::WatchGiftRequest,
     ) -> Result<impl Stream<Item = Result<v1::WatchGiftResponse, Error>> + Send + 'static, Error> {
         let (namespace, partition) = self.place(&message.namespace, &message.gift_id)?;
-        // Before the first look, so that no change is missed.
+        // Subscribe before the first read, so that no change is missed.
         let waiting = partition.feed().records().wait_for(&namespace, &gift::watched(&message.gift_id));
         let request = v1::GetGiftRequest { namespace, gift_id: message.gift_id, sender_id: message.sender_id };
         let watch =
@@ -52,14 +53,14 @@ impl GiftHandler {
 }
 
 impl Watch {
-    /// The next state that was not told.
+    /// Waits for a version that has not been sent yet. Returns `None` when the stream is over.
     async fn next(&mut self) -> Option<Result<v1::Gift, Error>> {
         if self.over {
             return None;
         }
         loop {
             match self.look().await {
-                // What the leader said may be newer than what this replica comes to next.
+                // A version that came from the leader may be newer than this replica's next one.
                 Ok(gift) if gift.version > self.told => {
                     self.told = gift.version;
                     return Some(Ok(gift));
@@ -75,7 +76,7 @@ impl Watch {
         }
     }
 
-    /// The gift as it is here, or as the leader knows it when it is not here.
+    /// Reads the gift from the local replica, or from the leader if the replica does not have it.
     async fn look(&self) -> Result<v1::Gift, Error> {
         let v1::GetGiftRequest { namespace, gift_id, sender_id } = &self.request;
         let found = self.partition.read_local(|rows| gift::get(rows, namespace, gift_id))?;
@@ -83,7 +84,7 @@ impl Watch {
             return Ok(convert::shown(gift));
         }
         let call = Call::within(self.handler.node.config().call_timeout);
-        // Rare, and its future is kilobytes.
+        // The future is boxed because it takes kilobytes and is rarely needed.
         let asked = Box::pin(self.handler.ask(self.request.clone(), call));
         match tokio::time::timeout(call.left(), asked).await {
             Ok(answer) => Ok(answer?.gift.unwrap_or_default()),

@@ -1,4 +1,4 @@
-//! News in the public protocol: what is kept of it, and what its trigger says while that can be read.
+//! Converts a notification to the public protocol, from its stored record and from its trigger while that is retained.
 
 use domain::notification::{Fate, News, Notification};
 use domain::triggers::{self, Purpose};
@@ -11,7 +11,6 @@ use scheduler::time::Timestamp;
 use super::Known;
 use crate::gift::shown_channel;
 
-/// As whoever asks sees it.
 pub(super) fn shown(gift: &str, known: Known) -> v1::Notification {
     let Known { notification, trigger } = known;
     let (state, ended) = state(&notification, trigger.as_ref());
@@ -37,8 +36,9 @@ pub(super) fn shown(gift: &str, known: Known) -> v1::Notification {
     }
 }
 
-/// What became of it, and since when it has ended. What an executor said is kept; all else its trigger knows better: it may have been
-/// brought back from the dead letters, and executors of before say nothing.
+/// Returns a notification's state, and the time at which it ended. A result that an executor reported is final.
+/// Otherwise the trigger is more current than the record: it may have been requeued from the dead letters, and older
+/// executors report no result.
 fn state(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::NotificationState, Option<u64>) {
     use v1::NotificationState as State;
     let since = Some(notification.since);
@@ -54,7 +54,8 @@ fn state(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::Not
         Some((Outcome::DeadLettered | Outcome::Cancelled | Outcome::Aborted, trigger)) => {
             (State::Dead, Some(trigger.receipt.decided.as_millis()))
         }
-        // Its retention is over. A dead letter would have been noted: it was told, by somebody who did not say how.
+        // The trigger's retention is over. A dead letter would have been recorded, so an executor delivered the
+        // notification without reporting a result.
         None if notification.fate() == Fate::Open => (State::Told, None),
         None => (State::Dead, since),
     }
@@ -87,7 +88,7 @@ mod tests {
         Known { notification, trigger: None }
     }
 
-    /// What is said of news whose triggers are not kept any more; with triggers, see `tests/gift/notifications.rs`.
+    /// `server/tests` covers notifications that still have their triggers.
     #[test]
     fn what_was_noted_is_said_without_the_trigger() {
         use v1::NotificationState as State;

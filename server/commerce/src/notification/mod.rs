@@ -1,4 +1,4 @@
-//! NotificationService: what was told about gifts, what became of it, and another try for what was given up.
+//! The handlers of `NotificationService`: they read the notifications of a gift, and retry those that are dead letters.
 
 mod convert;
 
@@ -17,7 +17,7 @@ use scheduler::store::{Read, StoreError};
 
 use crate::gift::gift_id;
 
-/// Answers the calls about notifications.
+/// The handler of the calls about notifications.
 #[derive(Clone)]
 pub(crate) struct NotificationHandler {
     pub(crate) node: Node,
@@ -25,7 +25,7 @@ pub(crate) struct NotificationHandler {
 
 rpc::handler!(NotificationHandler: NotificationService);
 
-/// News, and its trigger while that is kept.
+/// A notification, with its trigger while that is retained.
 struct Known {
     notification: Notification,
     trigger: Option<TriggerView>,
@@ -94,13 +94,13 @@ impl Lead<v1::RetryNotificationRequest> for NotificationHandler {
     }
 }
 
-/// What the id of a notification says.
+/// Parses the id of a notification.
 fn named(id: &str) -> Result<Named, Error> {
     let named = triggers::parse(id).filter(|named| named.purpose == Purpose::Notify);
     named.ok_or_else(|| Error::invalid("id", "expected the id of a notification, as ListNotifications answers it"))
 }
 
-/// One piece of news as its partition has it now.
+/// Reads the current state of one notification.
 async fn known(at: At<'_>, named: &Named) -> Result<v1::Notification, Error> {
     let found = at
         .partition

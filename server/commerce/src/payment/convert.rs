@@ -1,4 +1,4 @@
-//! Payments in the public protocol and as they are stored.
+//! Converts payments and ledger reports to the public protocol.
 
 use domain::ledger::{DayReport, Report};
 use domain::payment::{Payment, PaymentState, RefundState};
@@ -6,7 +6,6 @@ use node::wire::moment;
 use proto::payment::v1;
 use scheduler::time::Timestamp;
 
-/// As the protocol shows it.
 pub(crate) fn shown(payment: Payment) -> v1::Payment {
     let state = match payment.state() {
         PaymentState::Ready => v1::PaymentState::Ready,
@@ -42,7 +41,6 @@ fn at(ms: u64) -> Option<prost_types::Timestamp> {
     (ms != 0).then(|| moment(Timestamp::from_millis(ms)))
 }
 
-/// A report as the protocol shows it.
 pub(crate) fn reconciled(as_of: prost_types::Timestamp, report: Report) -> v1::ReconcileResponse {
     let day = |day: &DayReport| v1::DayBalance {
         date: date(day),
@@ -70,7 +68,7 @@ pub(crate) fn reconciled(as_of: prost_types::Timestamp, report: Report) -> v1::R
     }
 }
 
-/// Days of the ledger are counted from 1970-01-01.
+/// Formats a day of the ledger, which counts days from 1970-01-01.
 fn date(day: &DayReport) -> String {
     let first = jiff::civil::date(1970, 1, 1);
     let date = first.checked_add(jiff::Span::new().try_days(i64::from(day.day.0)).unwrap_or_default());

@@ -1,4 +1,4 @@
-//! PaymentService: payments, and where the money is.
+//! The handlers of `PaymentService`: payments, refunds, and the reconciliation of the ledger.
 
 mod convert;
 mod list;
@@ -18,7 +18,7 @@ use scheduler::time::Timestamp;
 
 pub(crate) use convert::shown;
 
-/// Answers the calls about payments.
+/// The handler of the calls about payments.
 #[derive(Clone)]
 pub(crate) struct PaymentHandler {
     pub(crate) node: Node,
@@ -41,8 +41,8 @@ impl Lead<v1::GetPaymentRequest> for PaymentHandler {
     }
 }
 
-/// From this node's replicas: what is applied is committed, and up to the watermark nothing can be added any more. So every node answers, and
-/// answers the same for the same time.
+/// Reads this node's replicas. Applied entries are committed, and nothing can be added before the watermark. So every
+/// node can serve the call, and returns the same report for the same time.
 impl Anywhere<v1::ReconcileRequest> for PaymentHandler {
     async fn anywhere(
         &self,
@@ -64,7 +64,7 @@ impl Anywhere<v1::ReconcileRequest> for PaymentHandler {
                 format!("expected a time that every partition has reached, at most {} ms", reached.as_millis()),
             ));
         }
-        // A watermark's own millisecond may not be over yet.
+        // More entries may still arrive in the watermark's own millisecond.
         let as_of = asked.unwrap_or(Timestamp::from_millis(reached.as_millis().saturating_sub(1)));
         let mut total = Report::default();
         for partition in self.node.partitions() {

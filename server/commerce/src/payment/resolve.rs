@@ -1,4 +1,4 @@
-//! What operators decide about payments and refunds that wait for them.
+//! The calls with which operators resolve payments and refunds that need manual review.
 
 use domain::{Kind, payment};
 use node::error::Error;
@@ -59,7 +59,8 @@ impl PaymentHandler {
     }
 }
 
-/// Checks what was found out about a payment: the provider's name for it and an amount belong to one that was captured.
+/// Validates an operator's finding. A captured payment needs its payment key; any other may have neither a key nor an
+/// amount.
 fn found(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
     let has_key = !message.payment_key.is_empty();
     v.require(has_key == message.was_captured, "payment_key", || {

@@ -1,20 +1,20 @@
-//! Products in the public protocol and as they are stored.
+//! Converts products between their stored form and the public protocol.
 
 use domain::product::{CodeForm, Product};
 use proto::product::v1;
 
-/// Days a gift can be used when nobody says.
+/// The default number of days for which a gift is valid.
 const VALID_DAYS: u32 = 30;
-/// Days before expiry on which the recipient is reminded when nobody says.
+/// The default reminder days, counted back from a gift's last valid day.
 const REMIND_DAYS: [u32; 2] = [3, 1];
-/// And the hour.
+/// The default local hour of reminders.
 const REMIND_HOUR: u32 = 10;
 
-/// As it is stored, with what was left open filled in.
+/// Returns the stored form of a product, with defaults filled in.
 pub(crate) fn stored(product: v1::Product) -> Product {
     let valid_days = if product.valid_days == 0 { VALID_DAYS } else { product.valid_days };
     let remind_days = match product.remind_days[..] {
-        // With a version it is an answer that is sent back, and there no days are no reminders.
+        // A product with a version is a response that the caller sends back. There an empty list means no reminders.
         [] if product.version == 0 => REMIND_DAYS.into_iter().filter(|days| *days < valid_days).collect(),
         [proto::NONE] => Vec::new(),
         _ => product.remind_days,
@@ -22,7 +22,7 @@ pub(crate) fn stored(product: v1::Product) -> Product {
     let code_form = match v1::CodeForm::try_from(product.code_form) {
         Ok(v1::CodeForm::Unspecified | v1::CodeForm::Base32) => CodeForm::Base32.into(),
         Ok(v1::CodeForm::Digits) => CodeForm::Digits.into(),
-        // Refused where the fields are checked.
+        // Validation rejects this value later.
         Err(_) => i32::MAX,
     };
     Product {
@@ -40,7 +40,7 @@ pub(crate) fn stored(product: v1::Product) -> Product {
     }
 }
 
-/// As the protocol shows it.
+/// Converts a product to the protocol's type.
 pub(crate) fn shown(product: Product) -> v1::Product {
     let code_form = match product.code_form() {
         CodeForm::Base32 => v1::CodeForm::Base32,

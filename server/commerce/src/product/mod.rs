@@ -1,4 +1,4 @@
-//! ProductService: what can be given.
+//! The handlers of `ProductService`: the catalogue of products that can be sent as gifts.
 
 mod convert;
 
@@ -13,7 +13,7 @@ use rpc::pagination;
 
 pub(crate) use convert::shown;
 
-/// Answers the calls about products.
+/// The handler of the calls about products.
 #[derive(Clone)]
 pub(crate) struct ProductHandler {
     pub(crate) node: Node,
@@ -30,7 +30,7 @@ impl Lead<v1::PutProductRequest> for ProductHandler {
         product.image_url = product.image_url.trim().to_owned();
         v.finish(())?;
         product::check(&product).map_err(invalid)?;
-        // So that no gift is given whose page cannot show it.
+        // Reject an image URL that the gift's page could not show.
         if !product.image_url.is_empty() {
             pages::check_image(&product.image_url)
                 .map_err(|error| Error::invalid("product.image_url", format!("expected {}", error.expected)))?;
@@ -70,7 +70,8 @@ impl Anywhere<v1::ListProductsRequest> for ProductHandler {
 }
 
 impl ProductHandler {
-    /// A product for a gift: as applied here, or as its leader has it when it is not here yet.
+    /// Returns the product for a reservation from the local replica. Asks the leader if the replica lacks the product
+    /// or has it off sale.
     pub(crate) async fn product_for_gift(
         &self,
         namespace: &str,
@@ -84,7 +85,8 @@ impl ProductHandler {
             return Ok(found);
         }
         let message = v1::GetProductRequest { namespace: namespace.to_owned(), id: id.to_owned() };
-        // A call of its own: the reservation may have been passed on already, to another leader than that of the product.
+        // Start a new call. The reservation may already have been forwarded, and the product may have a different
+        // leader.
         let found = self.ask(message, Call::within(call.left())).await?;
         Ok(convert::stored(found.product.unwrap_or_default()))
     }

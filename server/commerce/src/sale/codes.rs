@@ -1,4 +1,4 @@
-//! Codes of vouchers: drawn by the node that proposes the order, and found by their hash.
+//! Voucher codes. The node that proposes an order generates them, and they are looked up by their keyed hashes.
 
 use domain::product::CodeForm;
 use domain::sale::{Kind, Order};
@@ -11,11 +11,11 @@ use rpc::calls::At;
 
 use super::{SaleHandler, convert};
 
-/// How often codes are drawn for one order.
+/// The maximum number of attempts to generate unused codes for one order.
 const DRAWS_MAX: u32 = 4;
 
 impl SaleHandler {
-    /// Proposes a command about an order with codes for its vouchers, and with others when one of them is taken.
+    /// Proposes a command about an order, with new codes for its vouchers. Retries with other codes after a collision.
     pub(super) async fn with_codes(
         &self,
         at: At<'_>,
@@ -39,14 +39,14 @@ impl SaleHandler {
     }
 }
 
-/// Draws a code. It has the slot of the sale, so that a shop's question goes to one partition.
+/// Generates a code. It contains the sale's hash slot, so that a lookup goes to a single partition.
 fn draw(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> Secret {
     let code = rpc::codes::draw(CodeForm::Base32, routing::slot(namespace, sale));
     let sealed = vault.seal(&convert::names_of_code(namespace, sale, order), &code);
     Secret { hash: hash(vault, namespace, &code), sealed }
 }
 
-/// What a code is found by.
+/// Returns the keyed hash by which a code is looked up.
 pub(super) fn hash(vault: &Vault, namespace: &str, code: &str) -> bytes::Bytes {
     vault.hash(&["voucher", namespace], code)
 }

@@ -1,4 +1,4 @@
-//! Orders and vouchers in the public protocol and as they are stored.
+//! Converts orders and vouchers between their stored form and the public protocol.
 
 use domain::Answered;
 use domain::sale::{self, Event, Order, VoucherState};
@@ -8,15 +8,15 @@ use node::wire::moment;
 use proto::sale::v1;
 use scheduler::time::Timestamp;
 
-/// As lists have it.
+/// Converts an order for a list, which shows no codes.
 pub(super) fn order_without_codes(order: Order, now: Timestamp) -> v1::Order {
-    // Only a code can be unreadable.
+    // Only decrypting a code can fail.
     self::order(order, now, "", None).unwrap_or_default()
 }
 
-/// An order at this moment. With a vault the codes of its vouchers are shown.
+/// Converts an order as of `now`. Voucher codes are included if `vault` is given.
 pub(super) fn order(order: Order, now: Timestamp, namespace: &str, vault: Option<&Vault>) -> Result<v1::Order, Error> {
-    // Those of an order that is being paid are drawn, and come to something only with the money.
+    // An order that is being paid already has codes, but its vouchers exist only once the payment succeeds.
     let vouchers = (0..order.vouchers.len()).filter(|_| order.has_vouchers());
     let vouchers = vouchers.map(|one| voucher(&order, one, now, namespace, vault));
     Ok(v1::Order {
@@ -59,7 +59,7 @@ fn event(event: &Event) -> v1::OrderEvent {
     v1::OrderEvent { at: Some(at(event.at)), state: order_state(event.state()).into(), what: event.what.clone() }
 }
 
-/// One of the vouchers of an order.
+/// Converts the order's voucher at index `place`.
 pub(super) fn voucher(
     order: &Order,
     place: usize,
@@ -97,12 +97,12 @@ pub(super) fn voucher(
     })
 }
 
-/// Under which names the codes of an order are sealed.
+/// Returns the context under which the codes of an order are encrypted.
 pub fn names_of_code<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [&'a str; 4] {
     ["voucher", namespace, sale, order]
 }
 
-/// Proof of what the log decided.
+/// Returns the receipt for the log entry that produced a reply.
 pub(super) fn receipt<A>(partition: u32, answered: &Answered<A>) -> v1::Receipt {
     v1::Receipt { partition, log_index: answered.log_index, decided: Some(at(answered.time)) }
 }
@@ -111,17 +111,18 @@ pub(super) fn at(ms: u64) -> prost_types::Timestamp {
     moment(Timestamp::from_millis(ms))
 }
 
-/// 0 is no moment.
+/// Converts a timestamp for which 0 means none.
 pub(super) fn maybe_at(ms: u64) -> Option<prost_types::Timestamp> {
     (ms != 0).then(|| at(ms))
 }
 
-/// A count that the limits of a sale keep far below 32 bits.
+/// Narrows a count. The limits of a sale keep counts far below `u32::MAX`.
 pub(super) fn count(count: u64) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }
 
-/// The name of a seat as it is stored. People write `A-03-12`, with blanks, in full width, or on a Mac.
+/// Normalizes the name of a seat. Input may have leading zeros (`A-03-12`), spaces, full-width characters, or the
+/// decomposed Hangul of macOS.
 pub(super) fn seat(given: String) -> String {
     let given = input::text::plain(&input::text::line(&given));
     let parts: Vec<&str> = given.split(['-', '‐', '–', '−']).map(str::trim).collect();

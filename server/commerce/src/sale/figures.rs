@@ -1,4 +1,5 @@
-//! Figures of sales for Prometheus: out of the rows of partitions led here, so that they go on where they were when another node leads.
+//! The Prometheus metrics of sales. They are read from the rows of the partitions that this node leads, so their values
+//! carry over when the leader changes.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ const REQUESTS: &str = "bosingak_sale_requests_total";
 const UNITS: &str = "bosingak_sale_units";
 /// Orders, by `namespace`, `sale`, `item` and `state`.
 const ORDERS: &str = "bosingak_sale_orders";
-/// Orders that wait for a human, by `namespace`.
+/// Orders that need manual review, by `namespace`.
 const ATTENTION: &str = "bosingak_orders_attention";
 /// Users in lines, by `namespace`, `sale` and `state`: waiting, offered or active.
 const PLACES: &str = "bosingak_line_places";
@@ -28,17 +29,18 @@ const COUNTDOWN: &str = "bosingak_sale_countdown_seconds";
 const PAYMENTS: &str = "bosingak_payments_total";
 /// Payments of orders that are UNKNOWN, by `partition`.
 const UNKNOWN: &str = "bosingak_payments_unknown";
-/// The age of the oldest of them.
+/// The age of the oldest UNKNOWN payment, by `partition`.
 const UNKNOWN_AGE: &str = "bosingak_payment_unknown_age_seconds";
 
-/// Orders that are counted for it.
+/// The maximum number of orders per partition that `ATTENTION` counts.
 const ATTENTION_MAX: usize = 10_000;
-/// Sales of a node that have figures: the first in the order of partitions, namespaces and ids.
+/// The maximum number of sales for which a node reports metrics. The first ones by partition, namespace and id are
+/// chosen.
 pub(super) const SALES_MAX: usize = 100;
-/// How long before a sale or its line opens, and after it has closed.
+/// The time for which a sale has metrics before it or its line opens, and after it closes.
 const AROUND: Delay = Delay::from_secs(3_600);
 
-/// Writes the figures of the sales that are open, or nearly.
+/// Writes the metrics of the sales that are open, open soon or closed recently.
 pub fn figures(page: &mut Page, led: &[&Partition]) {
     let mut found = Vec::new();
     page.gauge(COUNTDOWN, "Seconds until a sale opens and until it closes; below 0 when it has");
@@ -56,7 +58,7 @@ pub fn figures(page: &mut Page, led: &[&Partition]) {
                 .map(|(namespace, id)| Ok(sale::get(rows, &namespace, &id)?.map(|sale| (namespace, sale))));
             Ok(whole.collect::<Result<Vec<_>, StoreError>>()?.into_iter().flatten().collect())
         };
-        // One that is being opened has nothing to say.
+        // A replica that is being opened cannot be read, and is skipped.
         let near = partition.read_local(look).unwrap_or_default();
         countdowns(page, partition, &near);
         found.extend(near);
@@ -124,7 +126,7 @@ fn lines(page: &mut Page, found: &[(String, Answer)]) {
     lines.iter().for_each(|(labels, _, line)| page.value(labels, line.entered as f64));
 }
 
-/// Writes what became of the payments of orders, of whichever sale.
+/// Writes the outcomes of order payments, across all sales.
 pub fn payments(page: &mut Page, led: &[&Partition]) {
     page.counter(PAYMENTS, "Payments of orders by outcome; one that was unknown is counted again when it is known");
     let mut unknown = Vec::new();
@@ -148,11 +150,11 @@ pub fn payments(page: &mut Page, led: &[&Partition]) {
     unknown.iter().for_each(|(labels, _, age_ms)| page.value(labels, *age_ms as f64 / 1_000.0));
 }
 
-/// Writes how many orders wait for a human, of whichever sale.
+/// Writes the number of orders that need manual review, across all sales.
 pub fn attention(page: &mut Page, led: &[&Partition]) {
     let mut waiting = BTreeMap::new();
     for partition in led {
-        // One that is being opened has nothing to say.
+        // A replica that is being opened cannot be read, and is skipped.
         let found = partition.read_local(|rows| sale::count_attention(rows, ATTENTION_MAX)).unwrap_or_default();
         for (namespace, count) in found {
             *waiting.entry(namespace).or_insert(0) += count;

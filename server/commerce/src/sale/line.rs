@@ -1,5 +1,5 @@
-//! The waiting line. Positions are read from any replica. The leader answers repeats and refusals from its rows, so only a change of a place
-//! costs an entry of the log.
+//! The waiting line. Any replica serves positions. The leader answers retries and rejections from its rows, so only a
+//! change of a place (a user's entry in the line) costs a log entry.
 
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
@@ -18,20 +18,20 @@ use super::SaleHandler;
 use super::convert::{count, maybe_at};
 use super::token::Holder;
 
-/// Polls of one token in a second on one node: a user may have two tabs open.
+/// The rate limit per token and node. It allows for a user with two tabs open.
 const POLLS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2).expect("not 0");
 const POLL_BURST: Duration = Duration::from_secs(3);
-/// 2 MiB.
+/// The size of the rate limiter's table, which takes 2 MiB.
 const POLL_CELLS: usize = 1 << 18;
 
-/// Each has its own quota, so that a user who polls too often can still enter.
+/// The kind of a call. Each kind has its own quota, so that a user who polls too often can still enter.
 #[derive(Hash)]
 pub(super) enum Asked {
     Position,
     Move,
 }
 
-/// Limits polls per place, and not per address: many phones share one.
+/// A rate limit per place. A limit per IP address would not work, because many phones share one address.
 pub(super) struct Polls {
     limit: Limit,
     began: Instant,
@@ -44,7 +44,7 @@ impl Default for Polls {
 }
 
 impl Polls {
-    /// Counts a poll of somebody who showed a token.
+    /// Counts a call against its token's quota. Calls without a token are not limited here.
     pub fn take(&self, asked: Asked, sale: &str, holder: &Holder) -> Result<(), Error> {
         if holder.made == 0 {
             return Ok(());
@@ -55,7 +55,8 @@ impl Polls {
 }
 
 impl SaleHandler {
-    /// Whose place a request means. A request with a token may have come without an API key, so it can name nobody else.
+    /// Identifies the place that a request refers to. A request with a token may have no API key, so it may name only
+    /// the token's user.
     pub(super) fn holder(&self, namespace: &str, sale: &str, token: &str, user: &str) -> Result<Holder, Error> {
         sale::check_id("sale_id", sale).map_err(invalid)?;
         if token.is_empty() {
@@ -70,7 +71,7 @@ impl SaleHandler {
         Ok(holder)
     }
 
-    /// Makes a move. Answers the line as the user finds it then, and whether nothing was left to do.
+    /// Joins, enters or leaves the line. Returns the user's new standing, and `true` if the request changed nothing.
     async fn move_in_line(&self, at: At<'_>, command: MoveInLine) -> Result<(Standing, bool), Error> {
         let partition = at.partition.number();
         let found = at.partition.find(|rows| sale::standing(rows, at.namespace, &command.sale, &command.user)).await?;
@@ -102,7 +103,8 @@ impl SaleHandler {
         self.shown_place(at, &standing, 0, at.partition.present()).await
     }
 
-    /// A place as this replica has it. The leader is asked for one that is not here yet, and for "the newest" of a user.
+    /// Reads a place from the local replica. Asks the leader if the replica lacks the place, or if the request has no
+    /// token and so means the user's newest place.
     pub(super) async fn read_place(
         &self,
         at: At<'_>,
@@ -113,7 +115,8 @@ impl SaleHandler {
         let look = |rows: &dyn Read| sale::standing(rows, at.namespace, &request.sale_id, &holder.user);
         let has_it = |found: &Standing| found.place.as_ref().is_some_and(|place| place.made >= holder.made);
         let here = if holder.made == 0 { None } else { at.partition.find_local(look).ok().flatten().filter(has_it) };
-        // After position 0 this replica is behind, or the user came late and waits again. Only the leader knows which.
+        // If the caller has seen position 0 and this replica disagrees, either the replica lags or the user missed the
+        // turn and waits again. Only the leader knows which.
         let agrees = |found: &Standing| {
             request.seen != Some(0) || found.place.as_ref().is_some_and(|place| found.line.position(place) == 0)
         };
@@ -130,7 +133,7 @@ impl SaleHandler {
             },
         };
         if let Some(place) = found.place.as_mut().filter(|place| holder.made != 0 && place.made != holder.made) {
-            // The user has joined again, and has another token.
+            // The user has joined again with a new token, so this token's place has expired.
             *place =
                 sale::Place { user: holder.user.clone(), state: PlaceState::Expired.into(), ..sale::Place::default() };
         }
@@ -146,7 +149,8 @@ impl SaleHandler {
     ) -> Result<v1::Place, Error> {
         let place = standing.place.as_ref().ok_or_else(|| not_found(at.partition.number(), "place"))?;
         let left = self.memory.stock.left(at, &standing.sale.id, now).await?;
-        // The replica that was asked before may be ahead of this one.
+        // Never report a higher position than the caller has seen: the previous poll may have reached a replica that is
+        // further ahead.
         let position = count(standing.line.position(place)).min(if seen == 0 { u32::MAX } else { seen });
         let wait_ms = standing.wait_ms(position.into(), at.partition.estimated_present());
         let state = match place.state_at(now) {
@@ -164,7 +168,7 @@ impl SaleHandler {
             position,
             may_enter: state == v1::PlaceState::Waiting && position == 0 && standing.sale.state(now) == State::Open,
             wait_seconds: count(wait_ms.div_ceil(1_000)),
-            // A fifth is left to chance, so that users who came together do not ask together.
+            // Add 20% jitter, so that users who joined together do not poll together.
             poll_after_ms: count((wait_ms / 10).clamp(1_000, 10_000)) * rand::random_range(80..=120) / 100,
             ends_at: maybe_at(place.ends_at).filter(|_| state == v1::PlaceState::Active),
             free: left.free,

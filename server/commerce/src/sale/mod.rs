@@ -1,4 +1,5 @@
-//! Sales: made, opened, closed and read here; orders are in `order` and `pay`, vouchers in `voucher`, the waiting line in `line`.
+//! The handlers of `SaleService`. This file creates, opens, closes and reads sales. Orders are in `order`, `pay`,
+//! `cancel` and `adjust`, vouchers in `voucher`, and the waiting line in `line`.
 
 mod adjust;
 mod cancel;
@@ -41,7 +42,7 @@ pub use figures::{attention, figures, payments};
 pub use readiness::readiness;
 pub(crate) use watch::Watched;
 
-/// Answers the calls about sales, orders, vouchers and waiting lines.
+/// The handler of the calls about sales, orders, vouchers and waiting lines.
 #[derive(Clone)]
 pub(crate) struct SaleHandler {
     pub node: Node,
@@ -50,7 +51,7 @@ pub(crate) struct SaleHandler {
 
 rpc::handler!(SaleHandler: SaleService);
 
-/// What a node keeps about sales beside its rows.
+/// A node's in-memory state for sales: counters, caches and rate limits.
 #[derive(Default)]
 pub(crate) struct Memory {
     tallies: tally::Tallies,

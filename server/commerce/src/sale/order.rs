@@ -1,4 +1,5 @@
-//! Orders: the leader answers repeats and refusals from its rows, and only what fits costs an entry of the log.
+//! Places and reads orders. The leader answers retries and rejections from its rows, so only an order that can succeed
+//! costs a log entry.
 
 use domain::sale::{self, Kind, Order, PlaceOrder, Weighed};
 use domain::{Answered, Reason};
@@ -40,7 +41,7 @@ impl Lead<v1::PlaceOrderRequest> for SaleHandler {
                 Reason::AlreadyExists => Some("ALREADY_EXISTS"),
                 _ => None,
             },
-            // New orders are counted where they are.
+            // Apply counts new orders.
             _ => None,
         };
         if let Some(result) = counted {
@@ -62,7 +63,8 @@ impl Lead<v1::PlaceOrderRequest> for SaleHandler {
 impl SaleHandler {
     async fn take_units(&self, at: At<'_>, order: PlaceOrder, vault: &Vault) -> Result<Answered<Order>, Error> {
         let look = |rows: &dyn Read| sale::weigh(rows, at.namespace, at.partition.present(), &order);
-        // Who refuses for the log has to know that it still leads, and what was acknowledged before.
+        // Rejecting without a log entry needs a linearizable read: this node must still lead, and must see every
+        // acknowledged change.
         match at.partition.find(look).await? {
             Weighed::Repeated(order) => {
                 let (log_index, time) = (order.log_index, order.placed);
@@ -121,7 +123,7 @@ impl Anywhere<v1::ListOrdersRequest> for SaleHandler {
         });
         v.require(!message.attention, "attention", || "expected neither user_id nor sale_id beside it".into());
         v.finish(())?;
-        // Exports and refunds go by the orders of a sale, so only its leader may answer.
+        // Exports and refunds rely on the complete list of a sale's orders, so only its leader may serve it.
         let of_sale = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));
         if let Some(partition) = of_sale
             && let Some(answer) = self.node.forward_to_leader(partition, &message, call).await?
@@ -153,11 +155,11 @@ impl Anywhere<v1::ListOrdersRequest> for SaleHandler {
 }
 
 impl SaleHandler {
-    /// Answers a user about another user's order as if it were not there.
+    /// Returns NOT_FOUND if a signed-in user asks about another user's order.
     pub(crate) async fn check_buyer(&self, caller: &Caller, sale_id: &str, order_id: &str) -> Result<(), Error> {
         let Caller::User(token) = caller else { return Ok(()) };
         let partition = self.node.partition_of(&token.namespace, sale_id);
-        // The user of an order never changes, so any replica that has it will do.
+        // An order's user never changes, so a stale read is enough.
         let buyer = match partition.find_local(|rows| sale::order(rows, &token.namespace, sale_id, order_id)) {
             Ok(Some(order)) => order.user,
             _ => {

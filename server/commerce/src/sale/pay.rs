@@ -13,9 +13,9 @@ use rpc::calls::{At, Lead};
 
 use super::{SaleHandler, convert};
 
-/// The only provider there are executors for.
+/// The only external payment provider that executors support.
 pub(super) const PROVIDER: &str = "toss";
-/// Kept between the end of the waiting and the end of the call, for the answer.
+/// The time before the call's deadline at which waiting ends, so that the response still arrives.
 const ANSWER_MARGIN: Duration = Duration::from_millis(300);
 
 impl Lead<v1::PayOrderRequest> for SaleHandler {
@@ -37,7 +37,7 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
         let subject = subject::of_order(&sale, &id);
         let payment_key = if has_key { payment_key } else { order.user.clone() };
         let payment = payment::Ask { provider, payment_key, order_id: subject.clone(), amount_won };
-        // Before it is proposed, so that no change is missed.
+        // Subscribe before proposing, so that no change is missed.
         let waiting = at.partition.feed().records().wait_for(at.namespace, &sale::watched(&subject));
         let pay = |codes| {
             Kind::PayOrder(PayOrder { sale: sale.clone(), order: id.clone(), payment: Some(payment.clone()), codes })
@@ -47,7 +47,7 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
         let settled = tokio::time::timeout(at.call.left().saturating_sub(ANSWER_MARGIN), settled(at, &order, waiting));
         let (order, payment) = match settled.await {
             Ok(settled) => settled?,
-            // Nothing is lost: the payment goes on, and whoever repeats the call learns of it.
+            // The payment continues, and a retry of the call returns its result.
             Err(_) => read(at, &order)?,
         };
         if payment.is_none() && order.state_at(at.partition.present()) == OrderState::Pending {
@@ -62,7 +62,7 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
     }
 }
 
-/// Waits until the payment has come to something, if only to that nobody knows.
+/// Waits until the payment is no longer in progress. Its result may be UNKNOWN.
 async fn settled(at: At<'_>, order: &Order, mut waiting: Waiting) -> Result<(Order, Option<Payment>), Error> {
     loop {
         let (order, payment) = read(at, order)?;

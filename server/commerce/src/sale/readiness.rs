@@ -1,4 +1,5 @@
-//! Whether a sale that is about to open has what it needs. Every node tells it: a partition without a leader has nobody else to.
+//! Metrics that show whether a sale is ready to open. Every node reports them, because a partition without a leader
+//! would otherwise go unreported.
 
 use domain::sale::{self, Sale};
 use domain::triggers::PAYMENT_CONFIRM;
@@ -14,15 +15,15 @@ use super::figures::SALES_MAX;
 const HAS_LEADER: &str = "bosingak_sale_has_leader";
 /// Executors of `payment.confirm` for a sale with a price, by `namespace` and `sale`.
 const EXECUTORS: &str = "bosingak_sale_payment_executors";
-/// How long before its opening a sale has these figures.
+/// The time before a sale opens from which it has these metrics.
 const BEFORE: Delay = Delay::from_secs(600);
 
-/// Writes the figures of sales that are open, or open within ten minutes.
+/// Writes the metrics of sales that are open, or open within ten minutes.
 pub async fn readiness(page: &mut Page, node: &Node) {
     let (mut room, mut priced) = (SALES_MAX, Vec::new());
     page.gauge(HAS_LEADER, "1 if the partition of a sale has a leader; from ten minutes before the sale opens");
     for partition in node.partitions() {
-        // One that is being opened has nothing to say.
+        // A replica that is being opened cannot be read, and is skipped.
         let near = partition.read_local(|rows| near(rows, node.present(), room)).unwrap_or_default();
         room -= near.len();
         let executors = if near.is_empty() { None } else { executors(partition).await };
@@ -41,7 +42,7 @@ pub async fn readiness(page: &mut Page, node: &Node) {
     priced.iter().for_each(|(labels, count)| page.value(labels, *count as f64));
 }
 
-/// Namespace and id of each, and whether an item has a price.
+/// Returns the namespace and id of each sale that is open or opens soon, and whether it has an item with a price.
 fn near(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, String, bool)>, StoreError> {
     let is_near = |sale: &Sale| now.after(BEFORE).as_millis() >= sale.opens_at && now.as_millis() < sale.closes_at;
     let with_price = |(namespace, id): (String, String)| {
@@ -51,7 +52,7 @@ fn near(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, Stri
     sale::everywhere(rows, is_near, max)?.into_iter().map(with_price).collect()
 }
 
-/// The namespace of each executor that confirms payments; `None` where this node does not lead.
+/// Returns the namespace of each executor that confirms payments, or `None` if this node does not lead the partition.
 async fn executors(partition: &Partition) -> Option<Vec<String>> {
     let sessions = backlog::standing(partition).await?.status.sessions.into_iter();
     let confirming = sessions.filter(|session| session.subscribed.iter().any(|topic| **topic == *PAYMENT_CONFIRM));

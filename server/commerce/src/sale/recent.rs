@@ -1,25 +1,26 @@
-//! Answers that take a scan of rows, and that thousands ask for at once: one caller reads, and the others share its answer for a moment.
+//! A short-lived cache for results that need a scan and that thousands of callers request at once. One caller reads the
+//! rows, and the others share its result.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// How long an answer is used at least.
+/// The minimum lifetime of a cached result.
 const KEPT: Duration = Duration::from_millis(200);
-/// It is also used this many times as long as reading it took, so that reading takes at most a tenth of a core.
+/// A result also lives this many times as long as it took to read, so that reading uses at most a tenth of a core.
 const KEPT_PER_COST: u32 = 9;
-/// Answers that are kept.
+/// The number of cached results above which the cache is cleared.
 const ANSWERS_MAX: usize = 512;
 
-/// An answer, and until when it is used.
+/// A cached result and its expiry.
 type Slot<V> = Arc<tokio::sync::Mutex<Option<(V, Instant)>>>;
 
-/// See the module.
+/// A cache of recent results.
 #[derive(Debug, Default)]
 pub(super) struct Recent<V>(Mutex<HashMap<String, Slot<V>>>);
 
 impl<V: Clone> Recent<V> {
-    /// The answer about what has these names. Errors are not kept.
+    /// Returns the cached result for the key `names`, or calls `read`. Errors are not cached.
     pub async fn get<E>(&self, names: &[&str], read: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
         let slot = self.slot(names.join(" "));
         let mut kept = slot.lock().await;
@@ -27,7 +28,7 @@ impl<V: Clone> Recent<V> {
         if let Some((answer, _)) = kept.as_ref().filter(|(_, until)| began < *until) {
             return Ok(answer.clone());
         }
-        // Names that do not exist must not push out those that do.
+        // Remove the key after an error, so that requests for missing records do not evict valid results.
         let answer =
             read().inspect_err(|_| drop(self.0.lock().expect("never held over a panic").remove(&names.join(" "))))?;
         *kept = Some((answer.clone(), Instant::now() + KEPT.max(began.elapsed() * KEPT_PER_COST)));

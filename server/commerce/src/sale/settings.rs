@@ -1,4 +1,4 @@
-//! A sale with its items and its line, in the public protocol and as they are stored.
+//! Converts a sale, with its items and its line, between its stored form and the public protocol.
 
 use std::cmp::Reverse;
 
@@ -16,19 +16,19 @@ use scheduler::time::{Delay, Timestamp};
 use super::convert::{at, count, maybe_at};
 use super::pay::PROVIDER;
 
-/// How long the units of an order can be held, and a user stay inside, in milliseconds.
+/// The allowed range of `pay_within`, `approve_within` and a line's `active_for`, in milliseconds.
 const PAY_WITHIN: Range = Range(10_000, 86_400_000);
-/// How long they are when nobody says.
+/// The default time for which an unpaid order holds its units.
 const PAY_WITHIN_USUALLY: Delay = Delay::from_secs(300);
 /// The default time that an order without a price waits for approval.
 const APPROVE_WITHIN_USUALLY: Delay = Delay::from_secs(60);
-/// Days that vouchers are valid when nobody says.
+/// The default number of days for which a voucher is valid.
 const VALID_DAYS: u32 = 30;
-/// The same for gift cards.
+/// The default number of days for which a gift card is valid.
 const CARD_VALID_DAYS: u32 = 365;
-/// The terms of gift cards when nobody says.
+/// The default terms of gift cards.
 const CARD: CardTerms = CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
-/// Seats of a block that says nothing.
+/// The default number of seats in a block without a section or rows.
 const SEATS: u32 = 50;
 
 /// Returns whether a sale has settings that need feature level 3.
@@ -43,7 +43,7 @@ pub(super) fn has_new_fields(sale: &v1::Sale) -> bool {
     !sale.title.is_empty() || sale.items.iter().any(has_any)
 }
 
-/// As it is stored, with what was left out filled in.
+/// Returns the stored form of a sale and its items, with defaults filled in.
 pub(super) fn stored(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sale, Vec<Item>) {
     let opens = (given.opens_at, given.opens_at_local);
     let (opens_at, opens_local) = moment_of_sale(v, "sale.opens_at", opens, zones);
@@ -147,12 +147,13 @@ fn stored_block(given: v1::SeatBlock) -> Block {
     }
 }
 
-/// 0 is what was left out.
+/// Returns `given`, or the default `usual` if the field was omitted and so is 0.
 fn or(given: u32, usual: u32) -> u32 {
     if given == 0 { usual } else { given }
 }
 
-/// A moment that may be given as a local time, or as both when they mean the same; 0 when it is not given.
+/// Resolves a time that is given as a timestamp, as a local time, or as both if they agree. Returns 0 if neither is
+/// given.
 pub(super) fn moment_of_sale(
     v: &mut Violations,
     field: &str,
@@ -178,7 +179,7 @@ pub(super) fn moment_of_sale(
     }
 }
 
-/// A sale and its items at this moment.
+/// Converts a sale and its items as of `now`.
 pub(super) fn shown(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
     let items = answer.items.into_iter().map(item).collect();
     let sale = answer.sale?;
@@ -186,7 +187,7 @@ pub(super) fn shown(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
     Some(v1::Sale { items, line, ..without_items(sale, now) })
 }
 
-/// As lists have it.
+/// Converts a sale for a list, which shows no items.
 pub(super) fn without_items(sale: Sale, now: Timestamp) -> v1::Sale {
     let state = match sale.state(now) {
         State::Scheduled => v1::SaleState::Scheduled,

@@ -42,7 +42,7 @@ impl Anywhere<v1::ListShowsRequest> for SaleHandler {
 }
 
 fn shown(found: Answer, now: Timestamp) -> v1::ListShowsResponse {
-    // An item without a show is one of its own, even if a show has the same name.
+    // An item without a show forms its own group, even if a show has the same name.
     let mut groups: BTreeMap<_, Vec<(&Item, &Stocked)>> = BTreeMap::new();
     for stocked in &found.items {
         if let Some(item) = stocked.item.as_ref().filter(|item| item.is_ticket()) {

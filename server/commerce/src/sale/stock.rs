@@ -1,4 +1,5 @@
-//! What is left of a sale, for those who wait or choose a seat. It is read from this node's replica and may be a moment old.
+//! The remaining stock and seats of a sale, for users who wait or choose a seat. They are read from this node's replica
+//! and may be slightly stale.
 
 use domain::{Detail, sale};
 use node::call::Call;
@@ -14,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::recent::Recent;
 use super::{SaleHandler, settings};
 
-/// What was looked up lately.
+/// The caches of recent stock reads.
 #[derive(Debug, Default)]
 pub(super) struct Stock {
     returns: Recent<Option<Timestamp>>,
@@ -22,7 +23,7 @@ pub(super) struct Stock {
     plans: Recent<v1::ListSeatsResponse>,
 }
 
-/// Units of all items that are on sale.
+/// The totals over all items that are on sale.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Left {
     pub free: u32,
@@ -31,7 +32,7 @@ pub(super) struct Left {
 }
 
 impl Stock {
-    /// Adds `earliestReturn` to a refusal that says that units are held.
+    /// Adds `earliestReturn` to a SOLD_OUT rejection if some units are only held, and so may become free.
     pub async fn tell_return(&self, at: At<'_>, sale: &str, item: &str, mut error: Error) -> Error {
         if let Error::Domain { refusal, .. } = &mut error
             && refusal.name == "SOLD_OUT"
@@ -41,14 +42,14 @@ impl Stock {
                 at.partition
                     .read_local(|rows| sale::earliest_return(rows, at.namespace, sale, item, at.partition.present()))
             };
-            // Who is refused learns at least that.
+            // If this read fails, still return the rejection.
             let earliest = self.returns.get(&[at.namespace, sale, item], read).await.unwrap_or_default();
             refusal.details.extend(earliest.map(|at| Detail::at("earliestReturn", at.as_millis())));
         }
         error
     }
 
-    /// What is left of a sale.
+    /// Returns the remaining stock of a sale.
     pub async fn left(&self, at: At<'_>, sale: &str, now: Timestamp) -> Result<Left, Error> {
         self.left
             .get(&[at.namespace, sale], || at.partition.read_local(|rows| left(rows, at.namespace, sale, now)))

@@ -1,4 +1,4 @@
-//! Counts what was answered about sales without an entry of the log, and tells the log once a second.
+//! Counts the order requests that were answered without a log entry, and commits the counts once a second.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -9,22 +9,22 @@ use node::error::Error;
 use node::partition::Partition;
 use rpc::calls::At;
 
-/// How long answers are gathered.
+/// The interval between two commits of a sale's counts.
 const TELL_EVERY: Duration = Duration::from_secs(1);
-/// How often a tally is proposed whose outcome is not known.
+/// The maximum number of attempts to commit a tally after an unknown outcome or an overload.
 const TRIES_MAX: u32 = 5;
 
-/// Namespace and sale.
+/// A namespace and a sale id.
 type Name = (String, String);
-/// By item and result.
+/// Counts by item and result.
 type Counts = BTreeMap<(String, String), u64>;
 
-/// What has not been told yet; cheap to clone.
+/// The counts that have not been committed yet. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tallies(Arc<Mutex<BTreeMap<Name, Counts>>>);
 
 impl Tallies {
-    /// Counts an answer: `repeated`, or the reason of a refusal.
+    /// Counts one response. `result` is `repeated`, or the reason of a rejection.
     pub fn count(&self, at: At<'_>, sale: &str, item: &str, result: &str) {
         let name = (at.namespace.to_owned(), sale.to_owned());
         let mut waiting = self.lock();
@@ -32,12 +32,13 @@ impl Tallies {
         *waiting.entry(name.clone()).or_default().entry((item.to_owned(), result.to_owned())).or_default() += 1;
         drop(waiting);
         if is_first {
-            // Whoever counts first sees to it that it is told, and to what is counted meanwhile.
+            // The first count starts the task that commits it and all later counts.
             tokio::spawn(tell(self.clone(), at.partition.clone(), name));
         }
     }
 
-    /// What was counted since the last time. If that is nothing, the sale is forgotten, and whoever counts next is the first again.
+    /// Takes the counts since the previous call. If there are none, it removes the sale, so that the next count starts
+    /// a new task.
     fn take(&self, name: &Name) -> Option<Counts> {
         let mut waiting = self.lock();
         let counted = waiting.get_mut(name).map(std::mem::take).filter(|counted| !counted.is_empty());
@@ -52,13 +53,13 @@ impl Tallies {
     }
 }
 
-/// Tells what is counted about a sale until a second passes in which nothing is. What a node that stops has counted is lost.
+/// Commits a sale's counts until a second passes without any. Uncommitted counts are lost if the node stops.
 async fn tell(tallies: Tallies, partition: Partition, name: Name) {
     loop {
         tokio::time::sleep(TELL_EVERY).await;
         let Some(counted) = tallies.take(&name) else { return };
         let term = partition.group().leadership().borrow().term;
-        // The milliseconds of a term are as good as a count of its tallies: there is one a second.
+        // The timestamp serves as a sequence number within the term, because there is at most one tally a second.
         let number = partition.present().as_millis();
         let tally = Tally { sale: name.1.clone(), term, number, items: by_item(counted) };
         for _ in 0..TRIES_MAX {
@@ -94,7 +95,7 @@ fn by_item(counted: Counts) -> Vec<TallyOfItem> {
 mod tests {
     use super::*;
 
-    /// Red when a quiet second after a refusal blocks everybody who counts later.
+    /// Fails if a quiet second after a rejection blocks all later counts.
     #[test]
     fn a_sale_is_forgotten_after_a_quiet_second() {
         let (tallies, name) = (Tallies::default(), ("shop".to_owned(), "spring".to_owned()));

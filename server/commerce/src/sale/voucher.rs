@@ -1,4 +1,4 @@
-//! Vouchers: shown, used and returned by their codes.
+//! Reads, uses and returns vouchers by their codes.
 
 use domain::sale::{self, Answer, Kind, ReturnVoucher, ShopKey, UseVoucher};
 use domain::{Answered, Detail, Refusal};
@@ -14,13 +14,13 @@ use super::codes::hash;
 use super::{SaleHandler, convert, level_of};
 
 impl SaleHandler {
-    /// The hash of a code that somebody typed.
+    /// Parses a code as a user typed it, and returns its keyed hash.
     pub(crate) fn voucher_hash(&self, namespace: &str, code: &str) -> Result<bytes::Bytes, Error> {
         let code = rpc::codes::read(code)?;
         Ok(hash(self.node.gift_vault()?, namespace, &code.text))
     }
 
-    /// What a voucher is for, and itself.
+    /// Converts a voucher, together with its sale and item.
     fn shown_voucher(&self, at: At<'_>, answer: Answer) -> Result<v1::GetVoucherResponse, Error> {
         let (order, item) = (answer.order.unwrap_or_default(), answer.item.unwrap_or_default());
         let vault = self.node.gift_vault()?;

@@ -1,4 +1,5 @@
-//! Watching an order or a place: as it is, then whenever it has changed, until nothing can follow. Any node tells it.
+//! Streams an order or a place in a line: its current state, and then each change until the state is final. Any node
+//! serves the stream.
 
 use std::time::Duration;
 
@@ -20,19 +21,19 @@ use super::{SaleHandler, convert};
 /// One user must not take all streams of a node.
 const STREAMS_PER_PLACE_MAX: usize = 4;
 
-/// What can be watched.
+/// A record whose changes can be streamed.
 pub(crate) trait Watched: Clone + Send + Sync + 'static {
-    /// Whether it is worth telling after `told`.
+    /// Returns whether this state should be sent after `told`, the last one that was sent.
     fn follows(&self, told: &Self) -> bool;
-    /// Whether the stream ends with it.
+    /// Returns whether this state ends the stream.
     fn is_last(&self) -> bool;
-    /// When to look again, though its own row has not changed.
+    /// Returns the time after which to read the record again, even if its own row has not changed.
     fn pause(&self) -> Duration;
 }
 
 impl Watched for v1::Order {
     fn follows(&self, told: &Self) -> bool {
-        // What the leader said may be newer than what this replica comes to next.
+        // A version that came from the leader may be newer than this replica's next one.
         self.version > told.version
     }
 
@@ -44,7 +45,7 @@ impl Watched for v1::Order {
         }
     }
 
-    /// A replica that was far behind gets its rows all at once, and tells nobody.
+    /// Polling is needed because a replica that catches up from a snapshot does not notify watchers.
     fn pause(&self) -> Duration {
         Duration::from_secs(5)
     }
@@ -65,7 +66,7 @@ impl Watched for v1::Place {
 }
 
 impl SaleHandler {
-    /// The changes of an order.
+    /// Returns a stream of an order's changes.
     pub(crate) fn orders(
         &self,
         message: v1::WatchOrderRequest,
@@ -81,7 +82,8 @@ impl SaleHandler {
     async fn read_order(self, request: v1::GetOrderRequest, call: Call) -> Result<v1::Order, Error> {
         let v1::GetOrderRequest { namespace, sale_id, order_id } = &request;
         let partition = self.node.partition_of(namespace, sale_id);
-        // Log time, and from before the rows: by a clock that is ahead of them, an order that was paid in time would have failed.
+        // Use log time, and read it before the rows. With a time that is ahead of the rows, an order that was paid in
+        // time could appear to have failed.
         let now = partition.feed().watermark();
         match partition.find_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
             Some(order) => convert::order(order, now, namespace, Some(self.node.gift_vault()?)),
@@ -89,7 +91,7 @@ impl SaleHandler {
         }
     }
 
-    /// The changes of a place.
+    /// Returns a stream of a place's changes.
     pub(crate) fn places(
         &self,
         message: v1::WatchPlaceRequest,
@@ -118,12 +120,12 @@ impl SaleHandler {
         }))
     }
 
-    /// To be called before the first look, so that no change is missed.
+    /// Subscribes to a record. Call it before the first read, so that no change is missed.
     fn wait_for(&self, namespace: &str, sale: &str, record: &str) -> Waiting {
         self.node.partition_of(namespace, sale).feed().records().wait_for(namespace, record)
     }
 
-    /// What `look` finds, whenever it is news. `look` gets what was told last.
+    /// Returns a stream of the results of `look` that are new. `look` receives the last state that was sent.
     fn changes<T: Watched, F: Future<Output = Result<T, Error>>>(
         self,
         waiting: Waiting,

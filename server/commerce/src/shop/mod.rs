@@ -1,4 +1,5 @@
-//! ShopService: shops and their terminals; and what is counted against a terminal before a code is looked up (`terminal`).
+//! The handlers of `ShopService`, which manage shops and their terminals. Redemption at a terminal is in
+//! `gift::terminal`.
 
 mod convert;
 pub(crate) mod secret;
@@ -14,7 +15,7 @@ use rpc::calls::{Anywhere, At, Lead};
 use rpc::pagination;
 use scheduler::time::Timestamp;
 
-/// Answers the calls about shops and terminals.
+/// The handler of the calls about shops and terminals.
 #[derive(Clone)]
 pub(crate) struct ShopHandler {
     pub(crate) node: Node,
@@ -110,7 +111,7 @@ fn check_ids(shop: &str, terminal: &str) -> Result<(), Error> {
     shop::check_id("shop_id", shop).and_then(|()| shop::check_id("terminal_id", terminal)).map_err(invalid)
 }
 
-/// The terminal as the command left it.
+/// Returns the terminal's state after the command.
 fn shown(reply: &Reply) -> Option<v1::Terminal> {
     reply.terminal.clone().map(|terminal| convert::terminal(terminal, Timestamp::from_millis(reply.time)))
 }

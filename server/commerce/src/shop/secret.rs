@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use node::security::vault::Vault;
 
-/// Bytes of a secret that are drawn.
+/// The number of random bytes in a secret.
 const DRAWN_BYTES: usize = 16;
 
-/// Draws a secret: 32 hexadecimal digits.
+/// Generates a secret of 32 hexadecimal digits.
 pub(super) fn draw() -> String {
     hex::encode(rand::random::<[u8; DRAWN_BYTES]>())
 }
 
-/// What a secret is known by.
+/// Returns the keyed hash that is stored instead of the secret.
 pub(crate) fn secret_hash(vault: &Vault, namespace: &str, shop: &str, terminal: &str, secret: &str) -> Bytes {
     vault.hash(&["terminal", namespace, shop, terminal], secret)
 }

@@ -1,4 +1,4 @@
-//! Holds the steps that other partitions send, while a backup takes its checkpoints.
+//! Blocks incoming cross-partition steps while a backup takes its checkpoints.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
-/// A hold ends by itself, in case the node that takes the backup dies.
+/// The time after which a hold expires, in case the node that takes the backup dies.
 const HOLD_MAX: Duration = Duration::from_secs(20);
 
-/// A lock for each partition. Steps share it, and a backup takes it alone.
+/// A read-write lock for each partition. Steps share it, and a backup takes it exclusively.
 #[derive(Default)]
 pub struct Fences(Mutex<HashMap<u32, Fence>>);
 
@@ -31,7 +31,7 @@ impl Fences {
         self.lock_of(partition).read_owned().await
     }
 
-    /// Holds the steps of a partition until `release`, or for a limited time.
+    /// Blocks the incoming steps of a partition until `release` is called or the hold expires.
     pub async fn hold(self: Arc<Self>, partition: u32, id: u64, term: u64) {
         let guard = self.lock_of(partition).write_owned().await;
         self.all().entry(partition).or_default().hold = Some(Hold { id, term, _guard: guard });
@@ -41,7 +41,7 @@ impl Fences {
         });
     }
 
-    /// Returns the term in which the hold began, if it has lasted.
+    /// Ends a hold, and returns the term in which it began. Returns `None` if it has already ended.
     pub fn release(&self, partition: u32, id: u64) -> Option<u64> {
         self.all().get_mut(&partition)?.hold.take_if(|hold| hold.id == id).map(|hold| hold.term)
     }

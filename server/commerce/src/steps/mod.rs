@@ -1,6 +1,7 @@
-//! Steps to another partition ([`domain::remote`]): the leader carries each to the leader there, and brings the answer back.
+//! Runs cross-partition steps (`domain::remote`). The leader sends each step to the leader of the target partition, and
+//! commits the reply.
 //!
-//! They have a session of their own, so a partition that does not answer holds up no internal trigger.
+//! Steps have their own executor session, so a partition that does not respond delays no other internal trigger.
 
 pub mod fences;
 
@@ -27,7 +28,7 @@ use scheduler::time::Delay;
 
 use fences::Fences;
 
-/// Runs the steps that other partitions send.
+/// The handler of the steps that other partitions send.
 #[derive(Clone)]
 pub struct StepHandler {
     pub node: Node,
@@ -36,14 +37,14 @@ pub struct StepHandler {
 
 rpc::handler!(StepHandler: StepService);
 
-/// Steps that are not answered yet, by `partition`.
+/// Steps that have no reply yet, by `partition`.
 const BACKLOG: &str = "bosingak_remote_steps";
-/// How long one attempt may take: longer than an election, and well within its lease.
+/// The timeout of one attempt. It is longer than an election, and much shorter than the attempt's lease.
 const ATTEMPT: Duration = Duration::from_secs(5);
 /// The pause between two calls of an attempt.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Carries the steps of a partition whenever this node leads it, until dropped.
+/// Sends the steps of a partition whenever this node leads it. Runs until it is dropped.
 pub async fn run(handler: StepHandler, partition: Partition) {
     let work = |namespace, id, payload| carry(handler.clone(), namespace, id, payload);
     internal_executor::execute(partition.number(), partition.feed(), partition.dispatchers(), REMOTE, work).await;
@@ -74,7 +75,8 @@ async fn carry(handler: StepHandler, namespace: Arc<str>, trigger_id: String, pa
 
 impl Lead<RunStepRequest> for StepHandler {
     async fn lead(&self, at: At<'_>, message: RunStepRequest) -> Result<RunStepResponse, Error> {
-        // The command is made here and not sent: bytes of a caller that no replica understands would halt the partition.
+        // Build the command here instead of accepting it from the caller: bytes that replicas cannot decode would halt
+        // the partition.
         let step = Step::of(&message.trigger_id, &message.payload).filter(|step| step.record() == message.record);
         let step = step.ok_or_else(|| Error::invalid("payload", "expected a step about this record"))?;
         if at.partition.writes_at() < step.level() {

@@ -1,4 +1,4 @@
-//! Answers the questions of authentication and the audit log.
+//! Implements `Customers`, through which authentication and the audit log look up users, sessions and vouchers.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Carries an erasure to the user's gifts in all partitions. What is left to do is a row, so a new leader goes on with it.
+//! Erases a user from their gifts in all partitions. Unfinished erasures are stored as rows, so a new leader continues
+//! them.
 
 use std::time::Duration;
 

@@ -25,7 +25,7 @@ impl Anywhere<v1::SignUpRequest> for UserHandler {
         if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
-        // Spares the hash. The log decides a race.
+        // This check only saves the cost of hashing. Apply decides between concurrent sign-ups.
         if partition.find(|rows| users::by_login(rows, namespace, &login)).await?.is_some() {
             return Err(Error::Domain { partition: partition.number(), refusal: users::login_taken() });
         }
@@ -92,7 +92,8 @@ impl UserHandler {
     }
 }
 
-/// An empty password never means "without": a service may pass on whatever was typed into its form.
+/// Returns the password, or `None` with `without_password`. An empty password never means "no password", because a
+/// service may forward any input from its form.
 fn given(password: &str, without_password: bool) -> Result<Option<&str>, Error> {
     if without_password && !password.is_empty() {
         return Err(Error::invalid("password", "expected nothing beside without_password"));

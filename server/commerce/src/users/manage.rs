@@ -1,4 +1,4 @@
-//! What services and operators do with a user.
+//! The calls with which services and operators manage users.
 
 use domain::users::{Block, Kind, User};
 use node::call::Call;
@@ -45,7 +45,7 @@ impl Anywhere<v1::SetPasswordRequest> for UserHandler {
         let password = self.memory.hasher.turn(call).await?.hash(password).await?;
         let user = self.change_user(partition, namespace, &user.id, Kind::SetPassword(password)).await?.user;
         self.memory.tries.reset(&user.login);
-        // A restore brings the old password back. Operators find the affected users by this line.
+        // A restore brings the old password back. Operators find the affected users by this log line.
         tracing::info!(namespace, user = user.id, "a password was replaced");
         Ok(v1::SetPasswordResponse { user: Some(shown(partition, user)?) })
     }
@@ -84,7 +84,7 @@ impl Anywhere<v1::EraseUserRequest> for UserHandler {
         }
         let user = find(partition, namespace, &name).await?;
         self.change_user(partition, namespace, &user.id, Kind::Erase(())).await?;
-        // After a restore, operators repeat erasures from this line.
+        // After a restore, operators use this log line to repeat erasures.
         tracing::info!(namespace, user = user.id, "a user was erased");
         Ok(v1::EraseUserResponse { user_id: user.id })
     }

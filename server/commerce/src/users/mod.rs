@@ -1,6 +1,6 @@
-//! Users: signing up and logging in (`login`), their tokens (`sessions`), what a token may do (`rights`),
-//! and what services do with users (`manage`, `erasure`). The leader of a user's partition answers; `names`
-//! says which that is.
+//! The handlers of `UserService`: sign-up and login (`login`), session tokens (`sessions`), the permissions of a token
+//! (`rights`), and user management (`manage`, `erasure`). The leader of the user's partition serves each call; `names`
+//! finds that partition.
 
 mod customers;
 mod erasure;
@@ -21,7 +21,7 @@ use node::partition::Partition;
 
 use crate::sale::SaleHandler;
 
-/// Answers the calls about users and sessions.
+/// The handler of the calls about users and sessions.
 #[derive(Clone)]
 pub(crate) struct UserHandler {
     pub(crate) node: Node,
@@ -31,11 +31,11 @@ pub(crate) struct UserHandler {
 
 rpc::handler!(UserHandler: UserService);
 
-/// What a node keeps about users beside its rows.
+/// A node's in-memory state for users.
 pub(crate) struct Memory {
     hasher: passwords::Hasher,
     tries: tries::Tries,
-    /// By partition.
+    /// One queue of session checks per partition.
     checks: Vec<sessions::Queue>,
 }
 
@@ -73,7 +73,7 @@ impl UserHandler {
     }
 }
 
-/// The epoch of the cluster.
+/// Returns the cluster epoch.
 fn epoch(partition: &Partition) -> Result<u64, Error> {
     Ok(partition.find_local(scheduler::read::status)?.epoch)
 }

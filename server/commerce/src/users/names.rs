@@ -1,4 +1,4 @@
-//! Logins and user ids, and the partition that each leads to.
+//! Parses logins and user ids, and maps each to its partition.
 
 use bytes::Bytes;
 use domain::users::{self, User};
@@ -10,10 +10,10 @@ use scheduler::store::{Read, StoreError};
 
 use super::UserHandler;
 
-/// How a request names a user.
+/// A reference to a user in a request.
 pub(super) enum Name {
     Id(String),
-    /// Its keyed hash.
+    /// The keyed hash of a login.
     Login(Bytes),
 }
 
@@ -27,7 +27,7 @@ impl Name {
 }
 
 impl UserHandler {
-    /// The keyed hash of a login, and its partition.
+    /// Validates a login, and returns its keyed hash and its partition.
     pub(super) fn login(&self, namespace: &str, field: &str, given: &str) -> Result<(Bytes, &Partition), Error> {
         let mut v = Violations::new();
         let login = v.name(field, given, 1..=128).to_lowercase();
@@ -38,7 +38,7 @@ impl UserHandler {
         Ok((hash, partition))
     }
 
-    /// Reads a user id or a login.
+    /// Parses a user id or a login, and returns it with its partition.
     pub(super) fn user_name(&self, namespace: &str, given: &str) -> Result<(Name, &Partition), Error> {
         match slot_of_id(given.trim()) {
             Some(slot) => Ok((Name::Id(given.trim().to_ascii_lowercase()), self.partition_of_users(slot)?)),
@@ -48,7 +48,7 @@ impl UserHandler {
 
     fn partition_of_users(&self, slot: u16) -> Result<&Partition, Error> {
         let partition = self.node.partition_of_slot(slot);
-        // A leader of that release would answer that there is no such method.
+        // A leader that runs the first release would reject the call as an unknown method.
         if self.node.levels().has_first_release() {
             return Err(Error::UpgradeUnfinished { partition: partition.number() });
         }
@@ -56,7 +56,8 @@ impl UserHandler {
     }
 }
 
-/// A new user id: the slot of the login, then random digits. Nothing leads from an erased user's id back to the login.
+/// Generates a user id: the login's hash slot, followed by random digits. The login of an erased user cannot be derived
+/// from it.
 pub(super) fn new_id(login: &[u8]) -> String {
     format!("u_{:03x}{:029x}", slot_of_login(login), rand::random::<u128>() >> 12)
 }

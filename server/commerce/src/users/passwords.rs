@@ -21,7 +21,7 @@ pub(super) struct Hasher {
     running: Arc<Semaphore>,
 }
 
-/// The right to compute one hash.
+/// A permit to compute one hash.
 pub(super) struct Turn(OwnedSemaphorePermit);
 
 impl Hasher {
@@ -29,7 +29,8 @@ impl Hasher {
         Hasher { waiting: Semaphore::new(WAITING_MAX), running: Arc::new(Semaphore::new(threads)) }
     }
 
-    /// Waits for at most half of the call's time, so that no hash is computed for a caller who has given up.
+    /// Waits for a permit for at most half of the call's remaining time, so that no hash is computed for a caller that
+    /// has timed out.
     pub async fn turn(&self, call: Call) -> Result<Turn, Error> {
         let overloaded =
             || Error::Overloaded { what: "the queue of passwords to hash", retry_after: Duration::from_secs(2) };
@@ -44,7 +45,8 @@ impl Turn {
         self.compute(password, salted()).await
     }
 
-    /// Takes as long without a stored hash, so that the time does not tell whether a login exists.
+    /// Verifies a password. It takes the same time without a stored hash, so that timing does not reveal whether a
+    /// login exists.
     pub async fn verify(self, password: String, stored: Option<Password>) -> Result<bool, Error> {
         let stored = stored.unwrap_or_else(salted);
         Ok(self.compute(password, stored.clone()).await?.hash.ct_eq(&stored.hash).into())
@@ -54,7 +56,7 @@ impl Turn {
         node::metrics::password_hashed();
         let Turn(permit) = self;
         let computed = tokio::task::spawn_blocking(move || {
-            // Held by the thread, which goes on when the caller hangs up.
+            // The thread holds the permit, because it keeps running if the caller disconnects.
             let _permit = permit;
             let (params, mut hash) = (Params::new(like.memory_kib, like.passes, 1, None)?, vec![0; 32]);
             Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into(
@@ -78,12 +80,13 @@ fn salted() -> Password {
     }
 }
 
-/// A new password in NFC.
+/// Validates a new password, and normalizes it to NFC.
 pub(super) fn chosen(given: &str) -> Result<String, Error> {
     Some(typed(given)?).filter(|password| CHARS.contains(&password.chars().count())).ok_or_else(wrong_length)
 }
 
-/// A password to compare, in NFC. One that is too short is simply wrong.
+/// Normalizes a password from a login attempt to NFC. A password that is too short passes here, and then fails to
+/// match.
 pub(super) fn typed(given: &str) -> Result<String, Error> {
     // A syllable of Hangul takes nine bytes when it is decomposed.
     (1..=16 * CHARS.end())

@@ -1,4 +1,5 @@
-//! Keeps the requests of a user to what belongs to that user. A call without a rule here is refused, whatever its declaration says.
+//! Restricts a user's requests to that user's own data. A call without a rule here is rejected, regardless of its
+//! declaration.
 
 use bytes::Bytes;
 use node::error::Error;
@@ -14,7 +15,8 @@ use rpc::calls::decoded;
 use super::UserHandler;
 
 impl UserHandler {
-    /// The request as a user, or a caller in a public namespace, may make it.
+    /// Authorizes the request of a signed-in user, or of an anonymous caller in a public namespace. Returns the request
+    /// with the user's id filled in where needed.
     pub(crate) async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
         let Caller::User(token) = caller else { return of_anybody(method, message) };
         let (sale_id, order_id) = match method {
@@ -40,7 +42,7 @@ impl UserHandler {
 fn of_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result<Bytes, Error> {
     match method {
         "Reserve" => edit(message, |it: &mut gift::ReserveRequest| {
-            // Otherwise one payment could be shown for many gifts.
+            // Otherwise one payment could be presented for many gifts.
             let is_other =
                 it.payment.as_ref().is_some_and(|paid| !paid.order_id.is_empty() && paid.order_id != it.gift_id);
             for_services(is_other, "a payment.order_id other than the id of the gift")?;
@@ -81,7 +83,8 @@ fn of_anybody(method: &str, message: Bytes) -> Result<Bytes, Error> {
     match method {
         "GetProduct" | "ListProducts" | "GetSale" | "ListSales" | "ListSeats" | "ListShows" => Ok(message),
         "SignUp" => edit(message, |it: &mut user::SignUpRequest| {
-            // Nobody may take `kakao:4711` before its owner comes.
+            // Reserve logins such as `kakao:4711` for services, so that another user cannot claim one before its owner
+            // does.
             for_services(input::text::line(&it.login).contains(':'), "a login with a colon")?;
             for_services(it.without_password, "without_password")
         }),

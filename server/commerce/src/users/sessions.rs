@@ -1,6 +1,8 @@
-//! Checks session tokens at the leader of the user's partition. Nothing is cached, so a session that has ended is refused at once.
+//! Checks session tokens at the leader of the user's partition. Nothing is cached, so a session that has ended is
+//! rejected immediately.
 //!
-//! While one question to a leader is under way, the tokens for the next one gather. A rush costs one round trip for hundreds of calls.
+//! While one request to a leader is in flight, further tokens are batched for the next. Under load, hundreds of calls
+//! share one round trip.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,10 +32,11 @@ const UNCHECKED_MAX: Duration = Duration::from_secs(15);
 pub(super) const STREAMS_PER_USER_MAX: usize = 16;
 const ENDED: Error = Error::Unauthenticated { why: "the session has ended: log in again" };
 
-/// A token, and who waits for the end of its session or for why that is not known.
+/// A token, and the channel for the result: the session's expiry in milliseconds (0 if it has ended), or the reason why
+/// the check failed.
 type Check = (String, oneshot::Sender<Result<u64, String>>);
 
-/// The tokens that wait for one partition.
+/// The pending checks of one partition.
 pub(super) struct Queue(mpsc::Sender<Check>, Mutex<mpsc::Receiver<Check>>);
 
 impl Default for Queue {
@@ -51,14 +54,14 @@ pub(super) async fn run(handler: &UserHandler, partition: u32) {
         let Ok(answer) = tokio::time::timeout(CHECK_WITHIN, answer).await else { continue };
         for (place, caller) in callers.into_iter().enumerate() {
             let end = answer.as_ref().map(|answer| answer.expires_ms.get(place).copied().unwrap_or(0));
-            // It fails when the caller has gone.
+            // Sending fails only if the caller no longer waits.
             let _ = caller.send(end.map_err(Error::to_string));
         }
     }
 }
 
 impl UserHandler {
-    /// When the session of a token ends. UNAUTHENTICATED if it has.
+    /// Returns the expiry of a token's session, or UNAUTHENTICATED if the session has ended.
     pub(crate) async fn check_session(&self, token: &Token) -> Result<Timestamp, Error> {
         let (partition, (reply, answer)) = (self.node.partition_of_slot(token.slot).number(), oneshot::channel());
         let queued = self.memory.checks[partition as usize].0.try_send((token.text.clone(), reply));
@@ -70,7 +73,8 @@ impl UserHandler {
         match answer.unwrap_or_else(|| Err("no answer in time".to_owned())) {
             Ok(0) => Err(ENDED),
             Ok(end) => Ok(Timestamp::from_millis(end)),
-            // Not the error as it came: the call itself was not tried, and may be about another partition.
+            // Do not return the original error: the caller's own call was not attempted, and may concern another
+            // partition.
             Err(why) => Err(Error::NoQuorum { partition, reason: format!("the session cannot be checked: {why}") }),
         }
     }
@@ -157,7 +161,7 @@ fn token_of(namespace: &str, text: &str) -> Result<Token, Error> {
     token.ok_or(Error::Unauthenticated { why: "the token is of another namespace" })
 }
 
-/// When the session of a token ends; 0: it has.
+/// Returns the expiry of a token's session in milliseconds, or 0 if the session has ended.
 fn end_of(rows: &dyn Read, text: &str, epoch: u64, now: Timestamp) -> Result<u64, StoreError> {
     let Ok(token) = Token::parse(text) else { return Ok(0) };
     let (user, hash) = (users::get(rows, &token.namespace, &token.user)?.unwrap_or_default(), Token::hash(text));

@@ -1,6 +1,7 @@
-//! Slows down the guessing of passwords. The count is in the leader's memory, so a wrong password costs no entry of the log.
+//! Slows down password guessing. Attempts are counted in the leader's memory, so a wrong password costs no log entry.
 //!
-//! Unknown logins are counted like known ones. Each count follows a hash, so the rate of hashing bounds the memory.
+//! Unknown logins are counted like known ones. Each counted attempt needs a password hash, so the hashing rate bounds
+//! the memory.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,17 +14,18 @@ const FREE_TRIES: usize = 10;
 const WINDOW: Duration = Duration::from_secs(15 * 60);
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// The times of the last tries, by the hash of the login. Times are of the monotonic clock.
+/// The monotonic times of recent attempts, by the keyed hash of the login.
 #[derive(Default)]
 pub(super) struct Tries(Mutex<HashMap<Bytes, Vec<Duration>>>);
 
 impl Tries {
-    /// Refuses a try that comes too early.
+    /// Rejects an attempt that comes too early.
     pub fn check(&self, login: &Bytes, now: Duration) -> Result<(), Error> {
         self.lock().get(login).map_or(Ok(()), |times| check(times, now))
     }
 
-    /// Checks a try and counts it as wrong, so that tries in parallel gain nothing. A right one calls [`reset`](Self::reset).
+    /// Checks an attempt and counts it as failed in advance, so that parallel attempts gain nothing. Call
+    /// [`reset`](Self::reset) after a success.
     pub fn count(&self, login: &Bytes, now: Duration) -> Result<(), Error> {
         let mut logins = self.lock();
         if logins.len() == logins.capacity() {

@@ -1,4 +1,4 @@
-//! The form with which a gift is passed on: empty, looked at, confirmed.
+//! The three pages that transfer a gift to another person: the empty form, the review, and the confirmation.
 
 use axum::body::Bytes;
 use axum::extract::{FromRequest, Request, State};
@@ -13,14 +13,14 @@ use serde::Deserialize;
 use super::{Pages, Refused, Visit, language, view};
 use crate::gift::{Contact, contact};
 
-/// What a form of ours says. The names are those of [`pages::paths`].
+/// The fields of a submitted form. Their names are defined in [`pages::paths`].
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Form {
-    /// That of the page.
+    /// The nonce of the page that contained the form.
     pub nonce: Option<String>,
     name: Option<String>,
     contact: Option<String>,
-    /// There when the form is wanted again, to change what was typed.
+    /// Present if the user went back from the review to edit the input.
     edit: Option<String>,
 }
 
@@ -38,7 +38,7 @@ impl FromRequest<Pages> for Form {
     }
 }
 
-/// What was typed about the one who is to have the gift.
+/// The user's input about the new recipient.
 struct Typed {
     nonce: String,
     name: String,
@@ -46,7 +46,7 @@ struct Typed {
 }
 
 impl Typed {
-    /// `None`: it is no form of ours.
+    /// Normalizes the input. Returns `None` if a field of the transfer form is missing.
     fn of(form: Form) -> Option<Typed> {
         Some(Typed {
             nonce: form.nonce?,
@@ -55,7 +55,7 @@ impl Typed {
         })
     }
 
-    /// Who is meant, or what is wrong.
+    /// Validates the input, and returns the new recipient or the field errors.
     fn read(&self) -> Result<v1::Party, Vec<FieldError>> {
         let (name, typed) = (self.name.as_str(), self.contact.as_str());
         let mut errors = Vec::new();
@@ -68,7 +68,8 @@ impl Typed {
         let mut party = v1::Party { name: name.to_owned(), ..v1::Party::default() };
         match contact(typed) {
             _ if typed.is_empty() => wrong(Field::Contact, Wrong::Missing),
-            // In bytes, as mail has it; one that long is in ASCII.
+            // The limit for e-mail addresses is in bytes. An address of that length is ASCII, so bytes equal
+            // characters.
             _ if typed.len() > pages::CONTACT_MAX => wrong(Field::Contact, Wrong::TooLong { max: pages::CONTACT_MAX }),
             None => wrong(Field::Contact, Wrong::NotAContact),
             Some(Contact::Phone(phone)) => party.phone = phone,
@@ -77,7 +78,7 @@ impl Typed {
         if errors.is_empty() { Ok(party) } else { Err(errors) }
     }
 
-    /// What is wrong by the answer of the service; empty when no field is.
+    /// Converts the service's error into field errors. The result is empty if the error is not about a field.
     fn errors(problem: &Problem) -> Vec<FieldError> {
         if problem.reason() != Reason::InvalidField.text() {
             return Vec::new();
@@ -91,7 +92,7 @@ impl Typed {
     }
 }
 
-/// Whether the gift can be passed on by who opened it.
+/// Returns whether the holder of the opened link can transfer the gift.
 fn can_be_passed_on(opened: &v1::OpenGiftResponse) -> bool {
     let gift = opened.gift.as_ref();
     !opened.passed_on
@@ -100,7 +101,7 @@ fn can_be_passed_on(opened: &v1::OpenGiftResponse) -> bool {
         })
 }
 
-/// The form, with what was typed and what is wrong with it.
+/// Renders the form with the user's input and its errors.
 fn form(
     visit: &Visit,
     opened: &v1::OpenGiftResponse,
@@ -122,7 +123,7 @@ fn form(
     }))
 }
 
-/// The empty form.
+/// Shows the empty form.
 pub(super) async fn empty(State(pages): State<Pages>, visit: Visit) -> Response {
     match pages.open(&visit).await {
         Ok(opened) if can_be_passed_on(&opened) => form(&visit, &opened, None, Vec::new(), None),
@@ -131,7 +132,7 @@ pub(super) async fn empty(State(pages): State<Pages>, visit: Visit) -> Response 
     }
 }
 
-/// A last look at what was typed. Changes nothing.
+/// Validates the input and shows it for review. Changes nothing.
 pub(super) async fn look(State(pages): State<Pages>, visit: Visit, given: Form) -> Response {
     let again = given.edit.is_some();
     let Some(typed) = Typed::of(given) else { return visit.fails(Failure::BadRequest) };
@@ -160,12 +161,12 @@ pub(super) async fn look(State(pages): State<Pages>, visit: Visit, given: Form) 
     }))
 }
 
-/// Passes the gift on.
+/// Transfers the gift.
 pub(super) async fn confirm(State(pages): State<Pages>, visit: Visit, given: Form) -> Response {
     let Some(typed) = Typed::of(given) else { return visit.fails(Failure::BadRequest) };
     let opened = match pages.open(&visit).await {
         Ok(opened) if can_be_passed_on(&opened) => opened,
-        // Pressed twice, or too late: the page says what became of it.
+        // The form was submitted twice or too late. The gift's page shows the current state.
         Ok(_) => return visit.goes_to_the_gift(),
         Err(problem) => return visit.problem(&problem),
     };
@@ -173,7 +174,7 @@ pub(super) async fn confirm(State(pages): State<Pages>, visit: Visit, given: For
         Ok(to) => to,
         Err(errors) => return form(&visit, &opened, Some(&typed), errors, None),
     };
-    // What is not known of the new one is taken to be as with who knows them: the zone, and the language they use here.
+    // The form asks for no zone or language. Assume the current recipient's zone and the language of this page.
     let before = opened.gift.as_ref().and_then(|gift| gift.recipient.clone()).unwrap_or_default();
     to.time_zone = before.time_zone;
     to.language = visit.language.tag().to_owned();

@@ -1,8 +1,8 @@
-//! `/g/{token}`: the recipient's page of a gift, for people. What it looks like is in the crate `pages`; this is what is true, and
-//! what a form does.
+//! `/g/{token}`: the web page on which a recipient opens a gift. The crate `pages` renders it; this module supplies the
+//! data and handles the forms.
 //!
-//! GET and HEAD change nothing: messengers fetch links to draw previews of them. What changes something is a POST with the nonce of
-//! the page. Links are secrets, so nothing here logs a path. Errors are pages too, and so is what is asked too often.
+//! GET and HEAD change nothing, because messengers fetch links to show previews. Every change is a POST with the page's
+//! nonce. Links are secrets, so nothing here logs a path. Errors, including rate limiting, are returned as pages too.
 
 mod forms;
 mod view;
@@ -34,14 +34,14 @@ use tonic::transport::server::TcpConnectInfo;
 
 use super::{GiftHandler, take_apart};
 
-/// Largest form in bytes: a name and an address, every character escaped, and much room.
+/// The maximum size of a form. It holds a name and an address with every character escaped, with a wide margin.
 const FORM_BYTES_MAX: usize = 16 << 10;
-/// Longest last part of a link, in characters: a namespace and a token.
+/// The maximum length of a link's last path segment, which holds a namespace and a token.
 const LINK_CHARS_MAX: usize = 128;
-/// After how many seconds it is worth another try where nobody knows better.
+/// The retry delay, in seconds, for errors that specify none.
 const RETRY_AFTER_S: u32 = 5;
 
-/// What the handlers share; cheap to clone.
+/// The state that the handlers share. It is cheap to clone.
 #[derive(Clone)]
 struct Pages {
     gifts: GiftHandler,
@@ -50,14 +50,14 @@ struct Pages {
     warned: Arc<AtomicBool>,
 }
 
-/// The pages, without a fallback.
+/// Returns the routes of the pages, without a fallback.
 pub(crate) fn router(gifts: GiftHandler) -> Router {
     let limit = gifts.node.config().gift_page_rate.map(|rate: NonZeroU32| Arc::new(AddressLimit::new(rate)));
     let pages = Pages { gifts, limit, began: Instant::now(), warned: Arc::default() };
     Router::new()
         .route(paths::GIFT, get(show))
         .route(&slashed(paths::GIFT), get(show))
-        // A base that ends in a slash was joined with a path that begins with one.
+        // These paths result when a base URL that ends in a slash is joined with a path that starts with one.
         .route("//g/{token}", get(show))
         .route("/g//{token}", get(show))
         .route(paths::ACCEPT, post(accept))
@@ -70,15 +70,15 @@ pub(crate) fn router(gifts: GiftHandler) -> Router {
         .with_state(pages)
 }
 
-/// The same page, as some write its address.
+/// Returns the path with a trailing slash, which some clients add.
 fn slashed(path: &str) -> String {
     format!("{path}/")
 }
 
-/// Refuses a client that asks too often.
+/// Rejects a client that exceeds its rate limit.
 async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Response {
     let connection = request.extensions().get::<TcpConnectInfo>().and_then(TcpConnectInfo::remote_addr);
-    // There is always one on a TCP port.
+    // A TCP connection always has a remote address.
     if let (Some(limit), Some(connection)) = (&pages.limit, connection) {
         let (headers, trusted) = (request.headers(), &pages.gifts.node.config().trusted_proxies);
         let client = address::address(connection.ip(), headers, trusted);
@@ -98,11 +98,11 @@ async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Re
     next.run(request).await
 }
 
-/// Somebody who asks for a page about a link.
+/// A request for one of a link's pages.
 struct Visit {
-    /// The last part of the link, of a shape that can be in a page.
+    /// The link's last path segment. It contains only characters that are safe to put in a page.
     link: String,
-    /// The beginning of the links in the response.
+    /// The prefix of the links in the response.
     base: String,
     language: Language,
 }
@@ -120,12 +120,13 @@ impl Visit {
         failure(self.language, why)
     }
 
-    /// To the gift as it is.
+    /// Redirects to the gift's page.
     fn goes_to_the_gift(&self) -> Response {
         self.answer(pages::see_other(&self.base, &self.link, self.language))
     }
 
-    /// A page that was rendered. What cannot be shown was stored by somebody who checked less than the page does: a fault of ours.
+    /// Responds with a rendered page. A rendering error is a bug in the server: the data was validated less strictly
+    /// when it was stored than the page requires.
     fn answer(&self, page: Result<Page, pages::Error>) -> Response {
         match page {
             Ok(page) => respond(page),
@@ -136,7 +137,7 @@ impl Visit {
         }
     }
 
-    /// Why there is nothing to show.
+    /// Responds with the error page for a failed call.
     fn problem(&self, problem: &Problem) -> Response {
         let is = |reason: Reason| problem.reason() == reason.text();
         if is(Reason::NotFound) || is(Reason::InvalidField) || is(Reason::NotConfigured) {
@@ -166,7 +167,7 @@ impl FromRequestParts<Pages> for Visit {
     }
 }
 
-/// By `?lang=`, else by what the browser asks for.
+/// Returns the language from `?lang=`, or else from `Accept-Language`.
 fn language(uri: &Uri, headers: &HeaderMap) -> Language {
     let query = uri.query().unwrap_or_default();
     let asked = serde_html_form::from_str::<Vec<(String, String)>>(query).unwrap_or_default();
@@ -180,7 +181,7 @@ fn respond(page: Page) -> Response {
     for (name, value) in page.headers {
         response = response.header(name, value);
     }
-    // Names and values are ASCII, as the crate promises and tests.
+    // This does not fail: `pages` guarantees, and tests, that header names and values are ASCII.
     response.body(Body::from(page.body)).unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 
@@ -188,14 +189,15 @@ fn failure(language: Language, why: Failure) -> Response {
     respond(pages::failure(language, why))
 }
 
-/// Such as a reload of a page that a POST answered, from its address: friendly, and still 405 with `Allow`.
+/// Responds to an unsupported method with an error page, status 405 and `Allow`. This happens, for example, when a user
+/// reopens the URL of a POST.
 async fn no_such_verb(uri: Uri, headers: HeaderMap) -> Response {
     let page = Page { status: 405, ..pages::failure(language(&uri, &headers), Failure::BadRequest) };
     respond(page)
 }
 
 impl Pages {
-    /// The same call that gRPC and HTTP/JSON have, with the time that calls have.
+    /// Makes the same call that gRPC and HTTP/JSON serve, with the usual timeout.
     async fn call<R: Asked>(&self, message: R) -> Result<R::Response, Problem>
     where
         GiftHandler: Lead<R>,
@@ -210,14 +212,14 @@ impl Pages {
     }
 }
 
-/// What a POST that was refused comes to.
+/// The way to continue after a POST has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Refused {
-    /// The page was of an earlier holder, or of nobody: it is shown again.
+    /// The nonce is an earlier holder's, or invalid. Show the page again.
     Stale,
-    /// The gift is not what it was, or nobody knows whether it is: it is looked at again.
+    /// The gift's state has changed, or the outcome is unknown. Redirect to the gift's page.
     Elsewhere,
-    /// Nothing was done, and it may be in a moment.
+    /// Nothing was changed, and a retry may succeed.
     NotNow,
     /// There is no gift to show.
     Nothing,
@@ -232,12 +234,12 @@ impl Refused {
         if is(Reason::WrongState) || is(Reason::TooLate) || is(Reason::OutcomeUnknown) {
             return Refused::Elsewhere;
         }
-        // Whatever else may be repeated was certainly not done.
+        // Any other retryable error means that the change was certainly not made.
         if problem.retry_after_s().is_some() { Refused::NotNow } else { Refused::Nothing }
     }
 }
 
-/// The gift, whatever its state.
+/// Shows the gift, in any state.
 async fn show(State(pages): State<Pages>, visit: Visit) -> Response {
     show_with(&pages, &visit, None).await
 }
@@ -252,7 +254,7 @@ async fn show_with(pages: &Pages, visit: &Visit, notice: Option<pages::Notice>) 
     }
 }
 
-/// The recipient takes it.
+/// Accepts the gift for its recipient.
 async fn accept(State(pages): State<Pages>, visit: Visit, form: forms::Form) -> Response {
     let Some(nonce) = form.nonce else { return visit.fails(Failure::BadRequest) };
     let message = v1::AcceptGiftRequest { namespace: visit.namespace(), token: visit.token(), nonce };

@@ -1,4 +1,4 @@
-//! What the page of a gift is told, out of what the service answers.
+//! Builds the data for a gift's page from the response of `OpenGift`.
 
 use domain::gifticon;
 use pages::{CodeView, GiftState, GiftView, Notice, ProductView};
@@ -9,12 +9,13 @@ use scheduler::time::Timestamp;
 
 use super::Visit;
 
-/// Where people are of whom nobody knows.
+/// The time zone of recipients who have none.
 const ZONE: &str = "Asia/Seoul";
-/// Where a page has no form; every view has a nonce.
+/// The placeholder for pages without a form, because every view must have a nonce.
 const NO_NONCE: &str = "-";
 
-/// The gift as its recipient may see it. `now` is this node's time, for answers of nodes that do not say the cluster's.
+/// Returns the recipient's view of a gift. `now` is this node's time, which is used if the response comes from an older
+/// node and lacks the cluster's time.
 pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, now: Timestamp, notice: Option<Notice>) -> GiftView {
     let state = state(&opened);
     let nonce = if opened.nonce.is_empty() { NO_NONCE.to_owned() } else { opened.nonce };
@@ -28,7 +29,7 @@ pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, now: Timestamp, 
         now: opened.now.as_ref().map_or_else(|| i64::try_from(now.as_millis()).unwrap_or(i64::MAX), millis),
         product: product(Some(&gift)),
         sender_name: gift.sender.map(|sender| input::text::line(&sender.name)).unwrap_or_default(),
-        // Which part of a name is the given one nobody can tell, and a preview is seen by a whole chat room.
+        // The given name cannot be separated from a full name reliably, and a whole chat room sees the preview.
         sender_given_name: None,
         message: gift.message,
         state,
@@ -37,7 +38,8 @@ pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, now: Timestamp, 
     }
 }
 
-/// What is given. A picture that the page would refuse is left out: products of before that was checked have some.
+/// Returns the view of a gift's product. An image URL that the page would reject is omitted: products that were stored
+/// before URLs were validated may have one.
 pub(super) fn product(gift: Option<&v1::Gift>) -> ProductView {
     let product = gift.and_then(|gift| gift.product.clone()).unwrap_or_default();
     ProductView {
@@ -56,7 +58,8 @@ fn state(opened: &v1::OpenGiftResponse) -> GiftState {
     let Some(gift) = &opened.gift else { return GiftState::NotYet };
     let expires_at = gift.expires_at.as_ref().map_or(0, millis);
     match gift.state() {
-        // The link may be with the recipient before whoever sent it says so; it can be accepted from then on.
+        // The recipient may have the link before the executor reports it as sent. Only that report makes the gift
+        // acceptable.
         Of::Unspecified | Of::PendingPayment | Of::Reserved | Of::Sending | Of::SendUnknown => GiftState::NotYet,
         Of::Sent => GiftState::Arrived { expires_at },
         Of::Accepted => {
@@ -67,7 +70,7 @@ fn state(opened: &v1::OpenGiftResponse) -> GiftState {
         Of::Used => GiftState::Used { at: opened.used_at.as_ref().map_or(0, millis) },
         Of::Expired => GiftState::Expired { at: expires_at },
         Of::Cancelled => GiftState::Cancelled,
-        // What could not be sent was paid back too, or is about to be.
+        // A gift that could not be sent has been refunded too, or soon will be.
         Of::Failed | Of::Refunded => GiftState::Refunded,
     }
 }
@@ -95,7 +98,7 @@ mod tests {
         gift(&visit, opened, Timestamp::from_millis(99), None)
     }
 
-    /// Every state has a page, whatever else is missing.
+    /// Every state must have a page, even if optional fields are missing.
     #[test]
     fn every_state_can_be_shown() {
         let all = (0..=11).filter_map(|number| v1::GiftState::try_from(number).ok());
