@@ -206,27 +206,27 @@ impl std::fmt::Display for Refusal {
             Reason::WrongState if !self.found.is_empty() => {
                 write!(
                     f,
-                    "the {} is {state} and does not wait for a human: no operator can make it {wanted}",
+                    "the {} is {state} and needs no manual review, so an operator cannot make it {wanted}",
                     self.field
                 )
             }
-            Reason::WrongState => write!(f, "the gift is {state}, it cannot become {wanted}"),
+            Reason::WrongState => write!(f, "the gift is {state} and cannot become {wanted}"),
             Reason::TooLate if state == wanted => {
                 write!(f, "too late: the gift is {state}, and can only be changed {}", self.expected)
             }
             Reason::TooLate => {
-                write!(f, "too late: the gift is {state}, it could become {wanted} {}", self.expected)
+                write!(f, "too late: the gift is {state}, and could only become {wanted} {}", self.expected)
             }
-            Reason::VersionMismatch => write!(f, "the version is {}, another was expected", self.version),
-            Reason::Collision => write!(f, "{} is taken, draw again", self.field),
-            Reason::Stale => write!(f, "{} is of an earlier holder", self.field),
-            Reason::NoRoom => write!(f, "no room for its triggers now, ask again: {}", self.expected),
+            Reason::VersionMismatch => write!(f, "the version is {}, which is not the expected version", self.version),
+            Reason::Collision => write!(f, "{} is already in use; retry to generate another", self.field),
+            Reason::Stale => write!(f, "{} belongs to an earlier holder of the gift", self.field),
+            Reason::NoRoom => write!(f, "no room for the request's triggers now; retry later: {}", self.expected),
             Reason::NotAuthenticated => {
-                write!(f, "expected a terminal of the shop that is registered, with its secret")
+                write!(f, "expected a registered terminal of the shop, with its secret")
             }
             Reason::Locked => {
                 let until = Timestamp::from_millis(self.until);
-                write!(f, "the terminal was wrong ten times within an hour: it is locked until {until}")
+                write!(f, "the terminal is locked until {until}, after ten failed attempts within an hour")
             }
             Reason::Named => f.write_str(&self.expected),
             Reason::Unspecified => write!(f, "refused"),

@@ -15,10 +15,10 @@ use crate::{Own, sale, subject};
 /// error describes what was expected.
 pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
     let Some(named) = triggers::parse(trigger) else {
-        return Err("expected no result: the trigger is not of a business service".to_owned());
+        return Err("expected no result: the trigger does not belong to a gift or an order".to_owned());
     };
     let Some(subject) = subject(&result) else {
-        return Err("expected what came of the trigger, got another command".to_owned());
+        return Err("expected the trigger's result, got another command".to_owned());
     };
     if named.subject != subject {
         return Err(format!("expected a result about {:?}, got one about {subject:?}", named.subject));
@@ -26,7 +26,10 @@ pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
     match result {
         // The trigger's id identifies the notification.
         Kind::Told(told) if named.purpose == Purpose::Notify => Ok(Kind::Told(Told { number: named.number, ..told })),
-        Kind::Told(_) => Err("expected a result other than bosingak.notification.v1.Told, which is of news".to_owned()),
+        Kind::Told(_) => {
+            Err("expected a result other than bosingak.notification.v1.Told, which is only for notifications"
+                .to_owned())
+        }
         result => Ok(result),
     }
 }
@@ -92,7 +95,7 @@ mod tests {
         assert_eq!(of_trigger(&news, told(0)), Ok(told(7)));
         assert_eq!(of_trigger(&send, sent("g")), Ok(sent("g")));
         for (trigger, result, expected) in [
-            (&send, told(8), "of news"),
+            (&send, told(8), "only for notifications"),
             (&send, sent("h"), "about \"g\", got one about \"h\""),
             (&send, Kind::Cancel(Cancel { gift: "g".into(), ..Cancel::default() }), "another command"),
             (&"mine".to_owned(), sent("g"), "expected no result"),

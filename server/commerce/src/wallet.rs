@@ -55,7 +55,9 @@ impl Lead<v1::DebitWalletRequest> for WalletHandler {
         // Only the audit log stores the reason and the operator.
         v.name("reason", &message.reason, 1..=200);
         v.name("operator", &message.operator, 0..=64);
-        v.require(!message.request_id.is_empty(), "request_id", || "expected one: a repeat would debit more".into());
+        v.require(!message.request_id.is_empty(), "request_id", || {
+            "expected a request id, so that a retry does not debit twice".into()
+        });
         let id = hex::encode(&v.request_id("request_id", &message.request_id));
         let kind = if message.payout { Kind::Payout } else { Kind::Correction };
         let v1::DebitWalletRequest { user_id: user, request_id: reference, amount_won: won, .. } = message;

@@ -24,7 +24,7 @@ pub(crate) struct Moments {
 /// Fails if this node does not know the zone, or if a date is out of range.
 pub(crate) fn moments(zones: &Zones, zone: &str, product: &Product, now: Timestamp) -> Result<Moments, Error> {
     let (_, zone) = zones.zone(zone).map_err(|error| Error::invalid("recipient.time_zone", error.to_string()))?;
-    let beyond = || Error::Internal("the validity of a gift ends beyond the calendar".to_owned());
+    let beyond = || Error::Internal("the expiry date of a gift is out of range".to_owned());
     let sent =
         i64::try_from(now.as_millis()).ok().and_then(|ms| Instant::from_millisecond(ms).ok()).ok_or_else(beyond)?;
     let days = |days: u32| Span::new().try_days(i64::from(days)).map_err(|_| beyond());

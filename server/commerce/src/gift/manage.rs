@@ -140,7 +140,7 @@ impl Lead<v1::ResolveGiftRequest> for GiftHandler {
         check_id(&message.gift_id)?;
         let mut v = Violations::new();
         let by = v.name("operator", &message.operator, 1..=64);
-        v.require(by != "provider", "operator", || "expected the name of who found out".into());
+        v.require(by != "provider", "operator", || "expected the operator's name; `provider` is reserved".into());
         v.finish(())?;
         let found = if message.was_sent { Found::Sent } else { Found::NotSent };
         let command = Kind::ResolveSend(gift::ResolveSend {

@@ -45,10 +45,10 @@ impl Directory {
 
     pub(super) fn resolve(&self, id: &str) -> Result<String, String> {
         let Some(file) = &self.0 else {
-            return Err("expected no Kakao id: this cluster has no directory of them (gift.kakao_directory)".to_owned());
+            return Err("expected no Kakao id: gift.kakao_directory is not set on this node".to_owned());
         };
         let entries = file.entries.read().unwrap_or_else(PoisonError::into_inner);
-        entries.get(id).cloned().ok_or_else(|| "expected a Kakao id that the directory knows".to_owned())
+        entries.get(id).cloned().ok_or_else(|| "expected a Kakao id that is in the directory".to_owned())
     }
 }
 

@@ -20,7 +20,9 @@ pub(super) enum Person {
 impl Person {
     pub fn read(request: &v1::EraseGiftDataRequest, directory: Option<&Directory>) -> Result<Person, Error> {
         match (request.sender_id.as_str(), plain(&request.recipient_address).as_str(), request.recipient_kakao.trim()) {
-            ("", "", "") => Err(Error::invalid("sender_id", "expected this, recipient_address or recipient_kakao")),
+            ("", "", "") => {
+                Err(Error::invalid("sender_id", "expected one of sender_id, recipient_address and recipient_kakao"))
+            }
             (sender, "", "") => {
                 domain::check_user("sender_id", sender).map_err(node::error::invalid)?;
                 Ok(Person::Sender(sender.to_owned()))

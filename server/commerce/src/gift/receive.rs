@@ -77,7 +77,7 @@ impl Lead<v1::TransferGiftRequest> for GiftHandler {
         let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
         if is_same(&to, gift.recipient()) {
             // The error names the whole person and not an address field. The page recognizes this case by that name.
-            return Err(Error::invalid("to", "expected somebody else than who has the gift"));
+            return Err(Error::invalid("to", "expected a person other than the gift's current holder"));
         }
         let mut draws = 0;
         loop {

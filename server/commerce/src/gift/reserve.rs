@@ -37,7 +37,7 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
         let (send_at, local) = convert::send_time(&mut v, message.send.clone(), &recipient.zone, self.node.zones());
         let asked = message.payment.clone().unwrap_or_default();
         v.require(!asked.payment_key.is_empty(), "payment.payment_key", || {
-            "expected what the provider answered".into()
+            "expected the payment key that the provider returned".into()
         });
         v.require(asked.provider.is_empty() || asked.provider == PROVIDER, "payment.provider", || {
             format!("expected {PROVIDER}, or none")

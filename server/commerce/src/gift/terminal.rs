@@ -30,7 +30,7 @@ const SECRET_BYTES_MAX: usize = 64;
 /// Validates the terminal fields of a request. Returns whether it carries a node's proof that the attempt was counted.
 pub(crate) fn check(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftRequest, code: &Code) -> bool {
     if message.terminal.is_empty() {
-        let expected = || "expected nothing without a terminal".to_owned();
+        let expected = || "expected no value unless terminal is set".to_owned();
         v.require(message.terminal_secret.is_empty(), "terminal_secret", expected);
         v.require(message.counted.is_empty(), "counted", expected);
         return false;
@@ -41,9 +41,11 @@ pub(crate) fn check(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftR
         }
     }
     let secret = (1..=SECRET_BYTES_MAX).contains(&message.terminal_secret.len()) || !message.counted.is_empty();
-    v.require(secret, "terminal_secret", || "expected the secret that AddTerminal answered".to_owned());
+    v.require(secret, "terminal_secret", || "expected the secret that AddTerminal returned".to_owned());
     let counted = !message.counted.is_empty() && vault.is_nonce(&names(message, code), &message.counted);
-    v.require(counted || message.counted.is_empty(), "counted", || "expected nothing".to_owned());
+    v.require(counted || message.counted.is_empty(), "counted", || {
+        "expected no value: only nodes set this field".to_owned()
+    });
     counted
 }
 
@@ -83,7 +85,7 @@ impl GiftHandler {
         if let Some(number) = number.filter(|_| !failed) {
             let forget = Kind::Forget(Forget { shop: shop.clone(), terminal: terminal.clone(), number });
             if let Err(error) = partition.commit(namespace, forget).await {
-                tracing::warn!(shop, terminal, %error, "an attempt that was no failure stays counted for an hour");
+                tracing::warn!(shop, terminal, %error, "a valid attempt stays counted as a failure for an hour");
             }
         }
         answer
@@ -135,7 +137,7 @@ impl GiftHandler {
         let verdict = answer?.verdict.unwrap_or_default();
         if verdict.locks {
             metrics::terminal_locked();
-            tracing::warn!(namespace, shop, terminal, "a terminal is locked: wrong ten times within an hour");
+            tracing::warn!(namespace, shop, terminal, "a terminal is locked after ten failed attempts within an hour");
         }
         match verdict.kind() {
             VerdictKind::Admitted => Ok(Some(verdict.number)),

@@ -90,7 +90,7 @@ impl Watch {
             Ok(answer) => Ok(answer?.gift.unwrap_or_default()),
             Err(_) => Err(Error::NoQuorum {
                 partition: self.partition.number(),
-                reason: "the gift is not here, and the leader does not answer".into(),
+                reason: "this replica does not have the gift, and the leader does not answer".into(),
             }),
         }
     }

@@ -97,7 +97,7 @@ impl Lead<v1::RetryNotificationRequest> for NotificationHandler {
 /// Parses the id of a notification.
 fn named(id: &str) -> Result<Named, Error> {
     let named = triggers::parse(id).filter(|named| named.purpose == Purpose::Notify);
-    named.ok_or_else(|| Error::invalid("id", "expected the id of a notification, as ListNotifications answers it"))
+    named.ok_or_else(|| Error::invalid("id", "expected the id of a notification, as ListNotifications returns it"))
 }
 
 /// Reads the current state of one notification.

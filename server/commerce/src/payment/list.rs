@@ -18,7 +18,7 @@ impl Anywhere<v1::ListPaymentsRequest> for PaymentHandler {
         call: Call,
     ) -> Result<v1::ListPaymentsResponse, Error> {
         let state = v1::PaymentState::try_from(message.state)
-            .map_err(|_| Error::invalid("state", format!("expected a state of payments, got {}", message.state)))?;
+            .map_err(|_| Error::invalid("state", format!("expected a payment state, got {}", message.state)))?;
         let sale = Some(message.sale_id.as_str()).filter(|sale| !sale.is_empty());
         sale.map_or(Ok(()), |sale| sale::check_id("sale_id", sale)).map_err(invalid)?;
         // Gifts have no index before feature level 3.

@@ -64,7 +64,8 @@ impl PaymentHandler {
 fn found(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
     let has_key = !message.payment_key.is_empty();
     v.require(has_key == message.was_captured, "payment_key", || {
-        let expected = if has_key { "nothing, as it was not captured" } else { "the provider's name for the payment" };
+        let expected =
+            if has_key { "no key, because the payment was not captured" } else { "the provider's key for the payment" };
         format!("expected {expected}")
     });
     let most = if message.was_captured { payment::WON_MAX } else { 0 };

@@ -14,7 +14,9 @@ impl Lead<v1::RefundOrderRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::RefundOrderRequest) -> Result<v1::RefundOrderResponse, Error> {
         let v1::RefundOrderRequest { sale_id: sale, order_id: order, amount_won: won, voucher, .. } = message;
         let mut v = check(at, (&sale, &order), &message.reason, &message.operator)?;
-        v.require(!message.request_id.is_empty(), "request_id", || "expected one: a repeat would refund more".into());
+        v.require(!message.request_id.is_empty(), "request_id", || {
+            "expected a request id, so that a retry does not refund twice".into()
+        });
         let request = v.request_id("request_id", &message.request_id);
         let command = v.finish(RefundOrder { sale, order, won, voucher, request })?;
         Ok(v1::RefundOrderResponse { order: Some(self.change_order(at, Kind::RefundOrder(command)).await?) })

@@ -18,7 +18,7 @@ impl Lead<v1::CancelOrderRequest> for SaleHandler {
         require_level(at.partition, <Self as Lead<v1::CancelOrderRequest>>::level_needed(&message))?;
         let mut v = Violations::new();
         v.require(message.units == 0 || !message.request_id.is_empty(), "request_id", || {
-            "expected one with units: a repeat would cancel more".into()
+            "expected a request id when units is set, so that a retry does not cancel more units".into()
         });
         let order = self.change_order(at, Kind::CancelOrder(command(v, message)?)).await?;
         Ok(v1::CancelOrderResponse { order: Some(order) })

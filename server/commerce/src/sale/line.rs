@@ -64,9 +64,9 @@ impl SaleHandler {
             return Ok(Holder { user: user.to_owned(), made: 0 });
         }
         let holder = Holder::of(token, self.node.gift_vault()?, namespace, sale);
-        let holder = holder.ok_or(Error::Unauthenticated { why: "the line token is not one of this sale" })?;
+        let holder = holder.ok_or(Error::Unauthenticated { why: "the line token is not valid for this sale" })?;
         if !user.is_empty() && user != holder.user {
-            return Err(Error::invalid("user_id", "expected nothing beside a token"));
+            return Err(Error::invalid("user_id", "expected no value, or the user of the token"));
         }
         Ok(holder)
     }

@@ -119,9 +119,9 @@ impl Anywhere<v1::ListOrdersRequest> for SaleHandler {
         }
         let mut v = Violations::new();
         v.require(!sale_id.is_empty() || !user_id.is_empty(), "user_id", || {
-            "expected a user, sale_id or attention".into()
+            "expected user_id, sale_id or attention".into()
         });
-        v.require(!message.attention, "attention", || "expected neither user_id nor sale_id beside it".into());
+        v.require(!message.attention, "attention", || "expected false when user_id or sale_id is set".into());
         v.finish(())?;
         // Exports and refunds rely on the complete list of a sale's orders, so only its leader may serve it.
         let of_sale = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));

@@ -26,7 +26,9 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
         let provider = if message.provider.is_empty() { PROVIDER } else { &message.provider }.to_owned();
         let has_key = !message.payment_key.is_empty();
         match provider.as_str() {
-            PROVIDER => v.require(has_key, "payment_key", || "expected what the provider answered".into()),
+            PROVIDER => {
+                v.require(has_key, "payment_key", || "expected the payment key that the provider returned".into())
+            }
             WALLET => crate::wallet::require_wallets(&self.node)?,
             _ => v.push("provider", format!("expected {PROVIDER} or {WALLET}")),
         }

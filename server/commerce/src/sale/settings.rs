@@ -167,7 +167,7 @@ pub(super) fn moment_of_sale(
             let meant = found.moment.as_millis();
             v.require(at.is_none_or(|at| at == meant), field, || {
                 let shown = moment(found.moment);
-                format!("expected {shown}, which {field}_local means, or one of the two alone")
+                format!("expected {shown} to match {field}_local, or only one of the two fields")
             });
             let policy = found.policy as u32;
             (meant, Some(LocalTime { date_time: found.date_time, zone: found.zone, policy, tzdb: found.tzdb }))

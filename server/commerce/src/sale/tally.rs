@@ -67,7 +67,7 @@ async fn tell(tallies: Tallies, partition: Partition, name: Name) {
             match partition.commit_as::<Sales>(&name.0, command).await {
                 Err(Error::OutcomeUnknown { .. } | Error::Overloaded { .. }) => tokio::time::sleep(TELL_EVERY).await,
                 Err(error) => {
-                    tracing::debug!(sale = name.1, %error, "answers of the last second are not in its statistics");
+                    tracing::debug!(sale = name.1, %error, "the sale's request counts of the last second were lost");
                     break;
                 }
                 Ok(_) => break,

@@ -79,7 +79,7 @@ impl Lead<v1::UseVoucherRequest> for SaleHandler {
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
         v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
-            "expected one with an amount: a repeat would spend more".into()
+            "expected a request id when an amount is set, so that a retry does not spend it twice".into()
         });
         let shop_key = self.node.keys().shop_key(at.call.key_id())?;
         let shop = v.name("shop", &shop_of_call(shop_key.as_ref(), &message.shop)?, 0..=SHOP_CHARS_MAX);
@@ -88,7 +88,7 @@ impl Lead<v1::UseVoucherRequest> for SaleHandler {
             v.require(expected.len() <= 32, field, || "expected at most 32 characters".into());
         }
         v.require(!sale.is_empty() || (item.is_empty() && show.is_empty()), "sale_id", || {
-            "expected one beside item_id or show: other sales may use the same names".into()
+            "expected a sale id when item_id or show is set: other sales may use the same names".into()
         });
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
@@ -111,7 +111,9 @@ impl Lead<v1::ReturnVoucherRequest> for SaleHandler {
         let mut v = Violations::new();
         let (_, shop_key) = key_fields(at, self.node.keys().shop_key(at.call.key_id())?);
         let number = message.use_number;
-        v.require(number == 0 || message.use_id.is_empty(), "use_number", || "expected none beside use_id".into());
+        v.require(number == 0 || message.use_id.is_empty(), "use_number", || {
+            "expected no value when use_id is set".into()
+        });
         let request = v.request_id("use_id", &message.use_id);
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;

@@ -23,7 +23,7 @@ pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
             && let Ok(Some(erasure)) = partition.find_local(|rows| users::due_erasure(rows, partition.present()))
         {
             if let Err(error) = pass(handler, partition, &erasure).await {
-                tracing::warn!(user = erasure.user, %error, "an erasure is tried again");
+                tracing::warn!(user = erasure.user, %error, "erasing a user's gifts failed, and will be retried");
                 break;
             }
         }

@@ -96,7 +96,7 @@ impl UserHandler {
 /// service may forward any input from its form.
 fn given(password: &str, without_password: bool) -> Result<Option<&str>, Error> {
     if without_password && !password.is_empty() {
-        return Err(Error::invalid("password", "expected nothing beside without_password"));
+        return Err(Error::invalid("password", "expected no value when without_password is set"));
     }
     Ok((!without_password).then_some(password))
 }

@@ -158,7 +158,7 @@ impl Anywhere<v1::LogOutRequest> for UserHandler {
 
 fn token_of(namespace: &str, text: &str) -> Result<Token, Error> {
     let token = Some(Token::parse(text)?).filter(|token| token.namespace == namespace);
-    token.ok_or(Error::Unauthenticated { why: "the token is of another namespace" })
+    token.ok_or(Error::Unauthenticated { why: "the token belongs to another namespace" })
 }
 
 /// Returns the expiry of a token's session in milliseconds, or 0 if the session has ended.

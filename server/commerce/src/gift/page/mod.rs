@@ -87,8 +87,8 @@ async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Re
             if stranger && !pages.warned.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
                     %client,
-                    "pages are asked for too often by somebody who sends X-Forwarded-For and is not in listen.trusted_proxies: if it \
-                     is a proxy, all who come through it are counted as one"
+                    "a client that sends X-Forwarded-For but is not in listen.trusted_proxies exceeded the rate limit \
+                     of gift pages; if it is a proxy, all its users share one limit"
                 );
             }
             let retry_after_s = u32::try_from(wait.as_millis().div_ceil(1_000)).unwrap_or(u32::MAX).max(1);
@@ -131,7 +131,7 @@ impl Visit {
         match page {
             Ok(page) => respond(page),
             Err(error) => {
-                tracing::error!(%error, "a page of a gift cannot be shown");
+                tracing::error!(%error, "rendering a gift page failed");
                 self.fails(Failure::Unavailable { retry_after_s: 60 })
             }
         }
@@ -144,7 +144,7 @@ impl Visit {
             return self.fails(Failure::NotFound);
         }
         if problem.retry_after_s().is_none() {
-            tracing::error!(reason = problem.reason(), detail = problem.detail(), "a page of a gift cannot be made");
+            tracing::error!(reason = problem.reason(), detail = problem.detail(), "the call for a gift page failed");
         }
         self.fails(Failure::Unavailable { retry_after_s: problem.retry_after_s().unwrap_or(RETRY_AFTER_S) })
     }
