@@ -1,4 +1,4 @@
-"""Where the cluster is and who calls: from arguments, an access file, or the environment."""
+"""Resolves the cluster's addresses and the caller's credentials from arguments, an access file or the environment."""
 
 import codecs
 import os
@@ -21,7 +21,7 @@ _TEXT_FIELDS = ("api_key", "ca", "certificate", "private_key")
 
 @dataclass(frozen=True)
 class Access:
-    """Checked settings. With `tls` all addresses are https, without it none is."""
+    """Validated settings. With `tls`, all addresses use https; without it, none does."""
 
     addresses: list[str]
     tls: ssl.SSLContext | None
@@ -31,9 +31,9 @@ class Access:
 def resolve(
     addresses: str | Sequence[str] | None, path: FilePath | None, api_key: str | None, tls: ssl.SSLContext | None
 ) -> Access:
-    """Arguments win over the file. The environment counts only if no argument says where the cluster is."""
+    """Merges the settings. Arguments override the file. The environment is used only without `addresses` and `path`."""
     if addresses is None and path is None:
-        # So a key that is meant for one cluster never goes to another.
+        # This keeps a key that is meant for one cluster from being sent to another.
         addresses, path = os.environ.get("BOSINGAK_ADDRESS") or None, os.environ.get("BOSINGAK_ACCESS") or None
         if api_key is None and (key_file := os.environ.get("BOSINGAK_API_KEY_FILE")):
             api_key = _text(key_file)
@@ -66,13 +66,13 @@ def _address(name: str, scheme: str) -> str:
 
 
 def _text(path: FilePath) -> str:
-    """A file as editors save it."""
+    """Reads a text file in UTF-8, or in UTF-16 with a byte order mark, as editors save it."""
     try:
         data = Path(path).read_bytes()
     except OSError as error:
         raise ConfigurationError(f"{path}: {error.strerror}") from None
     is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    # Only comments can have letters beyond ASCII, so their encoding does not matter.
+    # Only comments can contain non-ASCII characters, so decoding errors do not matter.
     return data.decode("utf-16" if is_wide else "utf-8-sig", errors="replace")
 
 
@@ -98,7 +98,7 @@ def _context(file: Json, path: FilePath | None) -> ssl.SSLContext:
     except (ssl.SSLError, TypeError, ValueError):
         raise ConfigurationError(f"{path}: ca: expected certificates in PEM") from None
     if "certificate" in file:
-        # The ssl module reads keys from files only. Nobody else can enter this directory.
+        # The ssl module reads keys only from files. Other users cannot access this directory.
         with tempfile.TemporaryDirectory() as directory:
             pair = Path(directory, "pair.pem")
             pair.write_text(f"{file['certificate']}\n{file['private_key']}", encoding="utf-8")

@@ -69,7 +69,7 @@ def _iterable(
 
 
 class AsyncSeriesCalls(_AsyncCalls):
-    """`AsyncClient.series`."""
+    """The calls of `AsyncClient.series`."""
 
     preview = _awaitable(SeriesCalls.preview)
     put = _awaitable(SeriesCalls.put)
@@ -84,7 +84,7 @@ class AsyncSeriesCalls(_AsyncCalls):
 
 
 class AsyncDeadLetterCalls(_AsyncCalls):
-    """`AsyncClient.dead_letters`."""
+    """The calls of `AsyncClient.dead_letters`."""
 
     list = _iterable(DeadLetterCalls.list)
     requeue = _awaitable(DeadLetterCalls.requeue)
@@ -157,7 +157,7 @@ class AsyncClient(_AsyncCalls):
             with reading:
                 events.close()
 
-        # A read can block for long, so it must neither occupy a thread of the calls nor delay the exit.
+        # A read can block for a long time, so it must neither occupy a thread of the pool nor delay the exit.
         try:
             while True:
                 result: Future[Event | None] = Future()

@@ -1,4 +1,4 @@
-"""The calls about triggers."""
+"""The client, and its calls about triggers."""
 
 import contextlib
 import math
@@ -22,19 +22,19 @@ _REWATCH_PAUSE_S = 0.1
 
 
 class Client:
-    """Calls to one namespace of a cluster. Threads can share a client, and it survives a fork.
+    """A client for one namespace of a cluster. Threads can share a client, and it survives a fork.
 
-    A call that fails for a passing reason is repeated at other nodes, with an id that makes it count once.
+    After a transient failure, a call is retried at other nodes, with a request id that makes it idempotent.
     Every call can raise a `BosingakError`.
 
     Args:
         addresses: The nodes, as a list or separated by commas. Without this and `access`, the variables
-            BOSINGAK_ACCESS, BOSINGAK_ADDRESS and BOSINGAK_API_KEY_FILE count, or else 127.0.0.1:7300.
+            BOSINGAK_ACCESS, BOSINGAK_ADDRESS and BOSINGAK_API_KEY_FILE are used, or else 127.0.0.1:7300.
         access: An access file with addresses, API key and certificates. Other arguments override it.
         namespace: By default BOSINGAK_NAMESPACE, or else `default`.
         api_key: `ID.SECRET`.
         tls: For certificates that are neither in an access file nor trusted by the system.
-        timeout: Seconds that a call may take over all its tries.
+        timeout: The time limit of a call in seconds, including all retries.
     """
 
     def __init__(
@@ -124,11 +124,11 @@ class Client:
         return Debounced._read(self._transport.call("POST", path, body, request_id=or_random(request_id)))
 
     def get(self, id: str) -> Trigger:
-        """The trigger as it is now. Raises `NotFoundError` if there is none, or its retention is over."""
+        """Returns the current state of a trigger. Raises `NotFoundError` if there is none, or its retention is over."""
         return Trigger._read(self._transport.call("GET", f"triggers/{segment('id', id)}"))
 
     def list(self, *, page_size: int = 100, **filter: Unpack[Filter]) -> Iterator[Trigger]:
-        """All triggers that match, in order of partition, topic, priority and due time. Pages are read as needed."""
+        """Iterates over matching triggers by partition, topic, priority and due time. Pages are read as needed."""
         query = {"pageSize": page_size, **_requests.query(filter)}
         return map(Trigger._read, self._transport.pages("triggers", query, "triggers"))
 
@@ -145,12 +145,12 @@ class Client:
         expected_generation: int | None = None,
         request_id: str | None = None,
     ) -> Scheduled:
-        """Moves a trigger, as a new generation. It fails as `cancel` does."""
+        """Changes a trigger's due time, and gives it a new generation. Raises the same errors as `cancel`."""
         body = {"when": _requests.when(at, after)}
         return Scheduled._read(id, self._change(id, "reschedule", body, expected_generation, request_id))
 
     def run_now(self, id: str, *, expected_generation: int | None = None, request_id: str | None = None) -> Receipt:
-        """Makes a scheduled trigger due now, as a new generation. It fails as `cancel` does."""
+        """Makes a scheduled trigger due now, and gives it a new generation. Raises the same errors as `cancel`."""
         return Receipt._read(self._change(id, "run-now", {}, expected_generation, request_id)["receipt"])
 
     def abort(self, id: str, *, expected_generation: int | None = None, request_id: str | None = None) -> Receipt:
@@ -182,9 +182,9 @@ class Client:
     def watch(
         self, id: str | None = None, *, cursor: str | None = None, **filter: Unpack[Filter]
     ) -> Generator[Event, None, None]:
-        """The triggers that match, then every change, without end. `cursor` continues after an earlier event.
+        """Yields the matching triggers, and then every change, forever. `cursor` resumes after an earlier event.
 
-        When its node dies the watch continues at another. If that cannot tell what was missed, it begins anew with
+        If its node fails, the watch continues at another. If the missed events are unavailable, it restarts with
         `listed` and `synced`. Raises `UnavailableError` when no node answers within the timeout.
         """
         with contextlib.closing(self._watch(id, cursor, filter)) as events:

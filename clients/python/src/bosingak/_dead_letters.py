@@ -36,7 +36,7 @@ class BulkPreview:
 
 
 class DeadLetterCalls:
-    """`Client.dead_letters`."""
+    """The calls of `Client.dead_letters`."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport

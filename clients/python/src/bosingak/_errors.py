@@ -1,17 +1,17 @@
-"""What can go wrong, as exceptions."""
+"""The exceptions that calls raise."""
 
 from ._models import Json, Receipt, seconds
 
 
 class BosingakError(Exception):
-    """Base of all errors of a call.
+    """The base class of all errors that calls raise.
 
     Attributes:
-        reason: One of the server's closed list, such as `ALREADY_FIRED`. Empty if no node answered.
+        reason: One of the server's fixed error reasons, such as `ALREADY_FIRED`. Empty if no node answered.
         status: The HTTP status, or 0.
-        fields: What was expected, by the name of each wrong field.
-        metadata: What else the server said.
-        receipt: What the log had decided, when that is the reason.
+        fields: The expected value of each invalid field, by field name.
+        metadata: Further details from the server.
+        receipt: The earlier decision about the trigger, if that caused the error.
         retry_after: Seconds after which the same request may succeed.
     """
 
@@ -27,11 +27,11 @@ class BosingakError(Exception):
 
 
 class ConfigurationError(BosingakError, ValueError):
-    """An address, a key, an access file or a certificate cannot be used."""
+    """An address, an API key, an access file or a certificate is invalid."""
 
 
 class InvalidError(BosingakError, ValueError):
-    """An argument is wrong. `fields` says which."""
+    """An argument is invalid. `fields` names it."""
 
 
 class UnauthenticatedError(BosingakError):
@@ -43,15 +43,15 @@ class PermissionDeniedError(BosingakError):
 
 
 class NotFoundError(BosingakError):
-    """Nothing has this id."""
+    """No record has this id."""
 
 
 class ConflictError(BosingakError):
-    """The state of things does not allow the call."""
+    """The current state of the record does not allow the call."""
 
 
 class AlreadyExistsError(ConflictError):
-    """The id is taken by other content."""
+    """A record with this id and different content exists."""
 
 
 class AlreadyFiredError(ConflictError):
@@ -63,19 +63,19 @@ class AlreadyEndedError(ConflictError):
 
 
 class VersionMismatchError(ConflictError):
-    """Somebody else has changed it since the expected generation or version."""
+    """The record has changed since the expected generation or version."""
 
 
 class QuotaExceededError(BosingakError):
-    """The namespace has as many pending triggers as it may. `metadata` has `limit` and `used`."""
+    """The namespace has reached its quota of pending triggers. `metadata` has `limit` and `used`."""
 
 
 class UnavailableError(BosingakError):
-    """No try succeeded within the client's timeout.
+    """No attempt succeeded within the client's timeout.
 
     Attributes:
-        outcome_unknown: One of the tries may have had its effect.
-        request_id: Repeat the call with this as `request_id`, and it counts once. For `schedule` with `if_exists`
+        outcome_unknown: One of the attempts may have taken effect.
+        request_id: Pass this as `request_id` to retry the call idempotently. For `schedule` with `if_exists`
             "same" or "keep", pass it as `id`.
     """
 
@@ -100,14 +100,14 @@ _BY_STATUS: dict[int, type[BosingakError]] = {
 
 
 def of_problem(problem: Json) -> BosingakError:
-    """The exception for a problem as the server writes it."""
+    """Returns the exception for an error response in the `application/problem+json` format."""
     kind = _BY_REASON.get(problem.get("reason", "")) or _BY_STATUS.get(problem["status"], BosingakError)
-    # Only the quota of the rate says when to try again.
+    # Only the rate quota has a retry delay.
     if problem.get("reason") == "QUOTA_EXCEEDED" and "retryAfter" not in problem:
         kind = QuotaExceededError
     error = kind(problem["detail"], problem)
     if isinstance(error, UnavailableError):
-        # One without a reason comes from a proxy, which may have passed the request on.
+        # An error without a reason comes from a proxy, which may have forwarded the request.
         error.outcome_unknown = error.reason in ("", "OUTCOME_UNKNOWN")
     return error
 
@@ -118,6 +118,6 @@ def is_transient(error: Exception) -> bool:
 
 
 def invalid(field: str, expected: str) -> InvalidError:
-    """A mistake that is found before anything is sent."""
+    """Returns the error for an invalid argument that is detected before a request is sent."""
     problem = {"reason": "INVALID_FIELD", "errors": [{"field": field, "expected": expected}]}
     return InvalidError(f"{field}: {expected}", problem)

@@ -15,12 +15,12 @@ from ._transport import Transport, log
 Value = TypeVar("Value")
 
 PAUSE_S = 0.1
-# A new leader waits 500 ms for the renewals of the leases that are held.
+# A new leader waits 500 ms for workers to renew their leases.
 _RENEW_EVERY_S = 0.25
 _RENEW_TIMEOUT_S = 3.0
-# The time that a handler has to end after it has lost its lease.
+# The time in which a handler must end after it has lost its lease.
 _GRACE_S = 10.0
-# With the longest errors, they stay within the 1 MiB of a request.
+# Even with the longest errors, this many outcomes fit into the 1 MiB limit of a request.
 _REPORTS_MAX = 64
 
 
@@ -64,7 +64,7 @@ class Leases:
             self._held.add(lease)
 
     def finish(self, lease: Lease, outcome: Json) -> None:
-        """Queues the outcome for its report."""
+        """Queues the outcome to be reported."""
         with self._changed:
             self._abandoned.discard(lease)
             self._held.add(lease)

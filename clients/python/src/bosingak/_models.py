@@ -1,4 +1,4 @@
-"""What the cluster answers."""
+"""The types that calls return."""
 
 import base64
 import json
@@ -20,7 +20,7 @@ def seconds(text: str) -> float:
 
 
 def short(name: str, prefix: str) -> Any:
-    """`PRIORITY_HIGH` is `high`. A newer server may send names that our literals lack."""
+    """Shortens an enum name: `PRIORITY_HIGH` becomes `high`. A newer server may send names that our literals lack."""
     return name.removeprefix(prefix).lower()
 
 
@@ -31,7 +31,7 @@ def optional(answer: Json, field: str, prefix: str) -> Any:
 
 
 class FencingToken(NamedTuple):
-    """Grows with every delivery of a trigger. Systems downstream can refuse what comes with a smaller one."""
+    """A token that increases with each delivery of a trigger. Downstream systems can reject a lower one as stale."""
 
     epoch: int
     term: int
@@ -40,7 +40,7 @@ class FencingToken(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Receipt:
-    """What the log decided about a trigger. `executor` and `attempt` are of the report that decided, if one did.
+    """A committed decision about a trigger. `executor` and `attempt` identify the report that caused it, if any.
 
     `execution` is set for an aborted trigger, and shows whether a worker may have received it.
     """
@@ -101,7 +101,7 @@ class Scheduled:
 
 @dataclass(frozen=True, kw_only=True)
 class Debounced:
-    """A round of debounced calls. Its trigger is `due` unless another call comes, and by the `deadline` at most.
+    """A round of debounced calls. Its trigger fires at `due`. Further calls delay it, at most until `deadline`.
 
     `waits_for` is the trigger of the previous round, if that has not ended. This round then fires after it.
     """
@@ -125,7 +125,7 @@ class Debounced:
 
 @dataclass(frozen=True, kw_only=True)
 class Work:
-    """What a trigger and its deliveries have in common."""
+    """The fields that a trigger and its deliveries share."""
 
     id: str
     topic: str
@@ -163,8 +163,8 @@ class Work:
 class Trigger(Work):
     """A piece of work with a due time.
 
-    `failures` counts the attempts that did not end well. `delivered` says that a worker holds it; watches do not know.
-    `unreadable` says that the payload is sealed with a key that the node lacks, and so is empty here.
+    `failures` counts the failed attempts. `delivered` is true while a worker holds it; watches do not report this.
+    `unreadable` is true if the payload is encrypted with a key that the node lacks. `payload` is then empty.
     """
 
     state: State
@@ -193,7 +193,7 @@ class Trigger(Work):
 
 @dataclass(frozen=True, kw_only=True)
 class Event:
-    """One step of a watch: `listed` for each trigger that matches, `synced` without a trigger, then `changed`."""
+    """An event of a watch: `listed` for each trigger that matches, `synced` without a trigger, then `changed`."""
 
     kind: Literal["listed", "synced", "changed"]
     trigger: Trigger | None

@@ -14,7 +14,7 @@ from ._work import Delivery
 _WAIT_S = 1.0
 # The protocol sets both limits.
 _LOST_POLLS_MAX, _LOST_POLL_S = 16, 60.0
-# A server that rejects poll ids may have been upgraded after this time.
+# A server that rejected poll ids is tried again after this time, because it may have been upgraded.
 _PROBE_EVERY_S = 60.0
 _STALE_PAUSE_S = 0.5
 _SEARCH_EVERY_S = 5.0

@@ -1,4 +1,4 @@
-"""Arguments, and their form in requests."""
+"""The types of arguments, and their conversion to the JSON of requests."""
 
 import base64
 import json
@@ -28,7 +28,7 @@ _PART = r"([0-9]+(?:\.[0-9]+)?)(ms|[smhdw])"
 class LocalTime:
     """A wall-clock time that the server resolves: `LocalTime("2030-02-14T09:00", "Asia/Seoul")`.
 
-    `clock_change` decides about a time that the clock skips or repeats.
+    `clock_change` chooses how to resolve a time that a clock change skips or repeats.
     """
 
     date_time: str
@@ -38,7 +38,7 @@ class LocalTime:
 
 @dataclass(frozen=True, kw_only=True)
 class RetryPolicy:
-    """How failed work is tried again. What is left out comes from the topic."""
+    """The retry policy for failed work. Omitted fields take the topic's values."""
 
     max_attempts: int | None = None
     initial_backoff: Duration | None = None
@@ -48,7 +48,7 @@ class RetryPolicy:
 
 
 class Template(TypedDict, total=False):
-    """Keyword arguments that say what a trigger holds. Its payload is `payload` or `json`, at most 64 KiB."""
+    """Keyword arguments for a trigger's content. The payload is `payload` or `json`, at most 64 KiB."""
 
     payload: bytes | str
     json: Any
@@ -59,14 +59,14 @@ class Template(TypedDict, total=False):
 
 
 class Content(Template, total=False):
-    """What a trigger holds, how late it may start, and the W3C trace context that its deliveries carry."""
+    """A trigger's content, how late it may start, and the W3C trace context that its deliveries carry."""
 
     skip_when_later_than: Duration
     traceparent: str | None
 
 
 class BulkFilter(TypedDict, total=False):
-    """Keyword arguments that choose the triggers of a bulk change. All must hold. `due_to` is exclusive."""
+    """Keyword arguments that select the triggers of a bulk change. All must match. `due_to` is exclusive."""
 
     topic: str
     labels: Mapping[str, str]
@@ -75,18 +75,18 @@ class BulkFilter(TypedDict, total=False):
 
 
 class Filter(BulkFilter, total=False):
-    """Keyword arguments that choose triggers. All must hold. `due_to` is exclusive."""
+    """Keyword arguments that select triggers. All must match. `due_to` is exclusive."""
 
     state: State | Collection[State]
 
 
 def or_random(id: str | None) -> str:
-    # Version 4 has no time in it, so the clock of this machine does not matter.
+    # A version 4 UUID contains no timestamp, so this machine's clock does not matter.
     return str(uuid.uuid4()) if id is None else id
 
 
 def segment(field: str, name: str) -> str:
-    """A name as one segment of a path."""
+    """Encodes a name as one segment of a URL path."""
     if not isinstance(name, str) or not name:
         raise invalid(field, f"expected text that is not empty, got {name!r}")
     return quote(name, safe="")
@@ -129,7 +129,7 @@ def when(at: datetime | LocalTime | None, after: Duration | None) -> Json:
 def schedule(
     topic: str, id: str, at: datetime | LocalTime | None, after: Duration | None, if_exists: IfExists, given: Content
 ) -> Json:
-    # The server would replace an empty id with a new random one in each try.
+    # The server would replace an empty id with a new random one in each attempt.
     segment("id", id)
     return {"id": id, "topic": topic, "when": when(at, after), "ifExists": if_exists, **content(given)}
 
@@ -185,7 +185,7 @@ def _payload(given: Mapping[str, Any]) -> bytes:
         if "payload" in given:
             raise invalid("payload", "expected one of payload and json, got both")
         try:
-            # Sorted keys make equal values equal bytes, by which the server knows a repeat.
+            # With sorted keys, equal values have equal bytes. The server recognizes a duplicate request by them.
             text = json.dumps(given["json"], ensure_ascii=False, allow_nan=False, separators=(",", ":"), sort_keys=True)
             return text.encode()
         except (TypeError, ValueError) as error:

@@ -1,4 +1,4 @@
-"""Series: work that recurs."""
+"""Series: recurring work."""
 
 import base64
 from collections.abc import Iterator, Mapping
@@ -14,7 +14,7 @@ from ._transport import Transport
 
 
 class Rule(TypedDict, total=False):
-    """Keyword arguments that say when a series runs: one of `cron`, `every` and `rrule`.
+    """Keyword arguments for the schedule of a series: one of `cron`, `every` and `rrule`.
 
     `cron` needs `time_zone`. `rrule` also needs `start`, a local time such as `2030-01-01T18:00`.
     """
@@ -28,12 +28,12 @@ class Rule(TypedDict, total=False):
 
 
 class RuleAndTemplate(Rule, Template, total=False):
-    """When a series runs, and what its triggers hold."""
+    """The schedule of a series, and the content of its triggers."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Occurrence:
-    """A date that a rule names. `not_run` is the reason if it does not run, and `note` tells of a clock change."""
+    """One date of a rule. `not_run` is the reason if it does not run, and `note` describes a clock change."""
 
     local_time: str
     due: datetime
@@ -53,7 +53,7 @@ class Occurrence:
 
 @dataclass(frozen=True, kw_only=True)
 class Series:
-    """A series and where it stands. `every` is in seconds. `not_run` has the last 32 occurrences that did not run."""
+    """A series and its status. `every` is in seconds. `not_run` has the last 32 occurrences that did not run."""
 
     id: str
     cron: str | None
@@ -113,7 +113,7 @@ class SeriesRun:
 
 
 class SeriesCalls:
-    """`Client.series`. Only `delete` with `abort_pending` affects work that is already scheduled."""
+    """The calls of `Client.series`. Only `delete` with `abort_pending` affects work that is already scheduled."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
@@ -126,7 +126,7 @@ class SeriesCalls:
         count: int = 10,
         **rule: Unpack[Rule],
     ) -> list[Occurrence]:
-        """The next dates of a rule, or of the series `id`, from now or `since` a time. Nothing is stored."""
+        """Returns the next dates of a rule or of the series `id`, from now or from `since`. Stores nothing."""
         _requests.refuse_unknown(rule, Rule.__annotations__)
         body = {
             "id": id,
@@ -147,10 +147,10 @@ class SeriesCalls:
         traceparent: str | None = None,
         **settings: Unpack[RuleAndTemplate],
     ) -> Series:
-        """Creates or changes a series. The same content again changes nothing, so it can run at every deployment.
+        """Creates or changes a series. The call is idempotent, so it can run at every deployment.
 
-        `missed` decides about occurrences that are over a minute late, and `overlap` about those that are due while the
-        work before them has not ended.
+        `missed` is the policy for occurrences that are over a minute late. `overlap` is the policy for those that are
+        due while earlier work has not ended.
         """
         template = {name: value for name, value in settings.items() if name not in Rule.__annotations__}
         body = {
@@ -164,11 +164,11 @@ class SeriesCalls:
         return Series._read(self._transport.call("PUT", _path(id), body))
 
     def get(self, id: str) -> Series:
-        """The series as it is now. Raises `NotFoundError` if there is none."""
+        """Returns the current state of a series. Raises `NotFoundError` if there is none."""
         return Series._read(self._transport.call("GET", _path(id)))
 
     def list(self, *, page_size: int = 100) -> Iterator[Series]:
-        """All series of the namespace. Pages are read as needed."""
+        """Iterates over all series of the namespace. Pages are read as needed."""
         return map(Series._read, self._transport.pages("series", {"pageSize": page_size}, "series"))
 
     def delete(self, id: str, *, abort_pending: bool = False) -> None:
@@ -186,15 +186,15 @@ class SeriesCalls:
         return self._change(id, "pause", {})
 
     def resume(self, id: str, *, catch_up: bool = False) -> Series:
-        """Continues from now. With `catch_up` it continues where it was paused, and `missed` decides."""
+        """Resumes from now. With `catch_up`, it resumes from the pause, and applies the `missed` policy."""
         return self._change(id, "resume", {"catchUp": catch_up})
 
     def exclude(self, id: str, occurrence: datetime | str, *, undo: bool = False) -> Series:
-        """Leaves out one future occurrence, named by its local time or its moment. `undo` takes that back."""
+        """Excludes one future occurrence, given by its local time or timestamp. `undo` includes it again."""
         return self._change(id, "exclude", {"localTime": _requests.moment("occurrence", occurrence), "undo": undo})
 
     def backfill(self, id: str, name: str, *, since: datetime | str, before: datetime | str) -> int:
-        """Schedules the work of past occurrences now, and returns how many there are. A `name` counts once."""
+        """Schedules the work of past occurrences now, and returns their number. Idempotent for each `name`."""
         body = {
             "name": name,
             "fromTime": _requests.moment("since", since),

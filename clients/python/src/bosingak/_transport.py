@@ -1,4 +1,4 @@
-"""Requests to any node, repeated at the next one when they fail."""
+"""Sends requests to any node, and retries failed ones at the next node."""
 
 import json
 import logging
@@ -20,19 +20,19 @@ from ._requests import or_random, segment
 
 log = logging.getLogger("bosingak")
 
-# An election takes less than a second, and should be found over soon after it is.
+# An election takes less than a second, and a retry should follow soon after it ends.
 _BACKOFF_FIRST_S, _BACKOFF_MAX_S = 0.05, 0.5
 _CONNECT_S = 2.0
-# Three heartbeats of a stream.
+# A stream counts as broken after three missed heartbeats.
 _SILENCE_S = 45.0
 _IDLE_CONNECTIONS_MAX = 64
 _BODY_BYTES_MAX = 1 << 20
 
 
 class Transport:
-    """Connections to the nodes, for one namespace. It stays with a node until that fails.
+    """Connections to the nodes, for one namespace. It uses one node until that node fails.
 
-    Every request is repeated as it is, so callers send only what counts once however often it arrives.
+    Requests are retried unchanged, so callers must send only idempotent requests.
     """
 
     def __init__(self, access: Access, namespace: str, timeout: float) -> None:
@@ -60,7 +60,7 @@ class Transport:
         request_id: str | None = None,
         timeout: float | None = None,
     ) -> Json:
-        """Returns the response to a request below the namespace."""
+        """Sends a request to a path below the namespace, and returns the response."""
         headers = {}
         if request_id is not None:
             if not isinstance(request_id, str) or not (request_id.isascii() and request_id.isprintable()):
@@ -68,7 +68,7 @@ class Transport:
             headers["Idempotency-Key"] = request_id
         data = None if body is None else json.dumps(body).encode()
         if data and len(data) > _BODY_BYTES_MAX:
-            # The node would hang up while we send, which looks like its death.
+            # The node would close the connection during the upload, which looks like a node failure.
             raise invalid("body", f"expected at most {_BODY_BYTES_MAX} bytes and a payload of 64 KiB, got {len(data)}")
         try:
             _, response = self._send(method, self._url(path, query), data, headers, timeout or self.timeout, 0)
@@ -81,26 +81,26 @@ class Transport:
     def poll(self, path: str, body: Json, wait: float) -> tuple[int, Json]:
         """Returns a node and its response to a long poll, which it may hold for `wait` seconds beyond the timeout.
 
-        A poll is not idempotent, so this raises `UnavailableError` after the first try with an unknown outcome.
+        A poll is not idempotent, so this raises `UnavailableError` after the first attempt with an unknown outcome.
         """
         url, data = self._url(path, None), json.dumps(body).encode()
         node, response = self._send("POST", url, data, {}, self.timeout, wait, is_idempotent=False)
         return node, json.loads(response.data)
 
     def change(self, path: str, body: Json, generation: int | None, request_id: str | None) -> Json:
-        """Returns the response to a change of one trigger, which all tries request with the same id."""
+        """Changes one trigger, and returns the response. All attempts use the same request id."""
         return self.call("POST", path, {**body, "expectedGeneration": generation}, request_id=or_random(request_id))
 
     def address(self, node: int) -> str:
         return self._access.addresses[node]
 
     def leave(self, node: int) -> None:
-        """Sends further requests to the next node. Threads that leave one node together move on by one."""
+        """Sends further requests to the next node. If several threads leave the same node, it advances only once."""
         if self._node == node:
             self._node = (node + 1) % len(self._access.addresses)
 
     def pages(self, path: str, query: Json, items: str) -> Iterator[Json]:
-        """The field `items` of all pages of a list. A page may be empty and still have a next one."""
+        """Yields the field `items` of every page of a list. An empty page may still have a next page."""
         while True:
             page = self.call("GET", path, query=query)
             yield from page[items]
@@ -154,13 +154,13 @@ class Transport:
         unfit: set[int] = set()
         while True:
             node, tries = self._node, tries + 1
-            # A node that stands still must leave time for others.
+            # Limit each attempt, so that a node that hangs leaves time to try the others.
             patience = max(min(timeout / min(nodes + 1, 3), deadline - time.monotonic()), 0.05)
             try:
                 return node, self._try(node, method, url, body, headers, patience, wait, stream)
             except BosingakError as error:
                 failure = error
-            # These two may be so for one node only: a wrong certificate or address, and an older release.
+            # These errors may affect only one node: it has a wrong certificate or address, or an older release.
             if isinstance(failure, ConfigurationError) or failure.reason == "NO_SUCH_CALL":
                 unfit.add(node)
                 if len(unfit) == nodes:
@@ -220,7 +220,7 @@ class Transport:
         )
 
     def _pool(self, node: int) -> urllib3.HTTPConnectionPool:
-        # After a fork the child must not read from the connections of its parent.
+        # After a fork, the child must not read from its parent's connections.
         key = (os.getpid(), node)
         if (pool := self._pools.get(key)) is None:
             options: dict[str, Any] = {"ssl_context": self._access.tls} if self._access.tls else {}

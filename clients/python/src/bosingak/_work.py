@@ -46,7 +46,7 @@ class GiveUp(Exception):
 
 
 class LeaseLost(Exception):
-    """`Delivery.check_lease` raises it. Let it leave the handler."""
+    """The exception that `Delivery.check_lease` raises. Let it propagate out of the handler."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""The worker: its life cycle, and the decision when a job starts."""
+"""The worker: its life cycle, and the rules for starting jobs."""
 
 import asyncio
 import os
@@ -85,7 +85,7 @@ class Worker:
         return register
 
     def run(self) -> None:
-        """Works until `stop` is called, or SIGINT or SIGTERM comes. A second signal does not wait for handlers."""
+        """Runs until `stop` is called, or SIGINT or SIGTERM arrives. A second signal does not wait for handlers."""
         with _signals.stop_on([signal.SIGINT, signal.SIGTERM], self.stop):
             self.start()
             self.join()
@@ -112,7 +112,7 @@ class Worker:
 
     def join(self) -> None:
         """Waits until the worker has stopped and reported all its work. Raises the error that ended it, if any."""
-        # In steps, because a signal does not interrupt an endless wait on every system.
+        # Wait in short intervals, because on some systems a signal does not interrupt a wait without a timeout.
         while self._thread and not self._ended.wait(PAUSE_S):
             pass
         if self._error:
@@ -219,7 +219,7 @@ class Worker:
         lease.is_waiting = True
         self._leases.hold(lease)
         self._wait_unless_stopping(can_start)
-        # The job gets the whole lease and the whole maximum run time.
+        # Renew now, so that the job gets the whole lease and the whole maximum run time.
         self._leases.renew([lease], not_started=True)
         if lease.lost.is_set():
             self._leases.forget(lease)
