@@ -18,12 +18,14 @@ struct Admin {
     metrics: PrometheusHandle,
 }
 
-/// Serves until `closing`.
+/// Serves these pages until `closing` is cancelled:
 ///
-/// `/metrics` is for Prometheus. `/healthz` says that the process lives. `/readyz` says that every partition is up here
-/// and has a leader and that the node is not drained, and otherwise with 503 what is wrong. `/canaryz` says that triggers come through in every partition as
-/// far as this node knows, and otherwise with 503 in which they may not: for monitors, not for orchestrators, since
-/// neither a restart nor other nodes are a remedy.
+/// - `/metrics`: the metrics for Prometheus.
+/// - `/healthz`: succeeds while the process runs.
+/// - `/readyz`: succeeds if the node is not drained, and every partition is open on it and has a leader. Otherwise it
+///   returns 503 with the reasons.
+/// - `/canaryz`: succeeds if no canary is overdue, as far as this node knows. Otherwise it returns 503 with the
+///   partitions. It is for monitoring, not for orchestrators, because neither a restart nor another node would help.
 pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle, closing: CancellationToken) {
     let upkeep = {
         let metrics = metrics.clone();

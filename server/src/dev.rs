@@ -1,4 +1,4 @@
-//! A cluster for trying things out: real nodes on loopback, in one process, that end together.
+//! A development cluster: real nodes on loopback that run in one process and stop together.
 
 use std::path::{Path, PathBuf};
 
@@ -10,42 +10,36 @@ use tls::folder::{Folder, KEYS, OPERATOR, TLS_FILES};
 
 use crate::start::{Listeners, Server};
 
-/// What `bosingakd dev` was asked for.
+/// The options of `bosingakd dev`.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How many nodes: 1 to 9.
+    /// The number of nodes, from 1 to 9.
     pub nodes: u32,
-    /// Whether time stands still until it is moved. One clock for all nodes.
+    /// Whether all nodes share one clock that moves only on request.
     pub virtual_clock: bool,
-    /// Where the nodes keep their data, each in a directory of its own.
+    /// The directory in which each node gets a data directory.
     pub data: PathBuf,
-    /// The client port of the first node; the others take the next ones in steps of ten. 0: free ports.
+    /// The client port of the first node. Each further node adds 10. With 0, free ports are chosen.
     pub port: u16,
 }
 
-/// Running nodes.
+/// The running nodes.
 pub struct Cluster {
     servers: Vec<Server>,
     access: Option<PathBuf>,
 }
 
 impl Cluster {
-    /// Starts the nodes and founds the cluster, unless the directory holds one.
+    /// Starts the nodes, and bootstraps the cluster unless the directory already has one. Fails if a port is in use, or
+    /// if the data directory belongs to something else.
     ///
-    /// `values` are options for all nodes; addresses, ids, members and data directories are set here.
-    ///
-    /// # Errors
-    ///
-    /// A port is taken, or the data directory belongs to something else.
+    /// `values` applies to all nodes. This function sets the addresses, ids, members and data directories.
     pub async fn start(options: &Options, values: &Values) -> anyhow::Result<Cluster> {
         Cluster::start_with(options, values, false).await
     }
 
-    /// Like [`start`](Self::start). With `secure` the nodes require TLS and API keys, which are kept in `secure/` of the data directory.
-    ///
-    /// # Errors
-    ///
-    /// As [`start`](Self::start).
+    /// Like [`start`](Self::start). With `secure`, the nodes require TLS and API keys, which are stored in `secure/` in
+    /// the data directory.
     pub async fn start_with(options: &Options, values: &Values, secure: bool) -> anyhow::Result<Cluster> {
         let mut folder = secure.then(|| Folder::open(&options.data.join("secure"), machine_time())).transpose()?;
         let scheme = if secure { "https" } else { "http" };
@@ -66,7 +60,7 @@ impl Cluster {
                 values.set(key, format!("127.0.0.1:{}", port(offset)), Origin::Flag);
             }
             if values.text("gift.key_file")?.is_empty() {
-                // One key for all, made by the first node that starts.
+                // All nodes share one key, which is created if it does not exist.
                 std::fs::create_dir_all(&options.data)?;
                 let key = options.data.join("gift.key");
                 Vault::open(&key, true)?;
@@ -81,7 +75,7 @@ impl Cluster {
             config.wallet_enabled |= values.is_default("wallet.enabled");
             let bound = Listeners::bind(&config).await?;
             let addresses = bound.addresses()?;
-            // Where links lead unless somebody said otherwise: to the first node, whatever its port.
+            // By default, gift links point to the first node's actual port.
             if config.gift_link_base == default_link_base {
                 config.gift_link_base =
                     link_base.get_or_insert_with(|| format!("{scheme}://{}/g/", addresses.client)).clone();
@@ -101,7 +95,7 @@ impl Cluster {
         };
         let starting = configs.into_iter().zip(listeners).map(|(mut config, listeners)| {
             config.members = members.clone();
-            // One clock for all, so that advancing it anywhere advances it everywhere.
+            // All nodes share the clock, so that advancing it on one node advances it on all.
             Server::start(config, listeners, clock.clone())
         });
         let servers = futures::future::try_join_all(starting).await?;
@@ -110,12 +104,12 @@ impl Cluster {
         Ok(Cluster { servers, access })
     }
 
-    /// The operator's access file, if the cluster is secure.
+    /// Returns the operator's access file, if the cluster is secure.
     pub fn access(&self) -> Option<&Path> {
         self.access.as_deref()
     }
 
-    /// The nodes, by number.
+    /// Returns the servers in the order of their node ids.
     pub fn servers(&self) -> &[Server] {
         &self.servers
     }
@@ -127,7 +121,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until a node cannot go on; says which and why.
+    /// Waits for a fatal error of any node, and returns it with the node's id.
     pub async fn fatal(&self) -> String {
         let fatal = self.servers.iter().map(|server| {
             Box::pin(async move { format!("node {}: {}", server.node().raft().id(), server.fatal().await) })
@@ -135,7 +129,7 @@ impl Cluster {
         futures::future::select_all(fatal).await.0
     }
 
-    /// Stops all nodes. Leadership is not handed over, since nobody stays to take it.
+    /// Stops all nodes. Leadership is not transferred, because no node remains.
     pub async fn shutdown(self) {
         futures::future::join_all(self.servers.into_iter().map(Server::stop)).await;
     }

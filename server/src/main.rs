@@ -1,4 +1,4 @@
-//! `bosingakd`: one node, or a small cluster to try things out.
+//! `bosingakd`: runs a node or a local development cluster, and has the offline commands. See `lib.rs` for the modules.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -16,14 +16,15 @@ use server::start::{Addresses, Listeners, Server};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Options that jemalloc reads under this name when the process starts; the environment's `MALLOC_CONF` counts more. Rows are inserted at
-/// random places of memory, and with pages of 4 KiB a good part of that is looking up where they lie. Debian's kernel gives huge pages
-/// only to those that ask.
+/// Options that jemalloc reads at startup. The environment variable `MALLOC_CONF` overrides them.
+///
+/// Rows are inserted at random memory addresses, so with 4 KiB pages much of the time goes to address translation.
+/// Debian's kernel gives huge pages only to processes that request them.
 #[expect(unsafe_code, reason = "the name is jemalloc's, and nobody else's")]
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 11] = b"thp:always\0";
 
-/// A replicated timing wheel: schedules triggers, fires each on time, once.
+/// The server of Bosingak, a distributed job scheduler.
 #[derive(Parser)]
 #[command(name = "bosingakd", version)]
 struct Arguments {
@@ -37,99 +38,101 @@ enum Command {
     ///
     /// SIGTERM and SIGINT stop it. SIGHUP reloads certificates, API keys and the Kakao directory, but no options.
     Serve {
-        /// Configuration file (TOML). The environment, as BOSINGAK__SECTION__KEY, counts more; flags most.
+        /// The configuration file (TOML). BOSINGAK__SECTION__KEY variables override it, and flags override both.
         #[arg(long, value_name = "FILE")]
         config: Option<String>,
-        /// Sets an option: section.key=value. May be given often.
+        /// Sets an option, as in section.key=value. May be repeated.
         #[arg(long = "set", value_name = "KEY=VALUE")]
         set: Vec<String>,
-        /// Data directory; short for --set node.data=DIR.
+        /// The data directory. Short for --set node.data=DIR.
         #[arg(long, value_name = "DIR")]
         data: Option<String>,
-        /// Log as JSON; short for --set log.format=json.
+        /// Logs as JSON. Short for --set log.format=json.
         #[arg(long)]
         json: bool,
-        /// Write the bound addresses here as one line of JSON when every partition has a leader.
+        /// Writes the node's addresses to this file, as one line of JSON, when every partition has a leader.
         #[arg(long, value_name = "FILE")]
         ready_file: Option<PathBuf>,
     },
-    /// Runs a cluster on this machine until Ctrl-C. Without --data it forgets everything.
+    /// Runs a development cluster on this machine until Ctrl-C. Without --data, its data is deleted on exit.
     Dev {
-        /// How many nodes.
+        /// The number of nodes.
         #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=9))]
         nodes: u32,
-        /// "virtual": time stands still until `bosingak clock advance` moves it.
+        /// The kind of clock. A virtual clock stands still until `bosingak clock advance` moves it.
         #[arg(long, default_value = "real", value_parser = ["real", "virtual"])]
         clock: String,
-        /// With TLS and API keys. Prints the access file to use.
+        /// Requires TLS and API keys, and prints the access file to use.
         #[arg(long)]
         secure: bool,
-        /// Keep data here.
+        /// Keeps the data in this directory.
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
-        /// Client port of the first node, the others in steps of ten; 0 takes free ones.
+        /// The client port of the first node. Each further node adds 10. With 0, free ports are chosen.
         #[arg(long, default_value_t = 7300, value_parser = clap::value_parser!(u16).range(0..=65_000))]
         port: u16,
-        /// Also accept requests for this host name; short for --set api.dev_hosts=NAME. May be repeated.
+        /// Also accepts requests for this host name. Short for --set api.dev_hosts=NAME. May be repeated.
         ///
         /// IP addresses, localhost and names such as host.docker.internal are always accepted.
         #[arg(long = "allow-host", value_name = "NAME")]
         hosts: Vec<String>,
-        /// Sets an option on every node: section.key=value. May be given often.
+        /// Sets an option on every node, as in section.key=value. May be repeated.
         #[arg(long = "set", value_name = "KEY=VALUE")]
         set: Vec<String>,
-        /// Write the bound addresses here as lines of JSON when the cluster is ready.
+        /// Writes each node's addresses to this file, as a line of JSON, when the cluster is ready.
         #[arg(long, value_name = "FILE")]
         ready_file: Option<PathBuf>,
     },
-    /// Looks through a backup, or a data directory that no node has open, changing nothing: checksums of every file, rows against each other.
+    /// Checks a backup, or the data directory of a stopped node, without changing it.
     ///
-    /// Exits with 0 when all is fine, 1 when something is damaged, 2 when it cannot be looked at: a node has it open, or it is none.
+    /// It verifies the checksums of all files and the consistency of the rows. Exits with 0 if all is fine, 1 if
+    /// something is damaged, and 2 if the check cannot run, for example because a node is using the directory or it is
+    /// not a data directory.
     Verify {
-        /// Data directory, a copy of one, or a backup.
+        /// A data directory, a copy of one, or a backup.
         #[arg(long, value_name = "DIR")]
         data: PathBuf,
-        /// One line of JSON instead of text.
+        /// Prints one line of JSON instead of text.
         #[arg(long)]
         json: bool,
     },
-    /// Makes the data directory of a new one-node cluster, with everything paused. Stop all old nodes first.
+    /// Creates the data directory of a new one-node cluster, with all work paused. Stop all old nodes first.
     ///
-    /// Exits with 1 when a source is damaged, 2 when the command is refused, 78 when the gift key is missing or wrong.
+    /// Exits with 1 if a source is damaged, 2 if the command is rejected, and 78 if the gift key is missing or wrong.
     Restore {
-        /// A backup; or the data directory of a stopped node, once for each node that is left.
+        /// A backup, or the data directory of a stopped node. Repeat it for each surviving node.
         #[arg(long, value_name = "DIR", required = true)]
         from: Vec<PathBuf>,
-        /// The new data directory: empty or absent.
+        /// The new data directory. It must be empty or not exist.
         #[arg(long, value_name = "DIR")]
         data: String,
-        /// The name of the new cluster; not the old one.
+        /// The name of the new cluster. It must differ from the old name.
         #[arg(long, value_name = "NAME")]
         cluster: String,
-        /// Configuration file of the new node, for its number, addresses and gift key.
+        /// The configuration file of the new node, which gives its id, addresses and gift key.
         #[arg(long, value_name = "FILE")]
         config: Option<String>,
-        /// Sets an option: section.key=value. May be given often.
+        /// Sets an option, as in section.key=value. May be repeated.
         #[arg(long = "set", value_name = "KEY=VALUE")]
         set: Vec<String>,
-        /// Restore without the old gift key. Existing links, codes and logins stop working.
+        /// Restores without the old gift key. Existing links, codes and logins stop working.
         #[arg(long)]
         gift_key_lost: bool,
-        /// One line of JSON instead of text.
+        /// Prints one line of JSON instead of text.
         #[arg(long)]
         json: bool,
     },
     /// Prints every option with its meaning, default and bounds, as a configuration file.
     Options,
-    /// Checks a configuration with its key and certificate files, and exits with 0 or 78.
+    /// Checks a configuration with its key and certificate files. Exits with 0 if it is valid, and 78 if not.
     Check {
-        /// Configuration file (TOML).
+        /// The configuration file (TOML).
         #[arg(long, value_name = "FILE")]
         config: Option<String>,
     },
 }
 
-/// See [`Arguments`].
+/// Runs the command. It is public because `bosingakd-next` calls it.
 pub fn main() -> ExitCode {
     match run(Arguments::parse().command) {
         Ok(code) => code,
@@ -143,7 +146,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Its exit codes are its own: damage is an answer, and not being able to look is none.
+/// Runs `verify`, which has its own exit codes: 1 for damage, and 2 if the check could not run.
 fn verify(data: &Path, json: bool) -> ExitCode {
     match server::verify::verify(data) {
         Ok(report) => match report.print(json) {
@@ -185,7 +188,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             let options = Options { nodes, virtual_clock: clock == "virtual", data: data.clone(), port };
             let result = runtime()?.block_on(dev(&options, &values, secure, ready_file.as_deref()));
             if forget {
-                // A directory that cannot be removed is in the system's temporary one anyway.
+                // Ignore a failure: the directory is in the system's temporary directory.
                 let _ = std::fs::remove_dir_all(&data);
             }
             result
@@ -226,13 +229,13 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     let clock = Clock::of(&config);
     let (json, node) = (config.log_json, config.node);
     let starting = Server::start(config, listeners, clock);
-    // Founding waits for the other members; a signal ends that too.
+    // Bootstrapping waits for the other members, and a signal must interrupt that wait.
     let server = tokio::select! {
         server = starting => server?,
         () = signals.until_stop(&[]) => return Ok(()),
     };
     announce(node, server.addresses(), json);
-    // Without waiting for leaders: a node that joins has none before it is added.
+    // Do not wait for leaders: a joining node has none until it is added.
     server::systemd::ready();
     if let Some(file) = ready_file {
         tokio::select! {
@@ -244,7 +247,7 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
         () = signals.until_stop(std::slice::from_ref(&server)) => {}
         reason = server.fatal() => {
             tracing::error!(reason, "cannot go on");
-            // At once: whatever this process would still say may not be true any more.
+            // Exit at once: any further response of this process could be wrong.
             std::process::exit(1);
         }
     }
@@ -307,7 +310,7 @@ fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("api").build()
 }
 
-/// One line on standard output that says where the node listens, so that whoever chose port 0 can find it.
+/// Prints the node's addresses on one line, so that a caller that chose port 0 can find them.
 fn announce(node: u64, addresses: &Addresses, json: bool) {
     if json {
         say(&line(node, addresses));
@@ -317,7 +320,7 @@ fn announce(node: u64, addresses: &Addresses, json: bool) {
     }
 }
 
-/// A line on standard output, at once. Nobody has to read it: after `| head -1` a node serves on.
+/// Prints and flushes a line. A closed standard output is not an error: after `| head -1` the node keeps running.
 fn say(line: &str) {
     let mut out = std::io::stdout().lock();
     if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush()) {
@@ -341,7 +344,7 @@ fn remove_ready(file: &Path) -> std::io::Result<()> {
     if file.is_file() { std::fs::remove_file(file) } else { Ok(()) }
 }
 
-/// Written beside and renamed, so that nobody reads half of it.
+/// Writes the ready file atomically, by renaming a temporary file.
 fn write_ready(file: &Path, lines: &[String]) -> std::io::Result<()> {
     let beside = file.with_extension("part");
     std::fs::write(&beside, lines.join("\n") + "\n")?;

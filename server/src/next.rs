@@ -1,4 +1,4 @@
-//! `bosingakd-next`: the same program, built with features that no server that is meant to serve has.
+//! `bosingakd-next`: the same program, built with features that are only for tests.
 
 #[path = "main.rs"]
 mod program;

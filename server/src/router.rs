@@ -1,4 +1,4 @@
-//! The client port: every gRPC service, health and reflection, and HTTP/JSON beside them.
+//! The routes of the client port: all gRPC services, health checks, reflection and HTTP/JSON.
 
 use axum::Router;
 use commerce::Commerce;

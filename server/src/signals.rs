@@ -16,10 +16,6 @@ pub struct Signals {
 
 impl Signals {
     /// Installs the handlers.
-    ///
-    /// # Errors
-    ///
-    /// The operating system rejects one.
     pub fn install() -> io::Result<Signals> {
         Ok(Signals {
             interrupt: signal(SignalKind::interrupt())?,
@@ -37,7 +33,7 @@ impl Signals {
                 _ = self.terminate.recv() => return,
                 _ = self.hangup.recv() => {}
             }
-            // A terminal that closes sends SIGHUP too. Its foreground programs must not stay behind.
+            // A closing terminal also sends SIGHUP, and its foreground programs must then stop.
             if self.had_terminal && !io::stderr().is_terminal() {
                 return;
             }

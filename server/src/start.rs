@@ -13,7 +13,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::{admin_port, router};
 
-/// The ports of a node, bound before anything else so that port 0 becomes a number that others can be told.
+/// The ports of a node. They are bound first, so that port 0 is resolved before the addresses are advertised.
 pub struct Listeners {
     /// For clients and executors.
     pub client: TcpListener,
@@ -23,7 +23,7 @@ pub struct Listeners {
     pub admin: TcpListener,
 }
 
-/// Where a node listens.
+/// The addresses on which a node listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Addresses {
     /// For clients and executors.
@@ -35,11 +35,7 @@ pub struct Addresses {
 }
 
 impl Listeners {
-    /// Binds the ports of a configuration.
-    ///
-    /// # Errors
-    ///
-    /// A port is taken or an address is not ours; the message names the option.
+    /// Binds the configured ports. The error names the option whose address is in use or not local.
     pub async fn bind(config: &Config) -> anyhow::Result<Listeners> {
         let bind = async |key: &str, address: SocketAddr| {
             TcpListener::bind(address).await.map_err(|error| anyhow::anyhow!("{key} = {address}: {error}"))
@@ -51,11 +47,7 @@ impl Listeners {
         })
     }
 
-    /// Where they are bound.
-    ///
-    /// # Errors
-    ///
-    /// The system does not say.
+    /// Returns the bound addresses.
     pub fn addresses(&self) -> std::io::Result<Addresses> {
         Ok(Addresses {
             client: self.client.local_addr()?,
@@ -65,25 +57,23 @@ impl Listeners {
     }
 }
 
-/// A node that serves.
+/// A running node with its request handlers.
 pub struct Server {
     node: Node,
     commerce: Commerce,
     addresses: Addresses,
-    /// The ports, and what ends them.
+    /// The tasks that serve the ports, and the token that stops them.
     serving: (TaskTracker, CancellationToken),
-    /// Everything that answers calls, and what ends it; after the ports.
+    /// The background tasks, and the token that stops them. Calls depend on them, so they stop after the ports.
     working: (TaskTracker, CancellationToken),
 }
 
 impl Server {
-    /// Opens the data directory and serves.
+    /// Opens the data directory and starts serving. Returns when the ports accept calls. Use [`Node::is_ready`] to
+    /// learn whether every partition has a leader.
     ///
-    /// Returns when the ports answer; [`Node::is_ready`] says when every partition has a leader.
-    ///
-    /// # Errors
-    ///
-    /// The data directory is another's or damaged, a port does not work, or the founding members cannot be reached.
+    /// Fails if the data directory is damaged or belongs to another node, if a port does not work, or if the initial
+    /// members are unreachable.
     pub async fn start(config: Config, listeners: Listeners, clock: Clock) -> anyhow::Result<Server> {
         let metrics = node::metrics::install(&config.cluster, config.node).map_err(anyhow::Error::msg)?;
         let addresses = listeners.addresses()?;
@@ -112,7 +102,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Founds the cluster, unless the data directory was founded before.
+    /// Bootstraps the cluster, unless the data directory already belongs to one.
     async fn found(&self, me: raft::Member) -> anyhow::Result<()> {
         let member = |one: &MemberAddress| raft::Member {
             node: one.node,
@@ -127,12 +117,11 @@ impl Server {
         Ok(self.node.raft().init(&members).await?)
     }
 
-    /// What the services share.
     pub fn node(&self) -> &Node {
         &self.node
     }
 
-    /// Reloads the files that can change at run time, on another thread. A wrong file is logged, and its previous
+    /// Reloads the files that can change at run time, on another thread. An invalid file is logged, and its previous
     /// content stays in use.
     pub fn reload(&self) {
         let (node, commerce) = (self.node.clone(), self.commerce.clone());
@@ -144,13 +133,12 @@ impl Server {
         });
     }
 
-    /// Where it listens.
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
     }
 
-    /// Waits until the node cannot go on; says why. The process must end then: a log that could not be synced has
-    /// promised what it may not keep.
+    /// Waits for a fatal error, and returns it. The process must then exit: after a failed sync, the log may lose
+    /// entries that it has acknowledged.
     pub async fn fatal(&self) -> String {
         let mut fatal = self.node.raft().fatal();
         loop {
@@ -164,8 +152,8 @@ impl Server {
         }
     }
 
-    /// Stops: hands leadership over, refuses new commands, finishes calls, closes the log. Takes at most
-    /// `shutdown.grace` for the hand-over, and again for the calls.
+    /// Transfers leadership, rejects new commands, finishes the calls in flight, and closes the log. The transfer and
+    /// the calls may each take up to `shutdown.grace`.
     pub async fn shutdown(self) {
         let grace = self.node.config().shutdown_grace;
         self.node.begin_leaving();
@@ -181,11 +169,11 @@ impl Server {
         self.stop().await;
     }
 
-    /// Stops without handing leadership over.
+    /// Stops without transferring leadership.
     pub async fn stop(self) {
         let grace = self.node.config().shutdown_grace;
         self.node.begin_stopping();
-        // Streams end by themselves now; calls under way are answered.
+        // Streams now end by themselves, and calls in flight get their responses.
         for (what, (tasks, closing)) in [("calls", &self.serving), ("tasks", &self.working)] {
             tasks.close();
             closing.cancel();

@@ -33,7 +33,7 @@ impl<'a> Intake<'a> {
         Ok(Intake { node, partition, namespace, settings })
     }
 
-    /// Whether it is certain that there is nothing to seal or check.
+    /// Returns true if the call certainly needs no encryption and no checks.
     pub fn is_needless(node: &Node, partition: &Partition, namespace: &str, topic: &str) -> bool {
         partition.has_caught_up()
             && partition.feed().namespaces().settings(namespace).is_none()
@@ -55,8 +55,8 @@ impl<'a> Intake<'a> {
         ))
     }
 
-    /// As [`check_topic`](Self::check_topic), but accepts a request that cannot create a trigger because its id is taken.
-    /// The topic may have been free when the request was first sent. `prefix` is the path of the request.
+    /// Like [`check_topic`](Self::check_topic), but accepts a request that cannot create a trigger because its id is
+    /// taken. The topic may have been free when the request was first sent. `prefix` is the path of the request.
     pub fn check_schedule(&self, prefix: &str, command: &Schedule) -> Result<(), Error> {
         if !self.node.is_reserved_topic(self.namespace, &command.topic) {
             return Ok(());
@@ -69,8 +69,8 @@ impl<'a> Intake<'a> {
         self.check_topic(&format!("{prefix}topic"), &command.topic)
     }
 
-    /// Seals the payload of the record `id` if the namespace is sealed, and returns the key that was used. The same id and payload give the
-    /// same bytes. Fails if this node lacks the key.
+    /// Encrypts the payload of the record `id` if the namespace is sealed, and returns the key that was used. The same
+    /// id and payload give the same bytes. Fails if this node lacks the key.
     pub fn seal(&self, id: &str, payload: &mut Bytes) -> Result<Option<Key>, Error> {
         let Some(settings) = &self.settings else { return Ok(None) };
         if settings.key_hash.is_empty() || payload.is_empty() {
@@ -82,7 +82,7 @@ impl<'a> Intake<'a> {
         Ok(Some(key))
     }
 
-    /// As [`seal`](Self::seal). The fingerprint is keyed too, because a plain one would confirm a guessed payload.
+    /// Like [`seal`](Self::seal), and also keys the fingerprint, because a plain one would confirm a guessed payload.
     pub fn seal_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
         if command.if_exists() != IfExists::Same {
             return self.seal_operation(command);
@@ -93,8 +93,9 @@ impl<'a> Intake<'a> {
         Ok(())
     }
 
-    /// As [`seal_schedule`](Self::seal_schedule), where only apply can tell a repeat: with a condition, and in a transaction. A request that
-    /// was first sent before the namespace was sealed keeps its plain fingerprint, which is stored already.
+    /// Like [`seal_schedule`](Self::seal_schedule), for cases in which only apply can detect a retry: conditional
+    /// requests and transactions. A request that was first sent before the namespace was sealed keeps its plain
+    /// fingerprint, which is already stored.
     pub fn seal_operation(&self, command: &mut Schedule) -> Result<(), Error> {
         let Some(key) = self.seal(&command.id, &mut command.payload)? else { return Ok(()) };
         let (plain, present) = (command.fingerprint, self.partition.present());
@@ -107,9 +108,9 @@ impl<'a> Intake<'a> {
         Ok(())
     }
 
-    /// Counts the triggers that a call creates against the quotas. Keep the result until the command is answered.
+    /// Counts the triggers that a call creates against the quotas. Keep the result until the command has its reply.
     ///
-    /// `count_new` tells how many they are. It leaves out those that exist, so that a repeated request is never refused.
+    /// `count_new` returns their number. It leaves out triggers that exist, so that a retry is never rejected.
     pub async fn admit(
         &self,
         count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
@@ -122,7 +123,7 @@ impl<'a> Intake<'a> {
         Box::pin(asked.admit(&count_new)).await
     }
 
-    /// As [`admit`](Self::admit), for these triggers. Alerts for operators are never refused.
+    /// Like [`admit`](Self::admit), for these triggers. Alerts for operators are never rejected.
     pub async fn admit_schedules(&self, commands: &[&Schedule]) -> Result<Admission, Error> {
         let alerts = self.node.config().alerts_namespace.as_ref();
         let count_new = |rows: &dyn Read| {

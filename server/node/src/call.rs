@@ -9,7 +9,7 @@ use crate::cluster::forward;
 use crate::error::Error;
 use crate::wire::trace::{self, TraceParent};
 
-/// What is known about a call beside its message.
+/// The context of a call, apart from its request message.
 #[derive(Clone, Copy, Debug)]
 pub struct Call {
     pub forwarded: bool,
@@ -26,32 +26,32 @@ impl Call {
         Call { forwarded: forward::is_forwarded(metadata), trace, ..Call::within(given) }
     }
 
-    /// One that came to this node first, to be answered within `given`.
+    /// Creates the context of a call that was not forwarded, with the timeout `given`.
     pub fn within(given: Duration) -> Call {
         Call { forwarded: false, key_id: "", given, until: Instant::now() + given, trace: None }
     }
 
-    /// Of a stream: each item has the time of a unary call.
+    /// Creates the context of one item of a stream. Each item gets the full timeout `cap`.
     pub fn of_item(metadata: &MetadataMap, cap: Duration) -> Call {
         Call { forwarded: forward::is_forwarded(metadata), ..Call::within(cap) }
     }
 
-    /// Whether it says that another node passed it on.
+    /// Returns whether the metadata marks the call as forwarded by another node.
     pub fn is_forwarded(&self) -> bool {
         self.forwarded
     }
 
-    /// The same call, made with this API key.
+    /// Sets the API key that made the call.
     pub fn by(self, key_id: &'static str) -> Call {
         Call { key_id, ..self }
     }
 
-    /// The id of the API key that made the call, also after forwarding. Empty without a key.
+    /// Returns the id of the API key that made the call, also after forwarding. Empty without a key.
     pub fn key_id(&self) -> &'static str {
         self.key_id
     }
 
-    /// The same call, with the trace context of its headers.
+    /// Sets the trace context.
     pub fn traced(self, trace: Option<TraceParent>) -> Call {
         Call { trace, ..self }
     }
@@ -63,17 +63,18 @@ impl Call {
         }
     }
 
-    /// The same call, its time beginning now.
+    /// Restarts the call's timeout.
     pub fn renewed(self) -> Call {
         Call { until: Instant::now() + self.given, ..self }
     }
 
-    /// What is left of its time.
+    /// Returns the time until the deadline.
     pub fn left(&self) -> Duration {
         self.until.saturating_duration_since(Instant::now())
     }
 
-    /// Where to pass the call on to, when this node cannot answer it. `None`: say so.
+    /// Returns the address to which the call should be forwarded after this error, or `None` if the caller gets the
+    /// error.
     pub fn pass_on_to(&self, error: &Error) -> Option<String> {
         match error {
             Error::NotLeader { leader: Some(leader), .. } if !self.forwarded => Some(leader.clone()),
@@ -81,7 +82,7 @@ impl Call {
         }
     }
 
-    /// The request to pass on.
+    /// Builds the forwarded request, with the call's remaining time, API key id and trace context.
     pub fn passed_on<T>(&self, message: T) -> Request<T> {
         let mut request = forward::forwarded(message, self.left());
         if !self.key_id().is_empty() {

@@ -35,10 +35,11 @@ use crate::security::vault::Vault;
 use crate::time::clock::Clock;
 use crate::time::zones::Zones;
 
-/// How long a node, or a replica on one that answers, may be silent. Nodes ask each other more than once a second.
+/// How long a node, or a replica on a reachable node, may be silent before an alarm is raised. Nodes poll each other
+/// more than once a second.
 pub const SILENT_MAX: Duration = Duration::from_secs(3);
 
-/// What every service shares; cheap to clone.
+/// The state of one node. Clones share it.
 #[derive(Clone)]
 pub struct Node(Arc<Shared>);
 
@@ -71,10 +72,10 @@ struct Shared {
     drained: Drained,
     pins: Pins,
     clocks: Clocks,
-    /// A shutdown has begun; streams go on until `stopping`.
+    /// Cancelled when a shutdown begins. Streams continue until `stopping`.
     leaving: CancellationToken,
     stopping: CancellationToken,
-    /// Nodes of the same process, this one among them: they share a virtual clock.
+    /// The nodes of this process, including this one. They share a virtual clock.
     companions: OnceLock<Vec<Weak<Shared>>>,
 }
 
@@ -146,48 +147,44 @@ impl Node {
         WeakNode(Arc::downgrade(&self.0))
     }
 
-    /// Its configuration.
     pub fn config(&self) -> &Config {
         &self.0.config
     }
 
-    /// Its clocks.
     pub fn clock(&self) -> &Clock {
         &self.0.clock
     }
 
-    /// The present as clients are told: that of its clock, or the newest time in a log when that is later.
+    /// Returns the current time for clients: the node's clock, or the newest time in a log if that is later.
     pub fn present(&self) -> Timestamp {
         let watermarks = self.0.partitions.iter().map(|partition| partition.feed().watermark());
         watermarks.fold(self.0.clock.wall(), Timestamp::max)
     }
 
-    /// Its time zones.
+    /// Returns the time zone data.
     pub fn zones(&self) -> &Zones {
         &self.0.zones
     }
 
-    /// Its groups.
     pub fn raft(&self) -> &raft::Node<Adapter> {
         &self.0.raft
     }
 
-    /// Its partitions, by number.
+    /// Returns the partitions, indexed by number.
     pub fn partitions(&self) -> &[Partition] {
         &self.0.partitions
     }
 
-    /// What the builds of the other nodes know.
+    /// Returns the feature levels of the other nodes.
     pub fn levels(&self) -> &Levels {
         &self.0.levels
     }
 
-    /// Who may call.
+    /// Returns the API keys.
     pub fn keys(&self) -> &Keys {
         &self.0.keys
     }
 
-    /// Its certificates.
     pub fn tls(&self) -> &Arc<Tls> {
         &self.0.tls
     }
@@ -197,12 +194,12 @@ impl Node {
         &self.0.ports
     }
 
-    /// What the nodes report about their files.
+    /// Returns the nodes' reports about their key files and warnings.
     pub fn reports(&self) -> &Reports {
         &self.0.reports
     }
 
-    /// Its keys of sealed payloads.
+    /// Returns the keys of sealed payloads.
     pub fn keyring(&self) -> &Keyring {
         self.0.partitions[0].keyring()
     }
@@ -212,37 +209,30 @@ impl Node {
         self.0.reserved_topics.contains(self.partitions(), namespace, topic)
     }
 
-    /// What namespaces use of their quotas.
     pub fn quotas(&self) -> &Quotas {
         &self.0.quotas
     }
 
-    /// Connections to other nodes.
     pub fn forwarder(&self) -> &Forwarder {
         &self.0.forwarder
     }
 
-    /// Whether the disk has room.
     pub fn disk(&self) -> &DiskGuard {
         &self.0.disk
     }
 
-    /// What was late most recently in the partitions led here.
+    /// Returns the recent late triggers of the partitions that this node has led.
     pub fn late(&self) -> &LateTriggers {
         &self.0.late
     }
 
-    /// The partition a trigger lives in.
+    /// Returns the partition that stores a trigger.
     pub fn partition_of(&self, namespace: &str, id: &str) -> &Partition {
         let number = routing::partition(namespace, id, self.0.config.partitions);
         &self.0.partitions[number as usize]
     }
 
-    /// The partition of a slot.
-    ///
-    /// # Panics
-    ///
-    /// Never: whatever the slot, the partition is one of them.
+    /// Returns the partition of a hash slot.
     pub fn partition_of_slot(&self, slot: u16) -> &Partition {
         &self.0.partitions[usize::from(slot) % self.0.partitions.len()]
     }
@@ -266,7 +256,7 @@ impl Node {
         let Some(leader) = call.pass_on_to(&error) else { return Err(error) };
         let channel = self.forwarder().channel(&leader)?;
         let request = call.passed_on(message.encode_to_vec().into());
-        // Passing on is rare and its future is kilobytes: those who are answered here do not carry it.
+        // Forwarding is rare and its future takes kilobytes. Boxing it keeps local calls small.
         let answer = Box::pin(forward::pass_on(channel, R::CALL.path, request)).await.map_err(|error| match error {
             Error::Passed(status) if status.code() == tonic::Code::Unimplemented => {
                 Error::UpgradeUnfinished { partition: partition.number() }
@@ -277,11 +267,7 @@ impl Node {
         R::Response::decode(answer).map(Some).map_err(unreadable)
     }
 
-    /// A partition by its number.
-    ///
-    /// # Errors
-    ///
-    /// There is no such partition.
+    /// Returns the partition with this number, or an error if there is none.
     pub fn partition(&self, number: u32) -> Result<&Partition, Error> {
         self.0.partitions.get(number as usize).ok_or_else(|| {
             let count = self.0.partitions.len();
@@ -289,7 +275,7 @@ impl Node {
         })
     }
 
-    /// Introduces the nodes of one process to each other. Only the first time counts.
+    /// Links the nodes of one process to each other. Later calls have no effect.
     pub fn introduce(nodes: &[Node]) {
         for node in nodes {
             let companions = nodes.iter().map(|one| Arc::downgrade(&one.0)).collect();
@@ -297,7 +283,7 @@ impl Node {
         }
     }
 
-    /// The nodes of this process, this one among them.
+    /// Returns the nodes of this process, including this one.
     pub fn companions(&self) -> Vec<Node> {
         match self.0.companions.get() {
             Some(companions) => companions.iter().filter_map(Weak::upgrade).map(Node).collect(),
@@ -305,7 +291,7 @@ impl Node {
         }
     }
 
-    /// Ends when the node is about to stop.
+    /// Resolves when the node is about to stop.
     pub async fn stopping(&self) {
         self.0.stopping.cancelled().await;
     }
@@ -321,17 +307,17 @@ impl Node {
         self.0.stopping.cancel();
     }
 
-    /// Whether a shutdown has begun.
+    /// Returns whether a shutdown has begun.
     pub fn is_leaving(&self) -> bool {
         self.0.leaving.is_cancelled() || self.0.stopping.is_cancelled()
     }
 
-    /// Whether load balancers should send calls here: it is neither drained nor shutting down.
+    /// Returns whether load balancers should send calls here: the node is neither drained nor shutting down.
     pub fn wants_calls(&self) -> bool {
         !self.is_leaving() && !self.0.drained.contains(self.0.raft.id())
     }
 
-    /// Off which nodes an operator took leadership.
+    /// Returns the set of drained nodes.
     pub fn drained(&self) -> &Drained {
         &self.0.drained
     }
@@ -351,33 +337,33 @@ impl Node {
         self.0.clocks.verdict(self.0.raft.id(), &self.0.raft.members(), self.0.clock.mono())
     }
 
-    /// Whether every partition is up here and has a leader.
+    /// Returns whether every partition is open on this node and has a leader.
     pub fn is_ready(&self) -> bool {
         self.partitions().iter().all(|partition| partition.group().store().is_some() && partition.has_leader())
     }
 
-    /// Waits until every partition is up here and has a leader.
+    /// Waits until every partition is open on this node and has a leader.
     pub async fn ready(&self) {
         for partition in self.partitions() {
             partition.led().await;
         }
     }
 
-    /// Partitions whose canary is overdue, and since when the newest one that came through was due.
+    /// Returns the partitions whose canary is overdue, each with the canary's age.
     pub fn overdue_canaries(&self) -> Vec<(u32, Duration)> {
         let overdue = |partition: &Partition| Some((partition.number(), partition.canary_overdue()?));
         self.partitions().iter().filter_map(overdue).collect()
     }
 
-    /// Members that have not answered lately, by number.
+    /// Returns the ids of the members that have been silent for longer than `SILENT_MAX`.
     pub fn unreachable(&self) -> Vec<u64> {
         let silences = self.0.raft.silences().into_iter();
         silences.filter(|(_, silence)| *silence > SILENT_MAX).map(|(node, _)| node).collect()
     }
 }
 
-/// Whether others reach this node by what it takes for its addresses. One that joined was named by an operator, maybe by addresses that it does
-/// not know of; and nobody is reached at 0.0.0.0.
+/// Returns whether other nodes can reach this node at the addresses that it knows. An operator may have added a joining
+/// node under other addresses, and 0.0.0.0 is not reachable.
 fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
     let told = config.advertise_client.is_some() && config.advertise_peers.is_some();
     let somewhere =
@@ -385,7 +371,7 @@ fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
     (told || !config.join) && somewhere(&member.endpoint) && somewhere(&member.peer_endpoint)
 }
 
-/// The shortest and the longest time between two looks at whether a checkpoint is due.
+/// The shortest and the longest interval between checks for a due checkpoint.
 const CHECKPOINTS_LOOKED_AT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 
 fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport) -> raft::Config {
@@ -402,7 +388,7 @@ fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport) 
             log_bytes: config.checkpoint_log_bytes,
             age: config.checkpoint_age,
             log_bytes_max: config.log_max_bytes,
-            // A short age is kept to, and not looked at too late.
+            // Check often enough to respect a short `checkpoint_age`.
             interval: (config.checkpoint_age / 4).clamp(CHECKPOINTS_LOOKED_AT.0, CHECKPOINTS_LOOKED_AT.1),
             ..Default::default()
         },

@@ -1,4 +1,4 @@
-//! ClusterService: how the cluster is, and steering it.
+//! The handlers of `ClusterService` for status, late triggers, membership and clocks.
 
 use std::time::Duration;
 
@@ -25,14 +25,12 @@ use tonic::{Request, Response, Status};
 
 use super::AdminHandler;
 
-/// How long a change of members may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Late triggers in an answer that does not say how many.
+/// The number of late triggers in a response if the request sets no limit.
 const LATE_DEFAULT: u32 = 100;
-/// Most late triggers in an answer.
 const LATE_MAX: u32 = 10_000;
-/// How long another node may take to say what was late.
+/// How long to wait for another node's list of late triggers.
 const LATE_WITHIN: Duration = Duration::from_secs(2);
 
 /// The fields of a partition's status that need a running replica on this node.
@@ -241,7 +239,7 @@ impl AdminHandler {
         found.ok_or(Error::UnknownNode { node })
     }
 
-    /// Goes on when the caller hangs up: half a change helps nobody.
+    /// Runs a membership change. It continues if the caller disconnects, so that it is not left half done.
     pub(super) async fn members_changed<F>(&self, change: impl FnOnce(Node) -> F) -> Result<(), Error>
     where
         F: Future<Output = Result<(), raft::ChangeError>> + Send + 'static,
@@ -255,7 +253,7 @@ impl AdminHandler {
     }
 }
 
-/// Of the node that is named, or of all of them.
+/// Lists the late triggers of the given node, or of all nodes.
 impl Anywhere<v1::ListLateRequest> for AdminHandler {
     async fn anywhere(&self, _: &str, message: v1::ListLateRequest, call: Call) -> Result<v1::ListLateResponse, Error> {
         let mut v = Violations::new();
@@ -329,7 +327,7 @@ fn partition_status(
             }
             Ok(sum)
         });
-        // A partition that is not open has no counts to show, and a status shows what it can.
+        // A partition that is not open has no counts, but the rest of its status is still returned.
         counts = found.ok();
         watermark = partition.feed().watermark();
     }

@@ -1,4 +1,5 @@
-//! `grpc.health.v1.Health`. The service of tonic-health is not used: it ends the watch of an unknown name, and no watch at a shutdown.
+//! The service `grpc.health.v1.Health`. The implementation in tonic-health is not used: it ends the watch of an unknown
+//! service name, and does not end watches at shutdown.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::AdminHandler;
 
-/// How often a watch looks.
+/// How often a watch checks the status.
 const EVERY: Duration = Duration::from_millis(250);
 
 #[tonic::async_trait]
@@ -73,7 +74,8 @@ fn status(node: &Node, service: &str) -> ServingStatus {
     }
 }
 
-/// Canaries have names of their own: one that is overdue is a reason to wake somebody, not to restart a process or to send clients elsewhere.
+/// Returns the health of the canaries, or `None` if `name` is not one of their service names. They have separate names
+/// because an overdue canary should alert an operator, not restart the process or redirect clients.
 fn canaries_come_through(node: &Node, name: &str) -> Option<bool> {
     node.config().canary_interval?;
     match name.strip_prefix(canary::TOPIC)? {

@@ -29,11 +29,11 @@ impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
         let survey = report::survey(&self.node, call, report::QUICK).await;
         let status = partition.group().status();
         let target = target(&status, self.node.raft().id(), message.to, &survey)?;
-        // A leader that has offered its place to a dead node takes no writes until the next election.
+        // A leader that starts a transfer to a dead node accepts no writes until the next election.
         if matches!(survey.get(&target), Some(Err(Missing::Unreachable))) {
             self.check_reachable(partition.number(), target, "lead").await?;
         }
-        // Also when this node is the target: that confirms that it still leads.
+        // Transfer even if this node is the target: that confirms that it still leads.
         partition.group().transfer(target).await.map_err(|error| change_error(partition.number(), error))?;
         let leadership = partition.group().leadership().borrow().clone();
         let pinned = self.all_keep_pins(partition, &survey);
@@ -148,7 +148,7 @@ impl AdminHandler {
     }
 }
 
-/// Returns the node that shall lead: `to`, or for 0 the most caught-up other voter, a healthy one if possible.
+/// Returns the new leader: `to`, or for 0 the most caught-up other voter, a healthy one if possible.
 fn target(status: &raft::GroupStatus, me: u64, to: u64, survey: &Survey) -> Result<u64, Error> {
     let unfit = |node: u64| Some(survey.get(&node)?.as_ref().ok()?.unfit.as_str());
     let is_fit = |node: u64| unfit(node) == Some("");

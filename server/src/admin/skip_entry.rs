@@ -1,4 +1,4 @@
-//! SkipEntry: the way past an entry that halts every replica. The members' agreement is in the crate `raft`.
+//! The call `SkipEntry`, which skips an entry that halts every replica. The crate `raft` makes the members agree on it.
 
 use hex::FromHex;
 use node::call::Call;

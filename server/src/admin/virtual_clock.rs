@@ -23,16 +23,17 @@ use scheduler::time::{Delay, Timestamp};
 
 use super::AdminHandler;
 
-/// How far a virtual clock may be moved at once: past everything that can be scheduled, which is ten years ahead.
+/// The largest step of a virtual clock. It exceeds the ten years that a trigger can be scheduled ahead.
 const ADVANCE_MS_MAX: u64 = 20 * 366 * 86_400_000;
-/// How long an executor may take to come back that lost its stream and not its life: an election, and the way to whoever won it.
+/// How long an executor that lost its stream may take to reconnect. This covers an election and finding the new leader.
 const RETURNS_WITHIN: Duration = Duration::from_secs(2);
-/// How often that has to be seen meanwhile: where the whole machine stood still, so did whoever wanted to come back.
+/// The minimum number of checks during that time. If the whole machine was paused, the executor could not reconnect
+/// either.
 const LOOKS_MIN: u32 = 100;
 
 impl AdminHandler {
-    /// Moves a virtual clock, stopping at each due time until what is due there has fired and nobody is at work; or one that runs
-    /// behind the machine's, at once.
+    /// Advances a virtual clock, and stops at each due time until the due triggers have fired and their work has
+    /// finished. A real clock that runs behind the machine's is moved in one step.
     pub(super) async fn advance(&self, message: v1::AdvanceClockRequest) -> Result<v1::AdvanceClockResponse, Error> {
         let clock = self.node.clock();
         let behind = clock.behind_machine();
@@ -58,7 +59,8 @@ impl AdminHandler {
         v.finish(())?;
         if let Some(behind) = behind {
             let by = match message.target {
-                // Not by way of a moment: the clock runs, and nodes that are moved by the same length stay together.
+                // Use the duration directly. The clock is running, and nodes that move by the same duration stay in
+                // step.
                 Some(Target::By(by)) => wire::delay_of(&mut Violations::new(), "by", &by, Range(0, ADVANCE_MS_MAX)),
                 _ => target.since(clock.wall()),
             };
@@ -85,7 +87,7 @@ impl AdminHandler {
         self.leading().iter().map(|partition| partition.feed().pending()).sum()
     }
 
-    /// The partitions where they are led, among the nodes that share the clock.
+    /// Returns the leader replicas among the nodes that share the clock.
     fn leading(&self) -> Vec<Partition> {
         let nodes = self.node.companions();
         let all = nodes.iter().flat_map(|node| node.partitions());
@@ -137,7 +139,7 @@ fn next_stop(states: Vec<(Standing, NextEntry)>, now: Timestamp, real: Duration,
     for (standing, next) in states {
         match next {
             NextEntry::At(at) => stops.push(at),
-            // It hides the partition's next due time.
+            // An overdue entry hides the partition's next due time.
             NextEntry::Owed => settled = false,
             NextEntry::Never => {}
         }
@@ -162,17 +164,18 @@ fn next_stop(states: Vec<(Standing, NextEntry)>, now: Timestamp, real: Duration,
     if settled && next.is_none_or(|next| next > now) { Stop::At(next) } else { Stop::Here }
 }
 
-/// How long those who have work and no session are waited for.
+/// Decides how long to wait for executors that hold work but have no session.
 #[derive(Debug, Default)]
 struct Absent {
-    /// How much was left by streams that are gone.
+    /// The number of deliveries held by streams that have closed.
     left: Unchanged,
     /// The number of polled deliveries and renewals.
     polls: Unchanged,
 }
 
 impl Absent {
-    /// The work that is waited for no longer, at this moment of the clock that is moved and this one of the machine's own.
+    /// Returns the work for which the clock no longer waits. `now` is the virtual time, and `real` is the real time
+    /// elapsed.
     fn given_up(&mut self, standing: &[Status], renewals: u64, now: Timestamp, real: Duration) -> Unattended {
         let left = sum(standing.iter().map(|status| status.left));
         let polled = sum(standing.iter().map(|status| status.polled));
@@ -180,22 +183,22 @@ impl Absent {
         self.polls.see(standing.iter().map(|status| status.polls).sum::<u64>() + renewals, now, real);
         let waited = real.saturating_sub(self.left.real) >= RETURNS_WITHIN && self.left.looks >= LOOKS_MIN;
         let gone = left.until.filter(|_| waited);
-        // It would be the end of the lease, had the clock not been standing.
+        // Stop waiting when the lease would have ended on a running clock.
         let waited = Delay::from_millis(real.saturating_sub(self.polls.real).as_millis() as u64);
         let idle = polled.until.filter(|until| self.polls.now.after(waited) >= *until);
-        // A lease that has run out is ended by the dispatcher, at once.
+        // The dispatcher ends an expired lease at once, so wait for that.
         let runs = |until: Option<Timestamp>| until.is_some_and(|until| until > now);
         sum([(left, gone), (polled, idle)].into_iter().filter(|(_, until)| runs(*until)).map(|(work, _)| work))
     }
 }
 
-/// A number that is as it was since some moment, by both clocks.
+/// A value, with the virtual and the real time of its last change.
 #[derive(Debug, Default)]
 struct Unchanged {
     seen: Option<u64>,
     now: Timestamp,
     real: Duration,
-    /// How often that was seen since.
+    /// The number of checks since that change.
     looks: u32,
 }
 
@@ -238,7 +241,8 @@ mod tests {
         }]
     }
 
-    /// Red when who is only looking for the new leader is given up, or who never comes back holds time up for longer than that.
+    /// Fails if the clock does not wait for an executor that is reconnecting, or waits longer for one that never
+    /// returns.
     #[test]
     fn who_lost_a_stream_has_two_seconds_to_come_back() {
         let mut absent = Absent::default();
@@ -254,7 +258,7 @@ mod tests {
         assert_eq!(given_up(4, 9_102, LOOKS_MIN), Some(4));
     }
 
-    /// Red when work that was polled for is given up before its lease would have run out.
+    /// Fails if the clock stops waiting for polled work before its lease would have expired.
     #[test]
     fn what_was_polled_for_has_the_time_of_its_lease() {
         let mut absent = Absent::default();

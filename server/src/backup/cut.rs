@@ -1,7 +1,7 @@
-//! Checkpoints of all partitions that agree with each other.
+//! Takes mutually consistent checkpoints of all partitions.
 //!
-//! Only steps connect partitions ([`commerce::steps`]). No step is applied from before the replicas catch up until after the last
-//! checkpoint. So a debit in the backup has its order, and a paid order has its debit.
+//! Only cross-partition steps ([`commerce::steps`]) connect partitions. No step is applied from before the replicas
+//! catch up until after the last checkpoint. So a debit in the backup has its order, and a paid order has its debit.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The leaders' part in a backup: they hold the steps that other partitions send them.
+//! The leaders' part in a backup: they hold back incoming cross-partition steps.
 
 use domain::recovery::Command;
 use node::call::Call;

@@ -22,12 +22,12 @@ pub(crate) struct Manifest {
     checksum: String,
     pub cluster: String,
     pub feature_level: u32,
-    /// Every partition is complete up to this time; in RFC 3339, and in milliseconds.
+    /// Every partition is complete up to this time, in RFC 3339. `time_ms` is the same time in milliseconds.
     pub time: String,
     pub time_ms: u64,
     pub gift_key_fingerprint: Option<String>,
     pub partitions: Vec<Partition>,
-    /// As of `time`.
+    /// The account totals as of `time`.
     pub accounts: Accounts,
     pub files: Vec<File>,
 }
@@ -46,7 +46,7 @@ pub(crate) struct File {
     pub sha256: String,
 }
 
-/// Won by namespace and account.
+/// Totals in Korean won, by namespace and account.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Accounts(BTreeMap<String, BTreeMap<String, i64>>);
 
@@ -63,7 +63,7 @@ impl Manifest {
             manifest.feature_level = manifest.feature_level.max(meta.feature_level);
             manifest.partitions.push(Partition { index: checkpoint.index(), time_ms: meta.watermark_ms });
         }
-        // The millisecond of a watermark may not be over.
+        // Later entries may have the same timestamp as a watermark, so only the millisecond before it is complete.
         manifest.time_ms =
             manifest.partitions.iter().map(|partition| partition.time_ms).min().unwrap_or(0).saturating_sub(1);
         manifest.time = rfc3339(manifest.time_ms);
@@ -73,14 +73,14 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// The content of the file of a new manifest.
+    /// Returns the text of the file, with its checksum. The manifest must be new, with an empty checksum.
     pub fn text(&self) -> serde_json::Result<String> {
         let text = serde_json::to_string_pretty(self)? + "\n";
         // The checksum is the first field.
         Ok(text.replacen("\"\"", &format!("\"{}\"", hex::encode(Sha256::digest(&text))), 1))
     }
 
-    /// Reads the content of the file. The error says how it is damaged.
+    /// Parses the file and verifies its checksum. The error describes the damage.
     pub fn parse(bytes: &[u8]) -> Result<Manifest, String> {
         let manifest: Manifest = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         let text = String::from_utf8_lossy(bytes).replacen(&manifest.checksum, "", 1);
@@ -112,12 +112,12 @@ impl Accounts {
     }
 }
 
-/// Where the rows of a partition are, below the directory of a backup.
+/// Returns the directory of a partition's rows, relative to the backup.
 pub(crate) fn folder(partition: u32) -> PathBuf {
     Path::new(PARTITIONS).join(partition.to_string())
 }
 
-/// Identifies a gift key and reveals nothing of it.
+/// Returns a fingerprint that identifies a gift key without revealing it.
 pub(crate) fn fingerprint(vault: &Vault) -> String {
     vault.nonce(&["backup"])
 }

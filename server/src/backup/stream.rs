@@ -1,4 +1,4 @@
-//! The call Backup: the files of the checkpoints, then their manifest.
+//! The call `Backup`, which streams the files of the checkpoints and then their manifest.
 
 use std::path::Path;
 use std::time::Duration;
@@ -35,7 +35,7 @@ impl RecoveryService for AdminHandler {
             return Err(Error::NoQuorum { partition: partition.number(), reason }.into());
         }
         let (handler, (parts, stream)) = (self.clone(), mpsc::channel(2));
-        // A task of its own releases the held steps even if the caller leaves.
+        // A separate task releases the held steps even if the caller disconnects.
         tokio::spawn(async move {
             let result = tokio::select! {
                 result = send_all(&handler, &parts) => result,

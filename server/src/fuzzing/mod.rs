@@ -1,6 +1,6 @@
-//! What any bytes may be given to: requests, tokens of pages, local times, configuration.
+//! Fuzz targets for untrusted input: requests, page tokens, local times and configuration.
 //!
-//! Only in this crate's own tests and with the feature `fuzzing`, which the workspace's own build never has.
+//! They are compiled only for this crate's tests and with the feature `fuzzing`, which a normal build does not enable.
 
 #[cfg(test)]
 mod tests;
@@ -17,13 +17,13 @@ use node::time::zones::Zones;
 /// Every target of this crate.
 pub const TARGETS: &[Target] = &[REQUESTS, READS, LOCAL_TIME, CONFIG, UNITS];
 
-/// Requests that become commands or sessions: which of them says the first byte.
+/// Requests that become commands or sessions. The first byte selects the request type.
 pub const REQUESTS: Target = Target::new("server-requests", requests::writes).rounds(10_000).allocates(2 << 20);
 
-/// Requests that read: filters, tokens of pages, cursors, spans. Which of them says the first byte.
+/// Read requests, with filters, page tokens, cursors and time ranges. The first byte selects the request type.
 pub const READS: Target = Target::new("server-reads", requests::reads).rounds(10_000).allocates(2 << 20);
 
-/// A date and time, a zone and a number of a policy, on a line each.
+/// Three lines: a date and time, a time zone, and the number of a policy.
 pub const LOCAL_TIME: Target =
     Target::new("server-local-time", local_time).rounds(1_500).understood(3).allocates(8 << 20);
 
@@ -33,7 +33,7 @@ pub const CONFIG: Target = Target::new("server-config", config).rounds(4_000).al
 /// Durations and sizes.
 pub const UNITS: Target = Target::new("server-units", units);
 
-/// The zones that are built in: the same on every machine.
+/// The bundled time zones, which are the same on every machine.
 static ZONES: LazyLock<Zones> = LazyLock::new(Zones::bundled);
 
 fn local_time(input: &[u8]) -> bool {

@@ -1,4 +1,5 @@
-//! Requests: what is accepted here the core accepts too, and what is refused can be told.
+//! Fuzzes requests. The state machine must accept what validation accepts, and every rejection must be a valid client
+//! error.
 
 use std::sync::LazyLock;
 
@@ -28,12 +29,12 @@ use scheduling::triggers::watch::{cursor_text, parse_cursor};
 
 use super::ZONES;
 
-/// Time of the entry that a command gets into.
+/// The timestamp of the entry that contains a command.
 const NOW: u64 = 1_800_000_000_000;
 
 const PARTITIONS: u32 = 4;
 
-/// A message that is the same, read again after it was written.
+/// Decodes a message, and checks that it survives a round trip.
 fn message<M: Message + Default + PartialEq + std::fmt::Debug>(bytes: &[u8]) -> Option<M> {
     let message = M::decode(bytes).ok()?;
     let again = M::decode(&message.encode_to_vec()[..]).expect("what was written is read");
@@ -41,7 +42,7 @@ fn message<M: Message + Default + PartialEq + std::fmt::Debug>(bytes: &[u8]) -> 
     Some(message)
 }
 
-/// Whether a request was accepted; when not, whoever sent it can be told why.
+/// Returns the accepted value. For a rejection, checks that the client would get a usable error.
 fn told<T>(result: Result<T, Error>) -> Option<T> {
     match result {
         Ok(accepted) => Some(accepted),
@@ -60,7 +61,7 @@ fn told<T>(result: Result<T, Error>) -> Option<T> {
     }
 }
 
-/// What was accepted here is applied, or refused for what the rows say; never for what it says itself.
+/// Applies a validated command, and checks that the state machine does not reject it as invalid.
 fn applied(kind: Kind) -> bool {
     let store = MemoryStore::default();
     let mut machine = Machine::new(NoDomain);
@@ -180,7 +181,7 @@ pub(super) fn reads(input: &[u8]) -> bool {
     }
 }
 
-/// A token that was taken, written and read again, is the same.
+/// Parses a page token, and checks that it survives a round trip.
 fn page<C: Copy + PartialEq + std::fmt::Debug>(
     v: &mut Violations,
     text: &str,

@@ -1,4 +1,4 @@
-//! Short sweeps, the same every time.
+//! Short, deterministic runs of the fuzz targets.
 
 use fuzz::allocations::Counted;
 use prost::Message;
@@ -58,7 +58,7 @@ fn retry() -> v1::RetryPolicy {
     }
 }
 
-/// Red when the edge accepts what the core calls invalid, or an error cannot be told.
+/// Fails if validation accepts a command that the state machine finds invalid, or if an error is unusable for a client.
 #[test]
 fn any_request_that_writes_is_taken_or_refused() {
     let at = || when(v1::when::When::At(prost_types::Timestamp { seconds: 1_900_000_000, nanos: 1 }));
@@ -117,7 +117,7 @@ fn any_request_that_writes_is_taken_or_refused() {
     fuzz::sweep(&REQUESTS, &valid);
 }
 
-/// Red when a token of a page is believed that none was handed out for, or a page goes nowhere.
+/// Fails if an invalid page token is accepted, or if paging makes no progress.
 #[test]
 fn any_request_that_reads_is_answered_or_refused() {
     let filter = Some(v1::TriggerFilter {
@@ -141,7 +141,7 @@ fn any_request_that_reads_is_answered_or_refused() {
     fuzz::sweep(&READS, &valid);
 }
 
-/// Red when text is sliced inside a character, or a moment means another one when it is asked for again.
+/// Fails if text is sliced inside a character, or if a resolved time resolves differently the second time.
 #[test]
 fn any_local_time_is_resolved_or_refused() {
     let valid = [

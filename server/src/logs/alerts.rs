@@ -1,4 +1,4 @@
-//! Errors in the log, and panics, as alerts.
+//! Raises alerts for logged errors and panics.
 
 use std::fmt::{Debug, Write};
 
@@ -10,7 +10,7 @@ use tracing_subscriber::layer::{Context, Layer};
 /// Crates whose errors are unexpected. openraft logs an error for every call to a node that is down.
 const OURS: [&str; 3] = ["server", "raft", "bosingakd"];
 
-/// Raises an alert for each error that the server logs. The place in the code is its kind.
+/// Raises an alert for each error that the server logs. The source location is the alert's kind.
 pub struct LoggedErrors;
 
 impl<S: Subscriber> Layer<S> for LoggedErrors {

@@ -1,4 +1,4 @@
-//! Logs: text for people, one JSON object a line for machines.
+//! Sets up logging, as text or as one JSON object per line.
 
 pub mod alerts;
 mod released_targets;
@@ -14,12 +14,9 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use alerts::{LoggedErrors, report_panics};
 
-/// Sends logs to standard error from now on, as the configuration says. As JSON every line begins with `cluster` and
-/// `node`, so that lines of several nodes can be told apart wherever they are collected.
+/// Starts logging to standard error. Fails if `log.filter` is invalid.
 ///
-/// # Errors
-///
-/// `log.filter` is none.
+/// Every JSON line begins with `cluster` and `node`, so that collected logs show which node wrote a line.
 pub fn start(config: &Config) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(released_targets::extend(&config.log_filter))
         .map_err(|error| anyhow::anyhow!("log.filter = {:?}: {error}", config.log_filter))?;
@@ -37,12 +34,12 @@ pub fn start(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Members of a JSON object that say where a line is from, a comma behind them.
+/// Returns the JSON members `cluster` and `node`, with a trailing comma.
 fn origin(cluster: &str, node: u64) -> Arc<str> {
     format!("\"cluster\":{},\"node\":{node},", serde_json::Value::from(cluster)).into()
 }
 
-/// Puts members in front of those of every line.
+/// Inserts `origin` at the start of every JSON line.
 struct Lines {
     origin: Arc<str>,
 }
@@ -61,7 +58,7 @@ struct Line<W> {
 }
 
 impl<W: Write> Write for Line<W> {
-    /// Takes whole lines, which is how they are handed over.
+    /// Writes one whole line. The subscriber never passes partial lines.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         match line.strip_prefix(b"{") {
             Some(members) => self.out.write_all(&[b"{", self.origin.as_bytes(), members].concat())?,

@@ -1,4 +1,4 @@
-//! Keeps a `log.filter` working that names a module of release 0.2.0, in which the server was one crate.
+//! Supports `log.filter` values that name modules of release 0.2.0, in which the server was one crate.
 
 /// The log targets of that release, and those of the same code today.
 const MOVED: &[(&str, &str)] = &[

@@ -1,4 +1,4 @@
-//! What a restore changes so that nothing is sent, sold or refunded twice. All of it is done with ordinary commands.
+//! The changes that a restore makes so that nothing is sent, sold or refunded twice. They are all ordinary commands.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -42,7 +42,7 @@ pub(super) fn pause(replicas: &mut [Replica], old_cluster: &str, now: Timestamp)
     Ok(())
 }
 
-/// Gives partition 0 the newest settings of each topic. The running cluster brings them to the other partitions.
+/// Gives partition 0 the newest settings of each topic. The running cluster copies them to the other partitions.
 pub(super) fn align_topics(replicas: &mut [Replica]) -> Result<(), Error> {
     let partitions = replicas.len() as u32;
     let Some((first, others)) = replicas.split_first_mut() else { return Ok(()) };
@@ -63,7 +63,7 @@ pub(super) fn align_topics(replicas: &mut [Replica]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Closes every sale that is open or scheduled: what was sold after the backup looks free.
+/// Closes every open or scheduled sale, because stock that was sold after the backup looks available.
 pub(super) fn close_sales(replica: &mut Replica) -> Result<Vec<ClosedSale>, Error> {
     let mut sales = Vec::new();
     recovery::each(&replica.rows(), domain::keys::SALE, |namespace, sale: Sale| {
@@ -94,7 +94,7 @@ pub(super) fn mark_gifts(replica: &mut Replica, now: Timestamp) -> Result<usize,
     Ok(gifts.len())
 }
 
-/// A backup does not contain the record of its own completion.
+/// Records the backup's time, because a backup does not contain the record of its own completion.
 pub(super) fn record_backup(first: &mut Replica, backup_at: u64) -> Result<(), Error> {
     first.run(wrapped::<Recovery>(DEFAULT_NAMESPACE, &recovery::Command { backup_at, ..Default::default() }))
 }

@@ -1,4 +1,4 @@
-//! Whether the new node has the gift key of the old cluster.
+//! Checks that the new node has the gift key of the old cluster.
 
 use std::ops::ControlFlow;
 
@@ -12,7 +12,7 @@ use super::Error;
 use super::replica::Replica;
 use crate::backup::manifest::{Manifest, fingerprint};
 
-/// A backup names its key.
+/// Compares the configured key with the fingerprint in a backup's manifest.
 pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<(), Error> {
     let Some(wanted) = &manifest.gift_key_fingerprint else { return Ok(()) };
     match fingerprint(&vault(config)?) {
@@ -23,7 +23,8 @@ pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<
     }
 }
 
-/// A data directory does not name its key. If it has links or voucher codes, the key must open one of them.
+/// Checks the key against data directories, which store no fingerprint. If they contain links or voucher codes, the key
+/// must decrypt one of them.
 pub(super) fn check_secrets(config: &Config, replicas: &[Replica]) -> Result<(), Error> {
     let vault = vault(config);
     let (mut tried, mut fits) = (false, false);

@@ -1,4 +1,5 @@
-//! `bosingakd restore`: makes the data directory of a new one-node cluster from a backup, or from the nodes that survive a lost majority.
+//! `bosingakd restore`: creates the data directory of a new one-node cluster from a backup, or from the nodes that
+//! survived the loss of a majority.
 
 mod changes;
 mod gift_key;
@@ -21,7 +22,7 @@ use sources::Sources;
 /// No partition commits so many entries in a second, so the new log begins beyond every index of the lost one.
 const ENTRIES_PER_SECOND_MAX: u64 = 100_000;
 
-/// Why nothing was restored.
+/// The reason why a restore failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A source is damaged, or a disk failed.
@@ -38,7 +39,6 @@ pub enum Error {
 }
 
 impl Error {
-    /// The exit code of the process.
     pub fn exit_code(&self) -> u8 {
         match self {
             Error::Failed(_) => 1,
@@ -63,12 +63,11 @@ impl From<scheduler::store::StoreError> for Error {
     }
 }
 
-/// Restores one backup, or data directories of stopped nodes. `config` is that of the new node: its data directory, its number and
-/// addresses, the new name of the cluster and the gift key. The sources do not change.
+/// Restores one backup, or the data directories of stopped nodes. The sources do not change, and after an error the
+/// target is unchanged too.
 ///
-/// # Errors
-///
-/// See [`Error`]. The target is then as it was.
+/// `config` belongs to the new node. It gives the data directory, the node's id and addresses, the new cluster name and
+/// the gift key.
 pub fn restore(from: &[PathBuf], config: &Config, gift_key_lost: bool, now: Timestamp) -> Result<Report, Error> {
     Target::check(&config.data).map_err(|error| match raft::Config::is_used(&config.data) {
         true => Error::Refused(format!("{error}. If this restore has finished before, start the node instead")),
@@ -115,13 +114,13 @@ pub fn restore(from: &[PathBuf], config: &Config, gift_key_lost: bool, now: Time
     if let (Some(manifest), Some(first)) = (&sources.manifest, replicas.first_mut()) {
         changes::record_backup(first, manifest.time_ms)?;
     }
-    // Running clients believe the leader with the highest term they have heard of.
+    // Running clients trust the leader with the highest term that they have seen.
     let term = sources.partitions.iter().map(|(source, _)| source.last().0 + 1).fold(epoch, u64::max);
     target.finish(term, replicas.into_iter().map(Replica::finish).collect())?;
     Ok(report)
 }
 
-/// A node that starts at other addresses corrects them itself.
+/// Returns the Raft configuration of the new node. If the node later starts at other addresses, it updates them itself.
 fn new_node(config: &Config) -> raft::Config {
     let member = raft::Member {
         node: config.node,

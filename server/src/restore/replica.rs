@@ -20,12 +20,12 @@ pub(super) struct Replica {
     pub partition: u32,
     store: Store,
     machine: Machine<Domains>,
-    /// Of the last entry.
+    /// The index of the last entry.
     index: u64,
 }
 
 impl Replica {
-    /// Brings the copy of a source's rows to the end of its log.
+    /// Opens the copy of a source's rows, and applies the rest of the source's log.
     pub fn open(partition: u32, store: Store, source: &Source) -> Result<Replica, Error> {
         let machine = Machine::open(Domains, &Rows(&store))?;
         let mut replica = Replica { partition, store, machine, index: source.last().1 };
@@ -58,7 +58,7 @@ impl Replica {
         Ok(self.machine.restored(&Rows(&self.store))?)
     }
 
-    /// Applies a command in an entry of its own. Time stays at the watermark, so nothing fires.
+    /// Applies a command in its own entry. Time stays at the watermark, so nothing fires.
     pub fn run(&mut self, kind: Kind) -> Result<(), Error> {
         let commands = vec![Command { kind: Some(kind) }];
         let entry = Entry { time: self.watermark().as_millis(), commands, level: LEVEL_CORRECTED };
@@ -69,7 +69,7 @@ impl Replica {
         }
     }
 
-    /// The rows, and the index of their last entry.
+    /// Returns the rows, and the index of their last entry.
     pub fn finish(self) -> (Store, u64) {
         (self.store, self.index)
     }

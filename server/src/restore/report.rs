@@ -1,4 +1,4 @@
-//! What a restore tells the operator, as text or JSON.
+//! The report of a restore, as text or JSON.
 
 use std::fmt;
 
@@ -9,7 +9,6 @@ use super::replica::Replica;
 use super::sources::Sources;
 use crate::backup::manifest::rfc3339;
 
-/// What was restored.
 #[derive(Debug, Serialize)]
 pub struct Report {
     data: String,
@@ -29,7 +28,7 @@ struct Partition {
     from: String,
 }
 
-/// With the times that it had.
+/// A sale that the restore closed, with its original times.
 #[derive(Debug, Serialize)]
 pub(super) struct ClosedSale {
     pub namespace: String,

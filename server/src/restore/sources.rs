@@ -8,11 +8,11 @@ use super::Error;
 use crate::backup::manifest::{self, Manifest};
 
 pub(super) struct Sources {
-    /// The old name.
+    /// The name of the old cluster.
     pub cluster: String,
-    /// Of a backup.
+    /// Present if the source is a backup.
     pub manifest: Option<Manifest>,
-    /// By partition, each with the directory that it comes from.
+    /// The source of each partition, with its directory.
     pub partitions: Vec<(Source, PathBuf)>,
     _locked: Vec<Survivor>,
 }

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use super::{Error, Report};
 use crate::backup::manifest::{self, Accounts, Manifest, NAME};
 
-/// Whether a backup was at least begun in this directory.
+/// Returns whether this directory contains a backup, complete or not.
 pub(super) fn is_in(dir: &Path) -> bool {
     !dir.join("NODE").exists() && (dir.join(NAME).exists() || dir.join(raft::backup::PARTITIONS).exists())
 }

@@ -1,6 +1,7 @@
-//! `bosingakd verify`: what is wrong with a backup, or a data directory that no node has open, for a human or for a machine.
+//! `bosingakd verify`: checks a backup or the data directory of a stopped node, and reports as text or JSON.
 //!
-//! Files, the log and checksums are `raft`'s to look through, what rows mean is the core's; here the two are put together and told.
+//! The crate `raft` checks the files, the log and the checksums. The crate `scheduler` checks the consistency of the
+//! rows. This module combines their results.
 
 mod backup;
 
@@ -16,37 +17,37 @@ use serde_json::{Value, json};
 
 use crate::backup::manifest::Manifest;
 
-/// Problems with rows of one partition that are kept to be shown. One damaged record can make as many as there are triggers.
+/// The most row problems that are reported for each partition. One damaged record can cause a problem for every
+/// trigger.
 const SHOWN_MAX: usize = 1_000;
 
-/// What to do about rows that disagree.
+/// The advice for inconsistent rows.
 const ROWS_REMEDY: &str = "keep the directory. If verify finds nothing on the other nodes, replace this one under a new number; \
     if it says the same everywhere, it is a bug of the program: report it";
 
-/// Why a data directory cannot be looked at.
+/// The reason why a directory cannot be checked.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is no directory that can be read, or a node has it open.
+    /// It is not a readable data directory, or a node is using it.
     #[error(transparent)]
     Directory(#[from] raft::verify::Error),
-    /// A backup was begun in it and not finished.
+    /// It contains an unfinished backup.
     #[error("{} is not a backup: it has no BACKUP.json, so `bosingak cluster backup` did not finish", .0.display())]
     Unfinished(PathBuf),
-    /// What its rows mean is not known to this build.
+    /// A newer build wrote its rows.
     #[error("{} holds rows of feature level {level}, this build knows {FEATURE_LEVEL}: use the newer build", dir.display())]
     Newer {
-        /// The directory.
         dir: PathBuf,
-        /// Of its rows.
+        /// The feature level of the rows.
         level: u32,
     },
 }
 
-/// What was found in a data directory.
+/// The result of checking a data directory or a backup.
 #[derive(Debug, Default)]
 pub struct Report {
     is_backup: bool,
-    /// Of a backup, unless the manifest itself is damaged.
+    /// Present for a backup, unless the manifest itself is damaged.
     pub(crate) manifest: Option<Manifest>,
     dir: PathBuf,
     files: raft::verify::Summary,
@@ -54,30 +55,29 @@ pub struct Report {
     partitions: Vec<Checked>,
 }
 
-/// The rows of one partition.
+/// The result of checking one partition's rows.
 #[derive(Debug)]
 struct Checked {
     number: u32,
     path: PathBuf,
     summary: Summary,
-    /// The first of them.
+    /// The first `SHOWN_MAX` problems.
     problems: Vec<Problem>,
     /// Why the rows could not be read to their end.
     failed: Option<String>,
 }
 
-/// Looks through `dir`; nothing in it is changed. Takes as long as reading everything once, and a random read for each trigger.
+/// Checks `dir` without changing it. This reads everything once, plus one random read for each trigger.
 ///
-/// # Errors
-///
-/// A node has it open, it is none of a node's, it cannot be read at all, or a newer build wrote it.
+/// Fails if a node is using the directory, if it is not a data directory or a backup, if it is unreadable, or if a
+/// newer build wrote it.
 pub fn verify(dir: &Path) -> Result<Report, Error> {
     if backup::is_in(dir) {
         return backup::verify(dir);
     }
     let (mut findings, mut partitions, mut newer) = (Vec::new(), Vec::new(), None);
     let files = raft::verify::directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
-        // A record that cannot be read is told with the other rows.
+        // If this record is unreadable, the check of the rows reports it.
         let level = scheduler::read::status(&Rows(partition.store)).map_or(0, |meta| meta.feature_level);
         if level > FEATURE_LEVEL {
             newer = Some(Error::Newer { dir: dir.to_owned(), level });
@@ -99,7 +99,7 @@ fn rows(partition: &Partition<'_>) -> Checked {
         }
     };
     let result = scheduler::verify::rows(&Rows(partition.store), &mut keep).and_then(|mut summary| {
-        // Series are judged by their triggers, so those have to be right.
+        // Series are checked against their triggers, so those must be consistent first.
         if summary.problems == 0 {
             domain::series::verify(&Rows(partition.store), &mut |problem| {
                 summary.problems += 1;
@@ -125,12 +125,12 @@ fn rows(partition: &Partition<'_>) -> Checked {
 }
 
 impl Report {
-    /// Whether nothing is damaged and all rows agree.
+    /// Returns whether nothing is damaged and all rows are consistent.
     pub fn is_fine(&self) -> bool {
         self.findings.iter().all(|finding| finding.damage.is_none()) && self.partitions.iter().all(Checked::is_fine)
     }
 
-    /// For a human: a line for what is fine, a few for each thing that is not.
+    /// Formats the report as text: one line for each healthy part, and a few lines for each problem.
     pub fn text(&self) -> String {
         let mut text = String::new();
         // Writing to a String cannot fail.
@@ -203,7 +203,7 @@ impl Report {
         writeln!(out, "\n{verdict}")
     }
 
-    /// For a machine: one object.
+    /// Returns the report as one JSON object.
     pub fn json(&self) -> Value {
         let findings = self.findings.iter().map(|finding| {
             json!({
@@ -230,7 +230,7 @@ impl Report {
         })
     }
 
-    /// Writes it to standard output, as one line of JSON or for a human.
+    /// Prints the report to standard output, as one line of JSON or as text.
     pub fn print(&self, as_json: bool) -> std::io::Result<()> {
         let text = if as_json { format!("{}\n", self.json()) } else { self.text() };
         std::io::stdout().write_all(text.as_bytes())

@@ -8,7 +8,7 @@ use leader::time_rules::AGREE_WITHIN;
 
 /// A difference counts only if this many samples in a row show it. One sample can be off because of a slow response.
 const SAMPLES: usize = 3;
-/// How long the samples of a node count after the last one.
+/// How long the samples of a node stay valid after the latest one.
 const SAMPLE_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// The recent offsets of the other nodes' clocks from this node's. Clones share them.
@@ -18,7 +18,7 @@ pub struct Clocks(Arc<Mutex<BTreeMap<u64, Samples>>>);
 #[derive(Debug, Default)]
 struct Samples {
     ahead_ms: VecDeque<i64>,
-    /// The monotonic time of the last one.
+    /// The monotonic time of the latest sample.
     taken: Duration,
 }
 

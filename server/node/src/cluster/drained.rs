@@ -6,17 +6,15 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// The nodes off which an operator took leadership, as this one did or was told; clones share it.
+/// The nodes that an operator has drained, as far as this node knows. Clones share the set.
 #[derive(Clone, Debug, Default)]
 pub struct Drained(Arc<Mutex<BTreeSet<u64>>>);
 
 impl Drained {
-    /// Whether a node is one.
     pub fn contains(&self, node: u64) -> bool {
         self.lock().contains(&node)
     }
 
-    /// Remembers whether a node is one.
     pub fn set(&self, node: u64, drained: bool) {
         if drained {
             self.lock().insert(node);
@@ -30,7 +28,7 @@ impl Drained {
     }
 }
 
-/// The mark in the data directory. It is empty, so that it needs no block of a full disk.
+/// The marker file in the data directory. It is empty, so that it can be created on a full disk.
 const FILE: &str = "DRAINED";
 
 /// Returns whether the node of this data directory is drained.
@@ -38,7 +36,7 @@ pub fn is_marked(dir: &Path) -> bool {
     dir.join(FILE).exists()
 }
 
-/// Sets or removes the mark durably. Blocks.
+/// Creates or removes the marker file durably. Blocks.
 pub fn mark(dir: &Path, drained: bool) -> io::Result<()> {
     if drained {
         File::create(dir.join(FILE))?.sync_all()?;

@@ -1,5 +1,5 @@
-//! Which feature level the builds of the cluster's nodes know, so that a leader writes at a higher one only when all do
-//! (`scheduler::upgrade`).
+//! Tracks the feature level that each node's build supports. A leader writes at a higher level only when all members
+//! support it (see `scheduler::upgrade`).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,22 +13,20 @@ use super::protocol;
 use crate::partition::Partition;
 use crate::replica::machine::Adapter;
 
-/// How often the other nodes are asked.
 const ASK_EVERY: Duration = Duration::from_secs(2);
-/// How long an answer may take.
 const ANSWER_WITHIN: Duration = Duration::from_millis(400);
 
-/// What the other nodes said; cheap to clone.
+/// The feature levels that the other nodes have reported. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Levels(Arc<Mutex<BTreeMap<u64, u32>>>);
 
 impl Levels {
-    /// What the build of a node knows, if it has said so. Of this node: see [`FEATURE_LEVEL`].
+    /// Returns the level that another node has reported. This node's level is [`FEATURE_LEVEL`].
     pub fn of(&self, node: u64) -> Option<u32> {
         self.lock().get(&node).copied()
     }
 
-    /// Whether another node is known to run the first release.
+    /// Returns whether another node is known to run the first release.
     pub fn has_first_release(&self) -> bool {
         self.has_build_below(LEVEL_FIRST + 1)
     }
@@ -38,7 +36,7 @@ impl Levels {
         self.lock().values().any(|known| *known < level)
     }
 
-    /// The level at which this node's entries may be written in a partition of these other members.
+    /// Returns the highest level that this node and all of `others` support.
     fn common(&self, others: impl Iterator<Item = u64>) -> u32 {
         let told = self.lock();
         level_to_write(LEVEL_FIRST, FEATURE_LEVEL, others.map(|node| told.get(&node).copied()))
@@ -49,14 +47,14 @@ impl Levels {
     }
 }
 
-/// Asks the other nodes for as long as this one runs, and tells the partitions what all their members know.
+/// Polls the other nodes until dropped, and sets the common level of each partition that this node leads.
 pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Partition>) {
     let me = node.id();
     loop {
         let mut leaderships: Vec<_> = partitions.iter().map(|partition| partition.group().leadership()).collect();
         leaderships.iter_mut().for_each(|leadership| leadership.mark_unchanged());
         let members: Vec<u64> = node.members().into_iter().map(|member| member.node).filter(|it| *it != me).collect();
-        // Whoever is a member no more may come back with another build.
+        // A removed member may return with a different build.
         levels.lock().retain(|known, _| members.contains(known));
         let asked = members.into_iter().map(|member| {
             let (node, levels) = (&node, &levels);
@@ -64,9 +62,9 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
                 let answer = node.call(member, Bytes::from_static(&[protocol::ASK_LEVEL]), ANSWER_WITHIN).await;
                 let level = match answer {
                     Ok(answer) => answer.as_ref().try_into().ok().map(u32::from_be_bytes),
-                    // A build from before there were levels to ask for.
+                    // The first release does not know this request.
                     Err(raft::CallError::Refused(_)) => Some(LEVEL_FIRST),
-                    // It may be down to be exchanged; what it said last stays until it says something else.
+                    // The node may be down for an upgrade. Its last reported level stays valid.
                     Err(_) => None,
                 };
                 if let Some(level) = level {
@@ -78,13 +76,13 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
         for partition in &partitions {
             let status = partition.group().status();
             let members: Vec<u64> = status.replicas.iter().map(|replica| replica.node).collect();
-            // Who the members are is known to a leader; a replica that is opening, or another's, may not know of any.
+            // Only a leader is sure to know the members. A follower, or a replica that is opening, may list none.
             if status.leadership.we_lead && members.contains(&me) {
                 let others = members.into_iter().filter(|other| *other != me);
                 partition.set_common_level(status.leadership.term, levels.common(others));
             }
         }
-        // A new leader asks at once, so that a new cluster does not begin like one that is being upgraded.
+        // A new leader polls at once, so that a new cluster does not start at the lowest level.
         let changes = leaderships.iter_mut().map(|leadership| Box::pin(leadership.changed()));
         tokio::select! {
         (Ok(()), ..) = futures::future::select_all(changes) => {}
@@ -97,7 +95,7 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
 mod tests {
     use super::*;
 
-    /// Red when a member that has not said anything is taken to know what this build knows.
+    /// Fails if a member that has reported no level is assumed to support this build's level.
     #[test]
     fn a_member_that_was_not_heard_may_be_older() {
         let levels = Levels::default();

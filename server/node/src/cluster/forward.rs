@@ -1,4 +1,4 @@
-//! Passing a call on to the node that leads the partition: once, and only once.
+//! Forwards calls to the node that leads a partition. A call is forwarded at most once.
 
 use std::collections::HashMap;
 use std::io;
@@ -20,13 +20,13 @@ use crate::replica::machine::Adapter;
 use crate::security::api_keys::{Credential, Keys};
 use crate::security::tls::Tls;
 
-/// Metadata that says a call was passed on already; its receiver answers itself.
+/// The metadata that marks a forwarded call. Its receiver does not forward it again.
 const MARKER: &str = "bosingak-forwarded";
 
-/// Metadata with the id of the key that made the call. It is believed only beside a secret of nodes.
+/// The metadata with the id of the API key that made the call. It is trusted only together with a node secret.
 pub const KEY_ID: &str = "bosingak-key-id";
 
-/// The largest answer taken from another node: more than any of them gives.
+/// The size limit of another node's response. It is above the largest response that a node sends.
 pub const ANSWER_BYTES_MAX: usize = 80 << 20;
 
 /// Connections to the client ports of other nodes, opened when needed.
@@ -37,20 +37,15 @@ pub struct Forwarder {
     keys: Keys,
 }
 
-/// A connection on which calls show that a node passes them on.
+/// A channel that adds this node's credential to each call.
 pub(crate) type Passage = InterceptedService<Channel, Credential>;
 
 impl Forwarder {
-    /// None is open yet.
     pub fn new(keys: Keys, tls: Arc<Tls>, raft: raft::Node<Adapter>) -> Forwarder {
         Forwarder { tls, raft, channels: Mutex::default(), keys }
     }
 
-    /// The connection to a node.
-    ///
-    /// # Errors
-    ///
-    /// The address is none.
+    /// Returns the channel to a node. Fails if the address is invalid.
     pub fn channel(&self, endpoint: &str) -> Result<Passage, Error> {
         Ok(InterceptedService::new(self.open(endpoint)?, Credential(self.keys.clone())))
     }
@@ -73,7 +68,8 @@ impl Forwarder {
     }
 }
 
-/// Connects to the member at an address, which has to prove that it is that node. While a node is replaced, two may have one address.
+/// Connects to the member at an address, which must prove its identity. While a node is being replaced, two members may
+/// have the same address.
 async fn connect(
     tls: Arc<Tls>,
     members: Vec<raft::Member>,
@@ -91,19 +87,18 @@ async fn connect(
     Err(failure)
 }
 
-/// Whether the call was passed on to this node.
 pub fn is_forwarded(metadata: &MetadataMap) -> bool {
     metadata.contains_key(MARKER)
 }
 
-/// A request that is passed on, with what is left of its time.
+/// Builds a forwarded request with the timeout `left`.
 pub fn forwarded<T>(message: T, left: Duration) -> Request<T> {
     let mut request = forwarded_stream(message);
     request.set_timeout(left);
     request
 }
 
-/// A stream that is passed on, for as long as both sides want.
+/// Builds a forwarded request without a timeout, for a stream.
 pub fn forwarded_stream<T>(messages: T) -> Request<T> {
     crate::metrics::forwarded();
     let mut request = Request::new(messages);
@@ -111,8 +106,8 @@ pub fn forwarded_stream<T>(messages: T) -> Request<T> {
     request
 }
 
-/// Another node's refusal, as an error of ours. A broken connection means that the node is gone or was never reached:
-/// the outcome is unknown, and the caller repeats with the same ids.
+/// Converts the failure of a forwarded call. After a connection error the outcome is unknown, because the request may
+/// or may not have arrived. The caller then retries with the same ids.
 pub fn failed(status: Status) -> Error {
     if crate::wire::status::reason_of(&status).is_some() {
         return Error::Passed(Box::new(status));
@@ -125,13 +120,13 @@ pub fn failed(status: Status) -> Error {
     }
 }
 
-/// How long a call may take: the caller's grpc-timeout, at most `cap`.
+/// Returns the timeout of a call: the caller's `grpc-timeout`, but at most `cap`.
 pub fn time_left(metadata: &MetadataMap, cap: Duration) -> Duration {
     let given = metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()).and_then(parse_timeout);
     given.map_or(cap, |given| given.min(cap))
 }
 
-/// `5S`, `100m`, `20u`: up to eight digits and a unit.
+/// Parses up to eight digits and a unit, as in `5S`, `100m` or `20u`.
 fn parse_timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if digits.is_empty() || digits.len() > 8 {
@@ -149,7 +144,7 @@ fn parse_timeout(text: &str) -> Option<Duration> {
     })
 }
 
-/// Has the leader answer.
+/// Sends an encoded request to the leader, and returns the encoded response.
 pub(crate) async fn pass_on(channel: Passage, path: &'static str, request: Request<Bytes>) -> Result<Bytes, Error> {
     let mut leader = tonic::client::Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
     let unavailable = |error: Box<dyn std::error::Error + Send + Sync>| Status::unavailable(error.to_string());
@@ -160,7 +155,7 @@ pub(crate) async fn pass_on(channel: Passage, path: &'static str, request: Reque
     answer.await.map(Response::into_inner).map_err(failed)
 }
 
-/// Messages as they are sent.
+/// A codec that leaves messages encoded.
 #[derive(Clone, Copy, Debug)]
 pub struct AsBytes;
 

@@ -1,41 +1,45 @@
-//! The requests that nodes send each other beside Raft. The first byte names the request.
+//! The requests that nodes send each other outside Raft. The first byte names the request. An unknown request returns
+//! an error, so that a newer node can recognize an older one.
 
 use bytes::Bytes;
 use prost::Message;
 use scheduler::command::{SetNamespace, SetTopic};
 
-/// What a node asks, in the first byte. Answered with the time in eight bytes, and for each partition led there that
-/// has canaries its number and how old its canary is, in milliseconds, four bytes each; then with [`DRAINED`] if that node is.
-/// A node that does not know of the last byte passes it over. The answer to a question that
-/// is not known is an error, so that a newer node can ask an older one.
+/// Requests the node's clock. The response has these parts:
+///
+/// - The time, in eight bytes.
+/// - For each partition that the node leads and that has canaries: its number and the canary's age in milliseconds, in
+///   four bytes each.
+/// - [`DRAINED`], if the node is drained. Older builds ignore this byte.
 pub(crate) const ASK_CLOCK: u8 = b'c';
-/// Ends the answer of a node that is drained.
+/// The last byte of a drained node's clock response.
 pub(crate) const DRAINED: u8 = b'd';
-/// Answered with the hashes of its key files and its warnings.
+/// Requests the node's warnings and the hashes of its key files.
 pub(crate) const ASK_REPORT: u8 = b'h';
-/// Answered with the feature level its build knows, in four bytes.
+/// Requests the feature level of the node's build, in four bytes.
 pub(crate) const ASK_LEVEL: u8 = b'l';
-/// Answered with the last index applied there, in eight bytes for each partition.
+/// Requests the node's last applied index of each partition, in eight bytes each.
 pub(crate) const ASK_APPLIED: u8 = b'a';
-/// Then the partition in four bytes and the command.
+/// Asks a leader to propose topic settings. Followed by the partition in four bytes, and the command.
 pub(crate) const ASK_SET_TOPIC: u8 = b't';
-/// The same for a namespace.
+/// Like [`ASK_SET_TOPIC`], for namespace settings.
 pub(crate) const ASK_SET_NAMESPACE: u8 = b'n';
-/// Then how many schedules the node admitted in namespaces with a rate. The answer is empty.
+/// Followed by the number of schedules that the sender admitted in each namespace with a rate quota. The response is
+/// empty.
 pub(crate) const TELL_SCHEDULED: u8 = b'q';
-/// Answered with a health report.
+/// Requests a health report.
 pub(crate) const ASK_HEALTH: u8 = b's';
-/// Followed by the sender's pins. The answer is empty.
+/// Followed by the sender's pins. The response is empty.
 pub(crate) const TELL_PINS: u8 = b'p';
-/// The start of the error for a question that the build does not know, in every release.
+/// The start of the error for an unknown request. It is the same in every release.
 pub(crate) const UNKNOWN_QUESTION: &str = "unknown question";
 
-/// Asks the leader of a partition to propose settings of a topic.
+/// Encodes a request that asks the leader of a partition to propose topic settings.
 pub fn set_topic(partition: u32, command: &SetTopic) -> Bytes {
     proposal(ASK_SET_TOPIC, partition, command)
 }
 
-/// Asks the leader of a partition to propose settings of a namespace.
+/// Encodes a request that asks the leader of a partition to propose namespace settings.
 pub fn set_namespace(partition: u32, command: &SetNamespace) -> Bytes {
     proposal(ASK_SET_NAMESPACE, partition, command)
 }

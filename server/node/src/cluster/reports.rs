@@ -7,27 +7,26 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 
-/// How long files may differ: they are copied to one node after the other.
+/// How long key files may differ without a warning. Operators copy them to one node after another.
 const DIFFERENCE_MAX: Duration = Duration::from_secs(60);
 
-/// What a node tells the others.
+/// The report that a node sends to the others.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Report {
-    /// A hash of the keys file; empty if it has none that can be read.
+    /// A hash of the API keys file. Empty if the node has no readable one.
     #[prost(bytes = "bytes", tag = "1")]
     pub keys: Bytes,
-    /// A hash of the gift key in use; empty without one.
+    /// A hash of the gift key in use. Empty without a key.
     #[prost(bytes = "bytes", tag = "2")]
     pub gift_key: Bytes,
-    /// Its own warnings.
     #[prost(string, repeated, tag = "3")]
     pub warnings: Vec<String>,
-    /// The version of its zone data.
+    /// The version of the node's time zone data.
     #[prost(string, tag = "50")]
     pub zone_data: String,
 }
 
-/// The last reports of this node and the others. Clones share them.
+/// The latest reports of this node and the others. Clones share them.
 #[derive(Clone, Default)]
 pub struct Reports(Arc<Mutex<Known>>);
 
@@ -35,7 +34,7 @@ pub struct Reports(Arc<Mutex<Known>>);
 pub struct Known {
     pub own: Option<Report>,
     pub others: BTreeMap<u64, Other>,
-    /// Reports so far that named other zone data than ours.
+    /// The number of reports so far whose zone data differed from this node's.
     pub zone_differences: u64,
 }
 
@@ -47,7 +46,7 @@ pub struct Other {
     pub zone_data: String,
 }
 
-/// Since when a hash differs from ours, on the monotonic clock.
+/// The monotonic time since which a hash has differed from this node's.
 #[derive(Default)]
 pub struct Difference(Option<Duration>);
 
@@ -62,7 +61,7 @@ impl Difference {
 }
 
 impl Reports {
-    /// The report of this node, for another.
+    /// Returns the encoded report of this node.
     pub fn answer(&self) -> Result<Bytes, String> {
         Ok(self.lock().own.as_ref().ok_or("this node is starting")?.encode_to_vec().into())
     }
@@ -72,7 +71,7 @@ impl Reports {
         known.zone_differences += u64::from(theirs.zone_data != ours.zone_data);
         let other = known.others.entry(node).or_default();
         other.keys.note(theirs.keys != ours.keys, now);
-        // A node without a gift key seals nothing.
+        // A node without a gift key encrypts nothing.
         let both_seal = !theirs.gift_key.is_empty() && !ours.gift_key.is_empty();
         other.gift_key.note(both_seal && theirs.gift_key != ours.gift_key, now);
         other.warnings = theirs.warnings;

@@ -2,8 +2,8 @@
 
 use scheduler::command::TopicSettings;
 
-/// One partition's share of the limits. The shares of all partitions add up to the whole, except that none is left
-/// without: a limit below the number of partitions counts as one each.
+/// Returns one partition's share of the limits. The shares add up to the total, except that each is at least 1: a limit
+/// below the number of partitions is exceeded.
 pub fn share_of(settings: &TopicSettings, partition: u32, partitions: u32) -> TopicSettings {
     let share = |total: u64| match total {
         0 => 0,
@@ -19,7 +19,7 @@ pub fn share_of(settings: &TopicSettings, partition: u32, partitions: u32) -> To
     }
 }
 
-/// Deliveries of a topic that all partitions allow together; 0: no bound.
+/// Returns the number of concurrent deliveries that all partitions together allow. 0 means no limit.
 pub fn concurrency_in_force(settings: &TopicSettings, partitions: u32) -> u32 {
     let shares = (0..partitions).map(|partition| share_of(settings, partition, partitions).concurrency_max);
     shares.fold(0, u32::saturating_add)

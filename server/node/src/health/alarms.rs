@@ -1,4 +1,5 @@
-//! What is wrong, in plain words. Status, metrics and health tell by the same functions whether a partition is led and a node answers.
+//! Builds the texts of alarms. Status, metrics and health checks use the same functions to decide whether a partition
+//! has a leader and whether a node is reachable.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use super::report::{Missing, Report, Survey, unreachable};
 use crate::cluster::{add_command, partition_list, replace_commands};
 use crate::node::{Node, SILENT_MAX};
 
-/// What is said of a canary that is overdue.
+/// Returns the alarm for an overdue canary.
 pub fn canary(partition: u32, age: Duration) -> String {
     format!("partition {partition} may not be firing: no canary came through for {} s", age.as_secs())
 }
@@ -97,7 +98,7 @@ fn cannot_vote(groups: &[raft::GroupStatus], member: &raft::Member, report: Opti
     })
 }
 
-/// Nobody leads, and whether anybody could.
+/// Returns the alarm for a partition without a leader. It mentions a lost majority.
 fn without_leader(status: &raft::GroupStatus, unreachable: &[u64]) -> Option<String> {
     if status.led || status.health != raft::Health::Running {
         return None;
@@ -111,7 +112,7 @@ fn without_leader(status: &raft::GroupStatus, unreachable: &[u64]) -> Option<Str
     })
 }
 
-/// What is wrong with the replica here.
+/// Returns the alarm for a replica on this node that is halted or being rebuilt.
 fn replica(status: &raft::GroupStatus) -> Option<String> {
     let partition = status.partition;
     match &status.health {
@@ -121,7 +122,7 @@ fn replica(status: &raft::GroupStatus) -> Option<String> {
     }
 }
 
-/// Partitions without a replica here.
+/// Returns the alarm for partitions that have no replica on this node.
 fn vacant(groups: &[raft::GroupStatus]) -> Option<String> {
     let vacant: Vec<String> = groups
         .iter()
@@ -137,7 +138,7 @@ fn vacant(groups: &[raft::GroupStatus]) -> Option<String> {
     }
 }
 
-/// Replicas that do not answer their leader here, though their nodes answer.
+/// Returns the alarms for replicas that do not respond to this leader although their nodes are reachable.
 fn silent(status: &raft::GroupStatus, unreachable: &[u64]) -> Vec<String> {
     let silent = status.replicas.iter().filter(|replica| !unreachable.contains(&replica.node));
     let silent = silent.filter_map(|replica| Some((replica.node, replica.silent.filter(|it| *it > SILENT_MAX)?)));
@@ -178,7 +179,7 @@ mod tests {
         }
     }
 
-    /// Turns red when a partition that nobody leads is passed over, or learners are counted among its voters.
+    /// Fails if a partition without a leader raises no alarm, or if learners count as voters.
     #[test]
     fn nobody_leads() {
         use raft::Health::{Halted, Running};
@@ -191,7 +192,7 @@ mod tests {
         assert_eq!(said(Halted("odd".into()), false, &[]), None, "said by the replica's own alarm");
     }
 
-    /// Turns red when a node that has no part in anything is well, or one that has part in some.
+    /// Fails if a node that lacks all or some of its replicas raises no alarm.
     #[test]
     fn a_node_without_replicas_says_so() {
         use raft::Health::{Running, Vacant};
@@ -226,7 +227,6 @@ mod tests {
         assert_eq!(reported(&groups, &[4], 2, &report), expected);
     }
 
-    /// Turns red when a replica that is silent on a node that answers is passed over.
     #[test]
     fn a_replica_may_be_silent_where_its_node_answers() {
         let said = silent(&group(7, raft::Health::Running, true), &[3]);

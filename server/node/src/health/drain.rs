@@ -7,7 +7,7 @@ use crate::cluster::partition_list;
 pub fn objection(node: u64, voters: &[(u32, Vec<u64>)], survey: &Survey) -> Option<String> {
     let can_vote = |voter: u64, partition: u32| match survey.get(&voter) {
         Some(Ok(report)) => report.replica(partition).is_some_and(|replica| replica.votes),
-        // It answers its peers, and an upgrade must be able to go on.
+        // The node responds to its peers, and an upgrade must be able to continue.
         Some(Err(Missing::OlderBuild)) => true,
         _ => false,
     };

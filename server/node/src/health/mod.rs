@@ -1,4 +1,4 @@
-//! The health of the cluster: `report` collects it from all nodes, and `alarms`, `warnings` and `drain` judge it.
+//! The health of the cluster: `report` collects it from all nodes, and `alarms`, `warnings` and `drain` evaluate it.
 
 pub mod alarms;
 pub mod drain;

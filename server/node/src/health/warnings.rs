@@ -1,4 +1,5 @@
-//! What works but should be changed. Nodes exchange their warnings and the hashes of their key files, so each can tell about all.
+//! Warnings about things that work but should be changed. Nodes exchange their warnings and the hashes of their key
+//! files, so that any node can report on all of them.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -17,7 +18,7 @@ use crate::node::Node;
 use crate::security::preflight::{is_client_port_exposed, is_exposed};
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
-/// The warnings of all nodes. One that several nodes have is listed once.
+/// Returns the warnings of all nodes. A warning that several nodes have is listed once.
 pub fn of(node: &Node, of_series: Vec<String>) -> Vec<String> {
     let mut by_node = BTreeMap::from([(node.raft().id(), local(node))]);
     by_node.extend(node.reports().lock().others.iter().map(|(id, other)| (*id, other.warnings.clone())));
@@ -48,7 +49,7 @@ pub fn of_survey(survey: &Survey) -> Vec<String> {
     survey.keys().copied().filter_map(warning).collect()
 }
 
-/// The nodes that have each version of the zone data, as far as this one knows.
+/// Returns the nodes that have each version of the time zone data, as far as this node knows.
 pub fn zone_versions(node: &Node) -> BTreeMap<String, Vec<u64>> {
     let mut by_version = BTreeMap::from([(node.zones().version().to_owned(), vec![node.raft().id()])]);
     let known = node.reports().lock();
@@ -68,7 +69,8 @@ fn zone_difference(node: &Node) -> Option<String> {
     (all.len() > 1).then(|| format!("zone data differs between nodes: {}. Install the newest on all", all.join("; ")))
 }
 
-/// `None` unless all members are known to have this node's zone data. The number is the same for as long as none was seen to have other data.
+/// Returns `None` unless all members are known to have this node's time zone data. The returned number changes whenever
+/// a node reports different data.
 pub fn zone_agreement(node: &Node) -> Option<u64> {
     let (members, known) = (node.raft().members(), node.reports().lock());
     let has_ours = |id: u64| known.others.get(&id).is_some_and(|other| other.zone_data == node.zones().version());
@@ -78,7 +80,7 @@ pub fn zone_agreement(node: &Node) -> Option<u64> {
         .then_some(known.zone_differences)
 }
 
-/// Different gift keys are an alarm: what one node seals, the other cannot open.
+/// Returns the alarms for nodes whose gift key differs. One node cannot decrypt what the other encrypts.
 pub(crate) fn gift_key_alarms(node: &Node) -> Vec<String> {
     differences(node, |other| &other.gift_key, "gift.key_file", "install the cluster's key and restart that node")
 }
@@ -89,7 +91,7 @@ fn differences(node: &Node, of: fn(&Other) -> &Difference, option: &str, advice:
     others.map(|(id, _)| format!("{option} differs between node {me} and node {id}; {advice}")).collect()
 }
 
-/// Logs the warnings of the start, then keeps the reports current until dropped.
+/// Logs this node's warnings once, then exchanges reports with the other nodes until dropped.
 pub async fn exchange(node: Node) {
     for warning in local(&node) {
         tracing::warn!("{warning}");
@@ -102,7 +104,7 @@ pub async fn exchange(node: Node) {
             node.raft().members().iter().map(|it| it.node).filter(|id| *id != node.raft().id()).collect();
         let asked = others.iter().map(|id| node.raft().call(*id, Bytes::from_static(&[ASK_REPORT]), ASK_EVERY));
         for (id, answer) in others.iter().zip(futures::future::join_all(asked).await) {
-            // An older build refuses the question.
+            // An older build rejects the request.
             if let Some(theirs) = answer.ok().and_then(|answer| Report::decode(answer).ok()) {
                 node.reports().note(*id, theirs, &ours, node.clock().mono());
             }
@@ -122,7 +124,7 @@ fn report(node: &Node) -> Report {
     }
 }
 
-/// Comments, layout, encoding and the order of rows do not count.
+/// Hashes an API keys file, ignoring comments, layout, encoding and the order of rows.
 fn keys_hash(path: &Path) -> Option<Bytes> {
     let mut file: serde_json::Value =
         input::file::parse(&input::file::read(path).ok()?, |text| toml::from_str(text)).ok()?;
@@ -144,7 +146,7 @@ fn local(node: &Node) -> Vec<String> {
     warnings
 }
 
-/// The warnings that follow from a configuration and its files.
+/// Returns the warnings about a configuration and its files.
 pub fn of_config(config: &Config) -> Vec<String> {
     let (mut warnings, tls) = (Vec::new(), config.tls.as_ref());
     if is_exposed(config) && tls.is_none() {
@@ -167,7 +169,7 @@ pub fn of_config(config: &Config) -> Vec<String> {
     warnings
 }
 
-/// What is wrong with this node's keys of sealed namespaces.
+/// Returns the warnings about this node's keys of sealed namespaces.
 fn payload_key_warnings(node: &Node) -> Vec<String> {
     let Some(first) = node.partitions().first() else { return Vec::new() };
     let all = first.feed().namespaces().all();

@@ -1,12 +1,11 @@
-//! The canary: a trigger of the server's own in each partition, scheduled, fired, delivered and completed the way
-//! everybody's are, so that a partition that looks healthy and fires nothing is noticed.
+//! Runs an end-to-end test trigger, the canary, in each partition. It detects a partition that looks healthy but fires
+//! nothing.
 //!
-//! The leader schedules one every interval, for a moment close ahead; its wheel fires it, its dispatcher hands it to a
-//! session of the server's own, whose outcome goes through the log. What counts is how long ago the newest one that came
-//! through was due. The leader knows; the other nodes ask it when they ask for its clock.
+//! In every interval the leader schedules a canary for the near future. The canary takes the same path as any trigger:
+//! the wheel fires it, the dispatcher delivers it to a built-in session, and its outcome goes through the log. The
+//! *age* is the time since the newest completed canary was due. Other nodes learn it from the leader's clock response.
 //!
-//! Ids are used in turns, and the retention is the shortest there is, so that nothing piles up: no more than four are
-//! ever under way in a partition, and what has ended is overwritten.
+//! Canaries do not accumulate: a partition reuses four ids in rotation, and their topic has the shortest retention.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -30,57 +29,58 @@ use crate::replica::feed::Feed;
 use crate::replica::routing;
 use crate::time::clock::Clock;
 
-/// Executor of the canaries.
+/// The executor name of the canary session.
 pub const EXECUTOR: &str = "bosingak.canary";
 
-/// Ids of a partition, used in turns.
+/// The number of ids that a partition rotates through.
 const IDS: u64 = 4;
-/// How far ahead a canary is scheduled at most: as far as the finest level of the wheel reaches for certain.
+/// The furthest that a canary is scheduled ahead. The finest level of the wheel always covers this range.
 const LEAD_MAX: Duration = Duration::from_secs(1);
-/// Grows with [`settings`].
+/// Increase this when [`settings`] changes.
 const SETTINGS_VERSION: u64 = 1;
-/// How long to wait before what failed is tried again.
+/// The delay before a retry.
 const PAUSE: Duration = Duration::from_millis(200);
-/// What a canary may take beyond three intervals.
+/// A canary is overdue after three intervals plus this time.
 const SLACK: Duration = Duration::from_secs(5);
 
-/// Whether a session of a dispatcher is the server's own: the canaries', or that of internal triggers.
+/// Returns whether a dispatcher session belongs to a built-in executor, such as that of canaries or internal triggers.
 pub fn is_session(session: &SessionStatus) -> bool {
     session.executor.starts_with(crate::validate::RESERVED)
 }
 
-/// What this node knows of the canary of a partition.
+/// The age of a partition's canary, as this node knows it.
 #[derive(Debug)]
 pub struct Canary {
     interval: Option<Duration>,
     clock: Clock,
-    /// When the newest one that came through was due, or the node started: by the monotonic clock, in milliseconds, below zero for
-    /// what was before that. A new term does not begin anew: a partition that goes from leader to leader and fires nothing would
-    /// look well.
+    /// The monotonic time at which the newest completed canary was due, or else the start of the node. It may be
+    /// negative. A new term does not reset it: otherwise a partition that keeps changing leaders and fires nothing
+    /// would look healthy.
     since_ms: AtomicI64,
 }
 
 impl Canary {
-    /// Nothing came through yet; counted from now.
+    /// Starts counting the age from now.
     pub fn new(interval: Option<Duration>, clock: Clock) -> Canary {
         let since_ms = AtomicI64::new(millis(clock.mono()));
         Canary { interval, clock, since_ms }
     }
 
-    /// One came through that was due so long ago.
+    /// Records a canary that completed `late` after its due time.
     fn came_through(&self, late: Duration) {
         self.since_ms.fetch_max(millis(self.clock.mono()) - millis(late), Ordering::Relaxed);
     }
 
-    /// The leader said so at this moment of the monotonic clock.
+    /// Records the age that the leader reported at the monotonic time `at`.
     pub fn told(&self, age: Duration, at: Duration) {
         self.since_ms.store(millis(at) - millis(age), Ordering::Relaxed);
     }
 
-    /// How long ago the newest one that came through was due, or the node started; `None` when there are none.
+    /// Returns the time since the newest completed canary was due, or since the node started. `None` if canaries are
+    /// off.
     ///
-    /// By the monotonic clock, since replicated time may be held. On a virtual clock no longer than it has been standing:
-    /// that a day passed at once is no sign of trouble.
+    /// It uses the monotonic clock, because replicated time may be held. On a virtual clock it is at most the real time
+    /// since the clock last moved, because a jump of a day is not a fault.
     pub fn age(&self) -> Option<Duration> {
         self.interval?;
         let age = (millis(self.clock.mono()) - self.since_ms.load(Ordering::Relaxed)).max(0);
@@ -88,7 +88,7 @@ impl Canary {
         Some(self.clock.standing_for().map_or(age, |standing| age.min(standing)))
     }
 
-    /// From what age on something is wrong; `None` when there are none.
+    /// Returns the age above which the canary is overdue. `None` if canaries are off.
     pub fn age_max(&self) -> Option<Duration> {
         self.interval.map(|interval| 3 * interval + SLACK)
     }
@@ -98,19 +98,15 @@ fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// What canaries need of a term.
+/// The context in which canaries run for one term.
 pub struct Term<'a> {
-    /// Which partition, and of how many.
+    /// The partition's number, and the number of partitions.
     pub partition: (u32, u32),
-    /// What is known.
     pub canary: &'a Canary,
-    /// Takes what is scheduled.
     pub proposer: &'a Proposer,
-    /// What was applied.
     pub feed: &'a Feed,
-    /// The partition's time.
     pub clock: &'a LeaderClock,
-    /// The dispatcher, once there is one.
+    /// `None` until the dispatcher has started.
     pub dispatcher: watch::Receiver<Option<Handle>>,
 }
 
@@ -134,7 +130,7 @@ impl Term<'_> {
         });
     }
 
-    /// Gives the topic its settings, unless it has them.
+    /// Stores the settings of the canary topic, unless they are current.
     async fn set_up(&self) {
         while !self.feed.topics().iter().any(|topic| is_own(topic) && topic.version >= SETTINGS_VERSION) {
             let command = SetTopic {
@@ -156,8 +152,8 @@ impl Term<'_> {
         let (partition, count) = self.partition;
         let prefix = id_prefix(partition, count);
         let interval = delay(interval);
-        // A virtual clock may stand still for ever; what is due now needs no step of it. Ahead of a real one, it is the
-        // wheel that fires.
+        // A virtual clock may never move, so the canary is due at once. With a real clock it is due later, so that it
+        // also tests the wheel.
         let lead = if self.clock.clock().is_virtual() { Delay::ZERO } else { delay(LEAD_MAX).min(half(interval)) };
         let mut number = 0;
         loop {
@@ -169,7 +165,7 @@ impl Term<'_> {
                     Ok(awaited) => awaited.answer().await,
                     Err(error) => Err(error),
                 };
-                // An earlier one of this id is under way or in its retention.
+                // If an earlier canary with this id is in flight or still retained, try the next id.
                 if !matches!(refusal(&answer), Some(Refusal::AlreadyExists(_))) {
                     if let Err(error) = answer {
                         tracing::debug!(partition, %error, "no canary was scheduled");
@@ -181,7 +177,7 @@ impl Term<'_> {
         }
     }
 
-    /// Completes what it is handed, until the session ends.
+    /// Opens a session, and completes every delivered canary until the session ends.
     async fn complete(&self, dispatcher: &Handle) {
         let (number, _) = self.partition;
         let (outbound, mut outbox) = dispatch::outbox();
@@ -236,8 +232,8 @@ impl Term<'_> {
     }
 }
 
-/// Ended canaries are readable for the shortest time the machine allows. One that was handed out and not completed, which
-/// takes a server too busy for itself, is handed out again for long enough that it is no dead letter.
+/// Returns the settings of the canary topic. Retention is the minimum that the state machine allows. There are enough
+/// retries that a canary does not become a dead letter when the server is too busy to complete it.
 fn settings() -> TopicSettings {
     let retry = RetryPolicy {
         max_attempts: 100,
@@ -256,13 +252,14 @@ fn schedule(id: String, due: Timestamp) -> Schedule {
         topic: TOPIC.into(),
         when: Some(When::At(due.as_millis())),
         priority: Class::Normal as u32,
-        // Each is a request of its own.
+        // A different fingerprint keeps the canary from being taken for a retry of the previous one.
         fingerprint: due.as_millis(),
         ..Default::default()
     }
 }
 
-/// What the ids of a partition's canaries begin with: their tag puts them there, so that reading them by id finds them.
+/// Returns the id prefix of a partition's canaries. Its hash tag routes to that partition, so that a read by id finds
+/// them.
 fn id_prefix(partition: u32, count: u32) -> String {
     let mut tags = (0u32..).map(|number| format!("{TOPIC}.{{{partition}-{number}}}."));
     tags.find(|id| routing::partition(NAMESPACE, id, count) == partition).expect("slots are many and spread")
@@ -282,7 +279,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Turns red when `came_through` sets the moment rather than the later one: a canary that comes late makes it older.
+    /// Fails if a late canary increases the age.
     #[test]
     fn the_age_is_that_of_the_newest_that_came_through() {
         let clock = Clock::standing_at(Timestamp::from_millis(0));
@@ -298,7 +295,6 @@ mod tests {
         assert_eq!(age(), 20_000);
     }
 
-    /// Turns red when `age` leaves out how long the clock has been standing.
     #[test]
     fn a_virtual_clock_that_leaps_ages_no_canary() {
         let clock = Clock::standing_at(Timestamp::from_millis(0));
@@ -308,7 +304,6 @@ mod tests {
         assert_eq!(Canary::new(None, clock).age(), None);
     }
 
-    /// Turns red when the tag of `id_prefix` leaves out the number that is tried.
     #[test]
     fn the_ids_of_a_partition_are_routed_to_it() {
         for count in [1, 2, 4, 1_024] {
@@ -320,8 +315,7 @@ mod tests {
         }
     }
 
-    /// Turns red when the settings or the command are out of the machine's bounds, or a repeat of an id is taken for the same
-    /// request.
+    /// Fails if the state machine rejects the settings or the command, or takes a reused id for a retry.
     #[test]
     fn the_machine_takes_what_canaries_ask_for() {
         use prost::Message;

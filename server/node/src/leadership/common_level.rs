@@ -4,18 +4,18 @@ use std::sync::{Mutex, MutexGuard};
 
 use scheduler::upgrade::LEVEL_FIRST;
 
-/// The feature level all members of a partition know, as its leader found in its term. What was found in another term says nothing:
-/// members may have been added since.
+/// The feature level that all members of a partition support, and the term in which the leader determined it. It is
+/// invalid in other terms, because members may have been added.
 #[derive(Debug, Default)]
 pub struct CommonLevel(Mutex<(u64, u32)>);
 
 impl CommonLevel {
-    /// The leader of a term has found this.
     pub fn set(&self, term: u64, level: u32) {
         *self.lock() = (term, level);
     }
 
-    /// At which level the leader of a term may write; the first until it has asked.
+    /// Returns the level at which the leader of `term` may write. It is the first level until the leader has polled the
+    /// members.
     pub fn in_term(&self, term: u64) -> u32 {
         let (of, level) = *self.lock();
         if of == term { level.max(LEVEL_FIRST) } else { LEVEL_FIRST }
@@ -30,7 +30,6 @@ impl CommonLevel {
 mod tests {
     use super::*;
 
-    /// Red when a new leader writes at what was found before its term, or before it has asked.
     #[test]
     fn a_level_counts_in_the_term_it_was_found_in() {
         let common = CommonLevel::default();

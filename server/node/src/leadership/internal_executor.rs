@@ -1,7 +1,8 @@
-//! Runs the internal triggers of the business domains: pure changes of state, whose payload is the command that makes them.
+//! Executes the internal triggers of the business domains. Such a trigger only changes state, and its payload is the
+//! command that makes the change.
 //!
-//! The node that leads a partition has a session of its own with the dispatcher for every namespace that has such triggers, and
-//! completes each with its command, in one step. Nothing outside is touched, so it does not matter how often one is handed out.
+//! The leader of a partition opens one dispatcher session for each namespace that has internal triggers. It completes a
+//! trigger and applies its command atomically. There are no external effects, so duplicate deliveries are harmless.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,9 +19,9 @@ use tokio::sync::{oneshot, watch};
 use super::dispatch::{self, Event, Handle, Outbound};
 use crate::replica::feed::{Feed, Progress};
 
-/// Triggers of a namespace that may be undecided.
+/// The limit of triggers in flight for each namespace.
 const IN_FLIGHT_MAX: u32 = 4_096;
-/// How long to wait before a session that ended is opened again.
+/// The delay before an ended session is reopened.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Completes internal triggers of a partition until dropped.
@@ -30,7 +31,8 @@ pub async fn run(partition: u32, feed: &Feed, dispatcher: watch::Receiver<Option
     execute(partition, feed, dispatcher, domain::triggers::INTERNAL, work).await;
 }
 
-/// Is the executor of a topic of the node's own, under the topic's name, until dropped. `work` gets namespace, id and payload.
+/// Runs a built-in executor for `topic` until dropped. The executor is named after the topic. `work` receives the
+/// namespace, the id and the payload.
 pub async fn execute<F: Future<Output = Done>>(
     partition: u32,
     feed: &Feed,
@@ -42,7 +44,7 @@ pub async fn execute<F: Future<Output = Done>>(
     for_each_namespace(feed.progress(), topic, || feed.topics(), serve).await;
 }
 
-/// Serves every namespace that has the topic with this name, from when it exists.
+/// Calls `serve` once for each namespace that has a topic called `name`, as soon as the topic exists.
 async fn for_each_namespace<F: Future<Output = ()>>(
     mut progress: watch::Receiver<Progress>,
     name: &str,
@@ -59,7 +61,7 @@ async fn for_each_namespace<F: Future<Output = ()>>(
             }
         }
         let changed = async {
-            // Whatever is not in the list that was looked through makes another list, whenever it came.
+            // Every change replaces the list, so comparing with the list that was just scanned misses no topic.
             while Arc::ptr_eq(&topics(), &seen) {
                 if progress.changed().await.is_err() {
                     std::future::pending().await
@@ -73,7 +75,7 @@ async fn for_each_namespace<F: Future<Output = ()>>(
     }
 }
 
-/// Serves one namespace, in one session after another.
+/// Serves one namespace, and reopens its session whenever it ends.
 async fn serve<F: Future<Output = Done>>(
     partition: u32,
     namespace: Arc<str>,
@@ -152,7 +154,7 @@ async fn outcome<F: Future<Output = Done>>(
     Outcome { sequence: generation.number(), result, lease }
 }
 
-/// A domain never refuses its own: what has nothing left to do is a success.
+/// Logs a rejection, which is a bug: a domain accepts its own trigger even if nothing is left to do.
 fn told(partition: u32, namespace: &str, result: &OutcomeResult) {
     if let Verdict::Refused(refusal) = &result.verdict {
         tracing::error!(partition, namespace, %refusal, "an internal trigger was refused; it is handed out again");
@@ -169,8 +171,8 @@ mod tests {
 
     use super::*;
 
-    /// Red when the topics that are looked through and those that are compared with later are read apart: what comes between is missed for
-    /// the rest of the term.
+    /// Fails if the topics are read once for the scan and again for the comparison: a topic created in between would be
+    /// missed for the rest of the term.
     #[tokio::test]
     async fn a_topic_that_comes_while_topics_are_read_is_served() {
         let (settings, lanes) = (default_settings(), [Lane::default(); 5]);

@@ -1,19 +1,18 @@
-//! The triggers that were late most recently, of the partitions this node led.
+//! Remembers the most recent late triggers of the partitions that this node has led.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use scheduler::dispatcher::Late;
 
-/// Late triggers a node remembers.
 pub const REMEMBERED_MAX: usize = 1_000;
 
-/// What a node remembers; cheap to clone.
+/// The recent late triggers, each with its partition. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct LateTriggers(Arc<Mutex<VecDeque<(u32, Late)>>>);
 
 impl LateTriggers {
-    /// Remembers triggers of a partition, the newest last; the oldest are forgotten.
+    /// Adds triggers of a partition, given oldest first. Beyond the limit, the oldest are dropped.
     pub fn remember(&self, partition: u32, late: impl IntoIterator<Item = Late>) {
         let mut remembered = self.lock();
         for one in late {
@@ -24,7 +23,7 @@ impl LateTriggers {
         }
     }
 
-    /// The newest, with their partitions, newest first.
+    /// Returns the newest triggers with their partitions, newest first.
     pub fn newest(&self, limit: usize) -> Vec<(u32, Late)> {
         self.lock().iter().rev().take(limit).cloned().collect()
     }
@@ -43,7 +42,6 @@ mod tests {
 
     use super::*;
 
-    /// Turns red when `remember` forgets the newest rather than the oldest, or nothing.
     #[test]
     fn the_newest_are_remembered() {
         let settings = TopicSettings::default();

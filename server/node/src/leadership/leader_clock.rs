@@ -1,4 +1,5 @@
-//! The time of one partition as its leader stamps it: the node's clocks under the rules of [`leader::time_rules`].
+//! The clock that gives a partition's log entries their timestamps. It applies [`leader::time_rules`] to the node's
+//! clocks.
 
 use std::sync::Mutex;
 
@@ -7,7 +8,7 @@ use scheduler::time::{Delay, Timestamp};
 
 use crate::time::clock::Clock;
 
-/// The clock of a term; shared by the proposer and the dispatcher of a partition.
+/// The clock of one term. The proposer and the dispatcher of a partition share it.
 #[derive(Debug)]
 pub struct LeaderClock {
     partition: u32,
@@ -18,28 +19,29 @@ pub struct LeaderClock {
 #[derive(Debug)]
 struct Inner {
     rules: TimeRules,
-    /// Numbers of the nodes that vote: only their clocks have a say.
+    /// The ids of the voters. Only their clocks count.
     voters: Vec<u64>,
     alarm: Option<String>,
-    /// Why the present moment is in doubt, while it is.
+    /// The reason why time is held, if it is.
     hold: Option<String>,
 }
 
 impl LeaderClock {
-    /// At the start of a term: `watermark` is the newest time in the log. A virtual clock has no others to agree with.
+    /// Creates the clock at the start of a term. `watermark` is the newest time in the log. A virtual clock needs no
+    /// agreement from other nodes.
     pub fn new(partition: u32, clock: Clock, watermark: Timestamp, voters: Vec<u64>) -> LeaderClock {
         let count = if clock.is_virtual() { 1 } else { voters.len().max(1) };
-        // A virtual clock that was further ahead when the log was written goes on from there.
+        // A virtual clock continues from the newest time in the log, if that is later.
         clock.advance_to(watermark);
         let rules = TimeRules::new(watermark, count, clock.mono());
         LeaderClock { partition, clock, inner: Mutex::new(Inner { rules, voters, alarm: None, hold: None }) }
     }
 
-    /// The moment for an entry proposed now. Never steps back.
+    /// Returns the timestamp for an entry that is proposed now. It never decreases.
     pub fn now(&self) -> Timestamp {
         let mut inner = self.lock();
         let stamp = inner.rules.stamp(self.clock.read());
-        // A gap below a second is what an idle partition's first entry may show after its leader was paused.
+        // A gap below one second is not logged: an idle partition may show one after its leader was paused.
         if let Some(from) = stamp.jumped_from.filter(|from| stamp.time.since(*from) >= Delay::from_secs(1)) {
             let gap = stamp.time.since(from);
             tracing::info!(partition = self.partition, %from, to = %stamp.time, %gap, "replicated time moved on at once");
@@ -54,7 +56,7 @@ impl LeaderClock {
         stamp.time
     }
 
-    /// What another node's clock said; it counts if that node votes.
+    /// Records a sample of another node's clock, if that node is a voter.
     pub fn sample(&self, node: u64, sample: Sample) {
         let mut inner = self.lock();
         if inner.voters.contains(&node) {
@@ -62,7 +64,7 @@ impl LeaderClock {
         }
     }
 
-    /// Who votes, this node among them.
+    /// Sets the voters, including this node.
     pub fn set_voters(&self, voters: Vec<u64>) {
         let mut inner = self.lock();
         if !self.clock.is_virtual() {
@@ -71,7 +73,7 @@ impl LeaderClock {
         inner.voters = voters;
     }
 
-    /// An operator vouches for this node's clock. Returns the time from now on.
+    /// Accepts this node's clock on an operator's request, and returns the new time.
     pub fn accept(&self) -> Timestamp {
         let mut inner = self.lock();
         let time = inner.rules.accept(self.clock.read());
@@ -80,30 +82,29 @@ impl LeaderClock {
         time
     }
 
-    /// Why the present moment is in doubt, while it is: as of the last stamp.
+    /// Returns the reason why time is held, as of the latest timestamp.
     pub fn hold(&self) -> Option<String> {
         self.lock().hold.clone()
     }
 
-    /// What is wrong with the clocks, if something is: as of the last stamp.
+    /// Returns the clock alarm, as of the latest timestamp.
     pub fn alarm(&self) -> Option<String> {
         self.lock().alarm.clone()
     }
 
-    /// Waits until entries may be stamped with this moment.
+    /// Waits until the partition's time has reached `at`.
     pub async fn sleep_until(&self, at: Timestamp) {
         loop {
             let left = at.since(self.now());
             if left == Delay::ZERO {
                 return;
             }
-            // Looked at again every second, since clocks may be set and others may agree meanwhile.
+            // Check every second, because the clock may be set or other nodes may confirm a jump.
             let left = std::time::Duration::from_millis(left.as_millis().min(1_000));
             self.clock.sleep_until_mono(self.clock.mono() + left).await;
         }
     }
 
-    /// The node's clocks.
     pub fn clock(&self) -> &Clock {
         &self.clock
     }
@@ -117,7 +118,6 @@ impl LeaderClock {
 mod tests {
     use super::*;
 
-    /// Red when the clock of a learner counts towards the majority of the voters.
     #[test]
     fn learners_have_no_say_about_the_time() {
         let clock = Clock::real();

@@ -1,4 +1,4 @@
-//! Targets: how late the work of a topic may be handed out before alerts count it.
+//! Lateness targets: how late a topic's triggers may be delivered before alerts count them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use scheduler::time::{Delay, Timestamp};
 
 use crate::metrics::lateness::is_first;
 
-/// The target of a topic.
+/// Returns the target of a topic.
 pub fn of(topic: &str, settings: &TopicSettings, late_bound: Duration) -> Delay {
     match topic {
         _ if settings.target_ms > 0 => Delay::from_millis(settings.target_ms),
@@ -29,12 +29,12 @@ pub struct Targets(BTreeMap<TopicId, Target>);
 #[derive(Clone, Copy, Debug)]
 struct Target {
     target: Delay,
-    /// What was due until then waited on purpose: for a pause, a rate or a concurrency limit.
+    /// Triggers due up to this time were delayed on purpose, by a pause, a rate limit or a concurrency limit.
     held_until: Timestamp,
 }
 
 impl Targets {
-    /// Takes the settings that a topic has from `now` on.
+    /// Records the settings that a topic has from `now` on.
     pub fn set(&mut self, topic: &Topic, now: Timestamp, late_bound: Duration) {
         let before = self.0.get(&topic.id).map_or(Timestamp::MIN, |known| known.held_until);
         let is_held = topic.is_held() || topic.settings.concurrency_max > 0;
@@ -42,13 +42,13 @@ impl Targets {
         self.0.insert(topic.id, Target { target: of(&topic.name, &topic.settings, late_bound), held_until });
     }
 
-    /// By how much a trigger that still waits at `now` has missed its target.
+    /// Returns by how much a trigger that still waits at `now` has missed its target.
     pub fn missed_by(&self, topic: TopicId, due: Timestamp, now: Timestamp) -> Delay {
         let counted = self.0.get(&topic).filter(|known| due > known.held_until);
         counted.map_or(Delay::ZERO, |known| now.since(due.after(known.target)))
     }
 
-    /// How many first attempts among these met their target, and how many missed it.
+    /// Returns how many first attempts among these deliveries met their target, and how many missed it.
     pub fn count(&self, deliveries: &[Delivery], now: Timestamp) -> (u64, u64) {
         deliveries.iter().filter(|one| is_first(one)).fold((0, 0), |(met, missed), one| {
             let in_time = self.missed_by(one.topic.id, one.row.position.due, now) == Delay::ZERO;

@@ -1,6 +1,6 @@
-//! What waits in a partition to be handed out, why, and for how long; canaries left out.
+//! Measures the triggers of a partition that wait for delivery: why they wait, and for how long. Canaries are left out.
 //!
-//! The dispatcher knows of what it has read, and it reads no topic that nobody asks for. Of those the rows themselves tell.
+//! The dispatcher does not read topics that have no executor. For those, this module reads the rows itself.
 
 use std::time::Duration;
 
@@ -14,12 +14,13 @@ use super::Partition;
 use crate::leadership::canary;
 use crate::leadership::dispatch::{Event, Standing};
 
-/// How long a dispatcher may take to say how it is; whoever asked goes on without it then.
+/// How long a caller waits for the dispatcher's status before it continues without it.
 const WITHIN: Duration = Duration::from_millis(500);
-/// Rows looked at to find one that waits; those that have ended stand before it for a moment.
+/// The most rows that are scanned for a waiting one. Rows of ended triggers may briefly precede it.
 const ROWS: usize = 64;
 
-/// How the dispatcher of a partition is, while this node leads it and it answers.
+/// Returns the status of a partition's dispatcher, or `None` if this node does not lead or the dispatcher does not
+/// respond.
 pub async fn standing(partition: &Partition) -> Option<Standing> {
     let asked = async {
         let dispatcher = partition.dispatcher()?;
@@ -30,19 +31,20 @@ pub async fn standing(partition: &Partition) -> Option<Standing> {
     tokio::time::timeout(WITHIN, asked).await.ok().flatten()
 }
 
-/// See the module.
+/// The backlog of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backlog {
-    /// Handed out and not ended.
+    /// The number of triggers in flight.
     pub held: usize,
-    /// How long the oldest that fired and has not ended is due.
+    /// The time since the oldest fired trigger that has not ended was due.
     pub oldest: Option<Delay>,
-    /// The same of what waits and is not held back on purpose: by a pause, a rate or a limit of concurrency.
+    /// Like `oldest`, but only for waiting triggers that no pause, rate limit or concurrency limit holds back.
     pub oldest_waiting: Option<Delay>,
 }
 
 impl Backlog {
-    /// As the dispatcher says; `unread` tells the first position that waits in a lane of which nothing was read.
+    /// Computes the backlog from a dispatcher's status. `unread` returns the first waiting position of a lane that the
+    /// dispatcher has not read.
     pub fn of(
         status: &dispatcher::Status,
         now: Timestamp,
@@ -63,13 +65,13 @@ impl Backlog {
         backlog
     }
 
-    /// Of a partition whose rows can be asked.
+    /// Like [`of`](Self::of), and reads unread lanes from the partition's rows.
     pub fn of_partition(partition: &Partition, status: &dispatcher::Status, now: Timestamp) -> Backlog {
         Backlog::of(status, now, |lane| first_unread(partition, lane))
     }
 }
 
-/// By how much the oldest waiting trigger of a lane has missed its target.
+/// Returns by how much the oldest waiting trigger of a lane has missed its target.
 pub fn past_target(partition: &Partition, standing: &Standing, lane: &LaneStatus, now: Timestamp) -> Delay {
     let first =
         first_waiting(lane, |lane| first_unread(partition, lane)).filter(|_| *lane.namespace != *canary::NAMESPACE);
@@ -86,7 +88,7 @@ fn first_waiting(lane: &LaneStatus, unread: impl Fn(&LaneStatus) -> Option<Posit
 fn first_unread(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
     let end = Position { due: Timestamp::MAX, ..Position::MIN };
     let found = partition.read_local(|rows| read::due_rows(rows, lane.lane, Position::MIN, end, ROWS, usize::MAX));
-    // A partition that is being opened has nothing to say.
+    // A partition that is being opened reports nothing.
     Some(found.ok()?.rows.first()?.position)
 }
 
@@ -132,8 +134,8 @@ mod tests {
         Backlog::of(&status, Timestamp::from_millis(10_000), |_| unread)
     }
 
-    /// Turns red when a lane that was not read counts without a look at its rows: a topic without executors and with nothing due
-    /// would be an alarm.
+    /// Fails if an unread lane counts without a check of its rows: a topic with no executor and nothing due would raise
+    /// an alarm.
     #[test]
     fn a_topic_that_nobody_asks_for_waits_only_with_something_due() {
         let idle = backlog(vec![lane(Cause::NoExecutor)], None);
@@ -143,7 +145,6 @@ mod tests {
         assert_eq!((due.oldest, due.oldest_waiting), (late, late));
     }
 
-    /// Turns red when what an executor works on, or what is held back on purpose, counts as waiting.
     #[test]
     fn long_work_and_what_is_held_back_do_not_wait() {
         let works = LaneStatus { unread: false, held: 1, oldest: Some(at(1_000)), cause: None, ..lane(Cause::Queued) };
@@ -159,7 +160,6 @@ mod tests {
         assert_eq!((found.oldest, found.oldest_waiting), (Some(Delay::from_millis(9_000)), None));
     }
 
-    /// Turns red when canaries count.
     #[test]
     fn canaries_are_left_out() {
         let own = LaneStatus {

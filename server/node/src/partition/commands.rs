@@ -1,4 +1,4 @@
-//! Commands of the business domains: proposed here, answered in the domains' words.
+//! Proposes commands, and decodes the replies and rejections of the business domains.
 
 use bytes::Bytes;
 use domain::{Answered, Business, Command, Kind, Own, Refusal, Reply};
@@ -70,12 +70,12 @@ fn unreadable(error: prost::DecodeError) -> Error {
     Error::Internal(format!("the reply of a domain cannot be read: {error}"))
 }
 
-/// The bytes of a command.
+/// Encodes a business command.
 pub fn encode(kind: Kind) -> Bytes {
     Command { kind: Some(kind) }.encode_to_vec().into()
 }
 
-/// A refusal in the domain's own words.
+/// Decodes a business rejection. Other errors are returned unchanged.
 pub fn refused(error: Error) -> Error {
     match error {
         Error::Refused { partition, refusal: Refused::Business(body) } => of_domain(partition, body),
@@ -83,7 +83,7 @@ pub fn refused(error: Error) -> Error {
     }
 }
 
-/// What a domain said when it refused.
+/// Decodes the rejection of a business domain.
 pub fn of_domain(partition: u32, body: Bytes) -> Error {
     match Refusal::decode(body) {
         Ok(refusal) => Error::Domain { partition, refusal },

@@ -1,4 +1,4 @@
-//! One partition on this node: its group, its queue, what it applied, and its terms of leadership.
+//! One partition on this node: its Raft group, its command queue, its applied state and its terms as leader.
 
 pub mod backlog;
 pub mod commands;
@@ -28,7 +28,7 @@ use crate::replica::machine::Adapter;
 use crate::security::payload_keys::Keyring;
 use crate::time::clock::Clock;
 
-/// One partition on this node; cheap to clone.
+/// One partition on this node. Clones share it.
 #[derive(Clone)]
 pub struct Partition(Arc<Shared>);
 
@@ -39,27 +39,28 @@ struct Shared {
     feed: Arc<Feed>,
     proposer: Proposer,
     clock: Clock,
-    /// Who leads, as far as the queue has been told: a leader is one only once it takes commands.
+    /// The leadership as the proposer knows it. This node appears as leader only after it accepts commands.
     leadership: watch::Sender<raft::Leadership>,
     /// Present while this node leads and is ready.
     dispatcher: watch::Sender<Option<dispatch::Handle>>,
-    /// This node leads, and has applied what earlier terms left.
+    /// True while this node leads and has applied the entries of earlier terms.
     caught_up: watch::Sender<bool>,
     keyring: Keyring,
     leader_clock: Mutex<Option<Arc<LeaderClock>>>,
     canary: Canary,
-    /// Partitions of the cluster.
+    /// The number of partitions in the cluster.
     partitions: u32,
     late_bound: Duration,
     late: LateTriggers,
-    /// The newest reading of each other node's clock.
+    /// The latest sample of each other node's clock.
     samples: Mutex<BTreeMap<u64, Sample>>,
-    /// The feature level all members know, as far as they have said.
+    /// The feature level that all members have reported to support.
     common_level: CommonLevel,
 }
 
 impl Partition {
-    /// Of this group on this node, which tells what it applied to `feed` and what was late to `late`.
+    /// Creates the partition of a Raft group. `feed` publishes its applied entries, and `late` receives its late
+    /// triggers.
     #[expect(clippy::too_many_arguments, reason = "each is a part of the node that all partitions share")]
     pub fn new(
         node: u64,
@@ -93,32 +94,29 @@ impl Partition {
         }))
     }
 
-    /// Its number.
     pub fn number(&self) -> u32 {
         self.0.number
     }
 
-    /// Its group.
     pub fn group(&self) -> &raft::Group<Adapter> {
         &self.0.group
     }
 
-    /// What it applied.
     pub fn feed(&self) -> &Arc<Feed> {
         &self.0.feed
     }
 
-    /// Its queue.
     pub fn proposer(&self) -> &Proposer {
         &self.0.proposer
     }
 
-    /// This node's keys of sealed payloads.
+    /// Returns this node's keys of sealed payloads.
     pub fn keyring(&self) -> &Keyring {
         &self.0.keyring
     }
 
-    /// Whether this node leads and has applied what earlier terms left. Its queue takes commands a moment before that.
+    /// Returns whether this node leads and has applied the entries of earlier terms. Its queue accepts commands
+    /// slightly earlier.
     pub(crate) fn has_caught_up(&self) -> bool {
         *self.0.caught_up.borrow()
     }
@@ -138,29 +136,29 @@ impl Partition {
         Ok(())
     }
 
-    /// Client address of the node that leads, when another one does.
+    /// Returns the leader's client address, if another node leads.
     pub fn leader_endpoint(&self) -> Option<String> {
         self.elsewhere(&self.0.group.leadership().borrow())
     }
 
-    /// Where another node leads. Between standing for election and being elected a node shows itself as the leader, which
-    /// is of no use to anybody who looks for one.
+    /// Returns the address of the leader unless it is this node. A candidate lists itself as leader before it is
+    /// elected, which is useless for forwarding.
     fn elsewhere(&self, leadership: &raft::Leadership) -> Option<String> {
         leadership.leader.as_ref().filter(|leader| leader.node != self.0.node).map(|leader| leader.endpoint.clone())
     }
 
-    /// Whether somebody leads for certain.
+    /// Returns whether the partition certainly has a leader.
     pub fn has_leader(&self) -> bool {
         is_led(self.0.node, &self.0.leadership.borrow()) && self.0.group.is_led()
     }
 
-    /// Waits until the partition is up here and has a leader; false when the node stops before.
+    /// Waits until the partition is open on this node and has a leader. Returns false if the node stops first.
     pub async fn led(&self) -> bool {
         let mut leadership = self.0.leadership.subscribe();
         if leadership.wait_for(|now| is_led(self.0.node, now)).await.is_err() {
             return false;
         }
-        // A node that starts remembers who led, and has to hear of a leader first.
+        // After a restart the node remembers the previous leader, so wait for actual contact with one.
         while !self.has_leader() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -173,26 +171,22 @@ impl Partition {
         true
     }
 
-    /// That this node does not lead, and who does.
+    /// Returns the error for a call that needs the leader, with the leader's address if it is known.
     pub fn not_leader(&self) -> Error {
         Error::NotLeader { partition: self.0.number, leader: self.leader_endpoint() }
     }
 
-    /// The dispatcher, while this node leads and is ready.
+    /// Returns the dispatcher, if this node leads and is ready.
     pub fn dispatcher(&self) -> Option<dispatch::Handle> {
         self.0.dispatcher.borrow().clone()
     }
 
-    /// Follows the dispatcher from term to term.
+    /// Subscribes to the dispatcher, which changes with each term.
     pub fn dispatchers(&self) -> watch::Receiver<Option<dispatch::Handle>> {
         self.0.dispatcher.subscribe()
     }
 
-    /// Waits for the dispatcher while this node leads.
-    ///
-    /// # Errors
-    ///
-    /// This node does not lead.
+    /// Waits for the dispatcher. Fails if another node leads.
     pub async fn ready(&self) -> Result<dispatch::Handle, Error> {
         let mut handle = self.0.dispatcher.subscribe();
         let mut leadership = self.0.group.leadership();
@@ -211,53 +205,49 @@ impl Partition {
         }
     }
 
-    /// Why time is held, when it is.
+    /// Returns the clock alarm of this leader, such as the reason why time is held.
     pub fn clock_hold(&self) -> Option<String> {
         self.leader_clock().and_then(|clock| clock.alarm())
     }
 
-    /// How long ago the newest canary that came through was due, or this node began to look, if that is later. Of a
-    /// partition led elsewhere, as its leader told last; `None` where there are none, or nobody tells.
+    /// Returns the time since the newest completed canary was due, or since this node started. A follower counts from
+    /// the leader's latest report. `None` if canaries are off, or if this node gets no reports.
     pub fn canary_age(&self) -> Option<Duration> {
-        // Nodes on a virtual clock ask nobody for the time, and with it for canaries.
+        // Nodes on a virtual clock ignore clock responses, which also carry the canary ages.
         let told = !self.0.clock.is_virtual() && self.0.group.store().is_some();
         if told || self.leads() { self.0.canary.age() } else { None }
     }
 
-    /// Its age, when it is so great that triggers may not be firing.
+    /// Returns the canary's age if it is so high that triggers may not be firing.
     pub fn canary_overdue(&self) -> Option<Duration> {
         self.canary_age().filter(|age| self.0.canary.age_max().is_some_and(|age_max| *age > age_max))
     }
 
-    /// From what age on a canary is overdue; `None` where there are none.
+    /// Returns the age above which the canary is overdue. `None` if canaries are off.
     pub fn canary_age_max(&self) -> Option<Duration> {
         self.0.canary.age_max()
     }
 
-    /// Another node, which leads, told the age of its canary at this moment of the monotonic clock.
+    /// Records the canary age that the leader reported at the monotonic time `at`.
     pub fn told_canary(&self, age: Duration, at: Duration) {
         if !self.leads() {
             self.0.canary.told(age, at);
         }
     }
 
-    /// Whether this node leads it.
+    /// Returns whether this node leads the partition.
     pub fn leads(&self) -> bool {
         self.0.proposer.is_leading()
     }
 
-    /// Accepts this node's clock.
-    ///
-    /// # Errors
-    ///
-    /// This node does not lead.
+    /// Accepts this node's clock. Fails if this node does not lead.
     pub fn accept_clock(&self) -> Result<Timestamp, Error> {
         self.leader_clock().map(|clock| clock.accept()).ok_or_else(|| self.not_leader())
     }
 
-    /// Another node's clock was read; and the voters may have changed.
+    /// Records a sample of another node's clock, and refreshes the list of voters.
     pub fn sample(&self, node: u64, sample: Sample) {
-        // Kept for the next term too: it begins with a question that the newest samples answer.
+        // Keep it for the next term too, which checks its clock against the latest samples when it starts.
         self.samples().insert(node, sample);
         if let Some(clock) = self.leader_clock() {
             clock.set_voters(voters(&self.0.group));
@@ -267,18 +257,18 @@ impl Partition {
         }
     }
 
-    /// All members know this feature level: the leader of that term may write at it.
+    /// Records that all members support `level`, so that the leader of `term` may write at it.
     pub fn set_common_level(&self, term: u64, level: u32) {
         self.0.common_level.set(term, level);
     }
 
-    /// The feature level of an entry that is proposed now.
+    /// Returns the feature level of an entry that is proposed now.
     pub fn writes_at(&self) -> u32 {
         let term = self.0.group.leadership().borrow().term;
         self.0.common_level.in_term(term).max(self.0.feed.progress().borrow().level)
     }
 
-    /// The time of an entry that is proposed now; where this node does not lead, that of the newest one here.
+    /// Returns the timestamp of an entry that is proposed now. On a follower, returns that of the newest applied entry.
     pub fn present(&self) -> Timestamp {
         self.leader_clock().map_or(Timestamp::MIN, |clock| clock.now()).max(self.0.feed.watermark())
     }
@@ -291,7 +281,7 @@ impl Partition {
         if self.leads() && self.0.group.lease_valid() { self.present() } else { self.0.feed.watermark() }
     }
 
-    /// Returns the present for estimates. A follower's clock may be wrong, so no state may depend on it.
+    /// Returns the current time for estimates. A follower's clock may be wrong, so no state may depend on it.
     pub fn estimated_present(&self) -> Timestamp {
         if self.leads() { self.present() } else { self.0.clock.wall().max(self.present()) }
     }

@@ -13,48 +13,36 @@ use crate::error::Error;
 use crate::replica::machine::Rows;
 
 impl Partition {
-    /// Reads rows after a barrier, so that everything acknowledged before is seen.
-    ///
-    /// # Errors
-    ///
-    /// This node does not lead, or no majority can be reached, or the rows cannot be read.
+    /// Reads rows linearizably: the read sees every acknowledged write. Fails if this node does not lead, cannot reach
+    /// a majority, or cannot read the rows.
     pub async fn read<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         self.barrier().await?;
         self.read_local(read)
     }
 
-    /// As [`read`](Self::read), for a few rows whose keys are known; see [`find_local`](Self::find_local).
-    ///
-    /// # Errors
-    ///
-    /// As `read`.
+    /// Like [`read`](Self::read), for a few rows with known keys. See [`find_local`](Self::find_local).
     pub async fn find<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         self.barrier().await?;
         self.find_local(read)
     }
 
-    /// Waits until everything that was acknowledged before can be read here. Fails unless this node leads.
+    /// Waits until every write acknowledged so far is readable on this node. Fails unless this node leads.
     pub async fn barrier(&self) -> Result<(), Error> {
         self.0.group.read_barrier().await.map(|_| ()).map_err(|error| read_error(self.0.number, error))
     }
 
-    /// Reads rows as applied here, all of them as they were at one moment. Rows that cannot be read halt the replica.
-    ///
-    /// # Errors
-    ///
-    /// The partition is not open here, or the rows cannot be read.
+    /// Reads a snapshot of this replica's rows. Fails if the partition is not open on this node. Unreadable rows halt
+    /// the replica.
     pub fn read_local<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         let rows = self.snapshot()?;
-        // Rows may come from disk; meanwhile somebody else runs the tasks of this thread.
+        // Rows may come from disk, so another thread takes over this thread's tasks.
         self.readable(blocking(|| read(&Rows(&rows))))
     }
 
-    /// As [`read_local`](Self::read_local), for a few rows whose keys are known. Most are in memory, and reading them costs less than having
-    /// somebody else run the tasks of this thread: only if one is not, that is done, and all are read again.
+    /// Like [`read_local`](Self::read_local), for a few rows with known keys.
     ///
-    /// # Errors
-    ///
-    /// As `read_local`.
+    /// Most rows are in memory, and reading them costs less than moving this thread's tasks to another thread. So
+    /// `read` first runs on memory only, and runs again as a blocking read if a row was not there.
     pub fn find_local<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         let rows = self.snapshot()?;
         let in_memory = rows.in_memory();
@@ -68,18 +56,15 @@ impl Partition {
 
     fn readable<T>(&self, found: Result<T, StoreError>) -> Result<T, Error> {
         found.map_err(|error| {
-            // Whoever asks again is to reach a replica whose rows can be read.
+            // Halt, so that a retry reaches a replica with readable rows.
             let (group, reason) = (self.0.group.clone(), error.to_string());
             tokio::spawn(async move { group.halt(&reason).await });
             Error::Internal(error.to_string())
         })
     }
 
-    /// This partition's share of a forecast, the topics by their numbers here, and the rows it was taken from.
-    ///
-    /// # Errors
-    ///
-    /// The partition is not open here.
+    /// Returns this partition's part of a forecast, the topics indexed by their local ids, and the matching snapshot of
+    /// the rows. Fails if the partition is not open on this node.
     pub async fn forecast(
         &self,
         grid: Grid,
@@ -100,7 +85,7 @@ impl Partition {
             if let Some(found) = self.0.feed.with_wheel(&store, &read) {
                 return Ok(found);
             }
-            // Entries are being applied; their publication is close.
+            // Entries are being applied, and will be published soon.
             let _ = tokio::time::timeout(Duration::from_millis(50), progress.changed()).await;
         }
     }
@@ -110,7 +95,7 @@ impl Partition {
     }
 }
 
-/// Runs what may wait for the disk. On a runtime of a single thread, as tests have, everybody waits with it.
+/// Runs work that may wait for the disk. On a single-threaded runtime, as in tests, it blocks all tasks.
 fn blocking<T>(work: impl FnOnce() -> T) -> T {
     use tokio::runtime::{Handle, RuntimeFlavor};
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
@@ -119,7 +104,7 @@ fn blocking<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
-/// How a read failed, for a client.
+/// Converts a failed read into the error for a client.
 pub fn read_error(partition: u32, error: raft::ReadError) -> Error {
     use raft::ReadError;
     match error {

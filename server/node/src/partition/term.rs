@@ -12,17 +12,17 @@ use crate::leadership::leader_clock::LeaderClock;
 use crate::leadership::proposer::Term;
 use crate::leadership::{canary, dispatch, internal_executor};
 
-/// How long sessions of a lost term wait to be told who leads.
+/// How long the sessions of an ended term wait for the address of the new leader.
 const LEADER_KNOWN_WITHIN: Duration = Duration::from_millis(500);
 
-/// How long a leader that cannot go on waits for its term to end before it tries again to end it.
+/// How long a failed leader waits for its term to end before it tries again to end it.
 const TERM_ENDS_WITHIN: Duration = Duration::from_secs(1);
 
-/// How long a term waits at its start for clocks that agree.
+/// How long a new leader waits for a majority of clocks to agree.
 const AGREE_WITHIN: Duration = Duration::from_secs(1);
 
 impl Partition {
-    /// Takes part for as long as the node runs: leads whenever elected.
+    /// Follows the partition's leadership until the node stops, and leads whenever this node is elected.
     pub async fn run(self) {
         let mut leadership = self.0.group.leadership();
         loop {
@@ -33,7 +33,7 @@ impl Partition {
                 self.0.proposer.lead();
                 self.0.leadership.send_replace(now.clone());
                 let ended = async {
-                    // A change that keeps term and leader is no end of the term.
+                    // Ignore changes that keep the term and the leader.
                     while leadership.changed().await.is_ok() {
                         let new = leadership.borrow_and_update();
                         if !new.we_lead || new.term != now.term {
@@ -65,8 +65,8 @@ impl Partition {
         }
     }
 
-    /// Ends the sessions of a term that is over. They are told who leads now, which takes an election to know; until then
-    /// they stay open and get nothing, since deliveries need the term.
+    /// Closes the sessions of an ended term, with the address of the new leader. They stay open during the election,
+    /// but receive no deliveries.
     async fn part(self, running: dispatch::Running) {
         let mut leadership = self.0.group.leadership();
         let known = leadership.wait_for(|now| is_led(self.0.node, now));
@@ -74,9 +74,9 @@ impl Partition {
         running.stop(self.leader_endpoint());
     }
 
-    /// One term, until dropped.
+    /// Runs the leader's tasks for one term, until dropped.
     async fn lead(&self, term: u64, running: &mut Option<dispatch::Running>) {
-        // What earlier terms left must be applied first: the first stamp has to be at or after the newest one in the log.
+        // Apply the entries of earlier terms first: the first timestamp must not be before the newest one in the log.
         let first_index = loop {
             match self.0.group.read_barrier().await {
                 Ok(index) => break index + 1,
@@ -103,7 +103,7 @@ impl Partition {
         self.agree(&clock).await;
         let replicas = self.0.group.status().replicas;
         if !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node) {
-            // There is nobody to ask what their build knows.
+            // This node is the only member, so its own level is the common one.
             self.0.common_level.set(term, FEATURE_LEVEL);
         }
         let propose = self.0.proposer.run(Term {
@@ -138,7 +138,7 @@ impl Partition {
                 }
                 Err(error) => tracing::error!(partition = self.0.number, %error, "no thread for the dispatcher"),
             }
-            // A second one in this term would count its tokens from the start again.
+            // End the term: a second dispatcher in it would reuse fencing tokens.
             self.give_up(term).await
         };
         let canary = canary::Term {
@@ -153,7 +153,7 @@ impl Partition {
         tokio::join!(propose, dispatch, canary.run(), internal);
     }
 
-    /// Somebody else shall lead, or this node in a new term; until dropped.
+    /// Transfers leadership, or else ends the term so that a new election starts. Retries until dropped.
     async fn give_up(&self, term: u64) {
         loop {
             if !self.resign().await
@@ -165,7 +165,8 @@ impl Partition {
         }
     }
 
-    /// Waits a moment for clocks that agree, so that a term does not begin at the time at which the last one ended.
+    /// Waits briefly for a majority of clocks to agree, so that the term does not start at the time of the previous
+    /// term's end.
     async fn agree(&self, clock: &LeaderClock) {
         let give_up = tokio::time::Instant::now() + AGREE_WITHIN;
         let mut now = clock.now();
@@ -175,7 +176,7 @@ impl Partition {
         }
         let fresh = self.0.feed.watermark() == Timestamp::MIN;
         if clock.hold().is_some() && fresh {
-            // Nothing is pending that a wrong clock could fire, and a time near 1970 is of no use to anybody.
+            // The partition is new, so a wrong clock cannot fire anything early, and a time near 1970 would be useless.
             now = clock.accept();
             tracing::warn!(partition = self.0.number, %now, "begins at this node's clock; no majority of clocks agreed");
         }
@@ -183,7 +184,7 @@ impl Partition {
         tracing::debug!(partition = self.0.number, %now, "time of the term begins");
     }
 
-    /// Hands leadership to any other voter that takes it; whether one did.
+    /// Transfers leadership to any other voter that accepts it. Returns whether one did.
     pub async fn resign(&self) -> bool {
         let status = self.0.group.status();
         for replica in status.replicas.iter().filter(|replica| replica.voter && replica.node != self.0.node) {

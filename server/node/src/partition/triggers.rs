@@ -1,4 +1,4 @@
-//! A trigger as it is read.
+//! Converts stored triggers into the messages that clients read.
 
 use proto::v1;
 use scheduler::lane::{Class, LaneId, Position};
@@ -11,7 +11,7 @@ use super::Partition;
 use crate::leadership::dispatch;
 use crate::wire::{delay, local_time, moment, receipt, state};
 
-/// A trigger as it is read, with its payload opened. Whether it is handed out is not known to the rows: `delivered` is false.
+/// Converts a trigger, and decrypts its payload. `delivered` is false, because the rows do not record deliveries.
 pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
     let content = view.content.unwrap_or_default();
     let payload = partition.keyring().open(&view.namespace, content.payload);
@@ -67,7 +67,7 @@ pub fn priority(class: Class) -> v1::Priority {
 }
 
 impl Partition {
-    /// Triggers as clients see them, `delivered` with what the dispatcher knows; without one, nothing is handed out.
+    /// Converts triggers for a client, and asks the dispatcher for `delivered`. Without a dispatcher it is false.
     pub async fn shown(&self, views: Vec<TriggerView>) -> Vec<v1::Trigger> {
         let may_be_held = |view: &TriggerView| matches!(view.state, Outcome::Fired | Outcome::Retrying);
         let rows: Vec<_> =
@@ -86,7 +86,7 @@ impl Partition {
         let (reply, held) = oneshot::channel();
         match dispatcher.tell(self.0.number, dispatch::Event::Holds { rows, reply }).await {
             Ok(()) => held.await.unwrap_or_default(),
-            // The term is over: nobody is sure to hold anything.
+            // The term has ended, so no delivery is known to be in flight.
             Err(_) => Vec::new(),
         }
     }

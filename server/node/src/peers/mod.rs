@@ -1,5 +1,5 @@
-//! What nodes ask each other beside raft: what time it is, how their canaries are and whether they are drained, what their build knows, how far
-//! they have applied, how healthy they are, which leaders are pinned, and to propose settings of a topic or a namespace.
+//! Answers the requests that other nodes send outside Raft, and polls their clocks, canary ages and drain state.
+//! `cluster::protocol` lists the requests.
 
 pub mod read_index;
 pub mod settings_sync;
@@ -20,11 +20,10 @@ use crate::health::report::Report;
 use crate::node::{Node, WeakNode};
 use settings_sync::Change;
 
-/// How often the other nodes are asked.
 const ASK_EVERY: Duration = Duration::from_millis(800);
-/// For how long after the start of the node they are asked more often.
+/// For this long after its start, a node polls more often.
 const FRESH_FOR: Duration = Duration::from_secs(5);
-/// An answer that took longer says too little about the time.
+/// A slower response gives a clock sample that is too imprecise.
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(400);
 
 /// Answers the requests of other nodes.
@@ -67,12 +66,13 @@ fn set<C: Message + Default>(node: &Node, request: &[u8], change: fn(C) -> Chang
     change(command).propose(partition).map(|_| Bytes::new()).map_err(|error| error.to_string())
 }
 
-/// Asks the other nodes for as long as this one runs. A virtual clock has none to compare with: then only who answers and who is drained counts.
+/// Polls the other nodes until dropped. With a virtual clock there are no times to compare, so only reachability and
+/// the drain state are used.
 pub async fn ask(node: Node) {
     let me = node.raft().id();
     let started = tokio::time::Instant::now();
     loop {
-        // At first the others are only starting too, and nothing can be stamped before a majority has answered.
+        // Poll faster at first: the other nodes are starting too, and time is held until a majority has responded.
         let fresh = started.elapsed() < FRESH_FOR;
         tokio::time::sleep(if fresh { ASK_EVERY / 16 } else { ASK_EVERY }).await;
         node.raft().set_unhealthy(node.clock_verdict().wrong.contains(&me));
@@ -109,7 +109,7 @@ pub async fn ask(node: Node) {
     }
 }
 
-/// Partitions and the ages of their canaries.
+/// Decodes the partitions and canary ages of a clock response.
 pub fn canaries_of(bytes: &[u8]) -> impl Iterator<Item = (u32, Duration)> + '_ {
     let (records, _) = bytes.as_chunks::<8>();
     records.iter().map(|record| {

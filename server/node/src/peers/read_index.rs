@@ -1,7 +1,8 @@
-//! Lets a follower answer with everything that was acknowledged: it asks each leader how far it has applied, and waits until it is as far.
+//! Lets a follower read every acknowledged write: it asks each leader for its applied index, and waits until its own
+//! replica has reached it.
 //!
-//! Lists read every partition on the node that is asked, and followers hear of commits up to 20 ms late. Without this, a caller could
-//! miss the record that it has just written.
+//! Lists read all partitions on the node that receives the call, and followers learn of commits up to 20 ms late.
+//! Without this wait, a caller could miss a record that it has just written.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,12 +15,13 @@ use crate::cluster::protocol::ASK_APPLIED;
 use crate::node::Node;
 use crate::partition::Partition;
 
-/// How long a read waits for leaders and replicas together.
+/// The longest total time that a read waits for leaders and replicas.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Waits until this node's replicas have every change that was acknowledged before the call.
 ///
-/// A partition whose leader does not answer in time, or runs the first release, is read as it is here. So lists work without a majority.
+/// If a leader does not respond in time or runs the first release, its partitions are read in their local state. So
+/// lists work without a majority.
 pub async fn catch_up(node: &Node, call: Call) {
     let leaders = node
         .partitions()
@@ -42,7 +44,8 @@ async fn catch_up_with(node: &Node, leader: u64) {
     }
 }
 
-/// The answer to [`ASK_APPLIED`]. A leader applies a change before it acknowledges it, and what any replica has applied is committed.
+/// Returns the response to `ASK_APPLIED`. A leader applies a change before it acknowledges it, and every applied entry
+/// is committed.
 pub fn answer(partitions: &[Partition]) -> Bytes {
     partitions.iter().flat_map(|partition| partition.group().applied().borrow().to_be_bytes()).collect()
 }

@@ -1,4 +1,4 @@
-//! Brings settings of topics and namespaces from partition 0, which decides about them, to all other partitions.
+//! Copies the settings of topics and namespaces from partition 0, which owns them, to all other partitions.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const OFFER_EVERY: Duration = Duration::from_millis(100);
 /// How often the leader of partition 0 looks for partitions that missed a change.
 const RECONCILE_EVERY: Duration = Duration::from_secs(2);
 
-/// One version of some settings.
+/// One version of the settings of a topic or a namespace.
 #[derive(Clone)]
 pub enum Change {
     Topic(SetTopic),
@@ -32,7 +32,8 @@ impl From<Namespace> for Change {
 }
 
 impl Change {
-    /// Proposes it in a partition that this node leads. A low disk does not refuse it: operators must be able to pause then.
+    /// Proposes the change in a partition that this node leads. It is accepted even if the disk is low, because
+    /// operators must be able to pause then.
     pub fn propose(self, partition: &Partition) -> Result<Awaited, Error> {
         let (level, kind) = match self {
             Change::Topic(command) => {
@@ -51,12 +52,12 @@ impl Change {
         partition.proposer().propose_internal(kind)
     }
 
-    /// Returns when every partition has applied it.
+    /// Waits until every partition has applied the change, offering it to each.
     pub async fn spread(&self, node: &Node) {
         futures::future::join_all(node.partitions().iter().skip(1).map(|partition| self.bring(node, partition))).await;
     }
 
-    /// Offers it to a partition until this node's replica shows that it was applied.
+    /// Offers the change to a partition until this node's replica has applied it.
     pub async fn bring(&self, node: &Node, partition: &Partition) {
         let mut progress = partition.feed().progress();
         while !self.is_applied(partition) {
@@ -66,7 +67,7 @@ impl Change {
         }
     }
 
-    /// Has the leader of a partition propose it; whether it did shows in what is applied.
+    /// Asks the leader of a partition to propose the change. Use `is_applied` to learn the result.
     async fn offer(&self, node: &Node, partition: &Partition) {
         let mut change = self.clone();
         if let Change::Topic(SetTopic { settings: Some(settings), .. }) = &mut change {
@@ -100,7 +101,7 @@ impl Change {
     }
 }
 
-/// While this node leads partition 0: brings settings to partitions that have older ones.
+/// Updates partitions that have outdated settings, whenever this node leads partition 0.
 pub(crate) async fn reconcile(node: Node) {
     let mut turn = tokio::time::interval(RECONCILE_EVERY);
     turn.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

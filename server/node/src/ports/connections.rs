@@ -1,4 +1,4 @@
-//! The connections of one port, and the choice of which one to close for room.
+//! The connections of one port, and the choice of which one to close when the port is full.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;

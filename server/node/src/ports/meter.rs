@@ -14,7 +14,7 @@ use crate::error::Error;
 /// Bodies up to this size may use a part of the budget that larger ones may not.
 const SMALL_BYTES_MAX: usize = 128 << 10;
 
-/// `limits.body_budget`.
+/// The memory budget that `limits.body_budget` sets.
 pub(super) struct BodyBudget {
     bytes: usize,
     used: AtomicUsize,
@@ -118,8 +118,8 @@ impl Meter {
         self.0.connection.port.limits.body_timeout
     }
 
-    /// Releases all but `bytes`, when the handler of a stream has taken its messages. Anonymous callers get no such
-    /// relief: their limit is for the whole body.
+    /// Releases all but `bytes`, after the handler of a stream has taken its messages. Nothing is released for
+    /// anonymous callers, whose limit applies to the whole body.
     pub(super) fn keep_only(&self, bytes: usize) {
         let mut state = self.state();
         if state.trust != Trust::Anonymous {

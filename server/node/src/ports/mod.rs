@@ -1,12 +1,12 @@
 //! Limits on what callers can hold on a node's ports: connections, memory and time. See docs/operations/limits.md.
 //!
-//! A new connection is *anonymous*. It becomes *protected* when a request on it shows an API key. A port at its limit
-//! closes an anonymous connection rather than the new one, because the new caller may be an operator.
+//! A new connection is *anonymous*. It becomes *protected* when a request on it presents an API key. A port at its
+//! limit closes an anonymous connection rather than the new one, because the new caller may be an operator.
 //!
-//! - `connections`: the connections of one port, and which of them is closed for room.
-//! - `stream`: the socket of one connection: its first byte, and a caller that does not read.
+//! - `connections`: the connections of one port, and which of them is closed when the port is full.
+//! - `stream`: the socket of one connection, with limits for callers that send nothing or do not read.
 //! - `meter`: the memory of one request body, and the budget of all of them.
-//! - `request`, `response`: bodies that report to these.
+//! - `request`: a request body that reports to its meter.
 //! - `peers`: the same limits on the peer port.
 
 pub mod connections;

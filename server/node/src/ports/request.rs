@@ -14,7 +14,7 @@ use tower::BoxError;
 use super::Meter;
 use super::meter::Rejection;
 
-/// Each of these that arrives extends the deadline by one second, so a large batch may use a slow link.
+/// Each time this many bytes arrive, the deadline moves by one second, so a large batch may use a slow link.
 const BYTES_PER_EXTRA_SECOND: usize = 64 << 10;
 /// A gRPC message begins with a compression flag and its length.
 const PREFIX_BYTES: usize = 5;

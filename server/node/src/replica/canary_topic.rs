@@ -2,13 +2,11 @@
 
 use scheduler::record::Topic;
 
-/// Namespace of the canaries.
 pub const NAMESPACE: &str = crate::validate::RESERVED_NAMESPACE;
 
-/// Topic of the canaries.
 pub const TOPIC: &str = "bosingak.canary";
 
-/// Whether a topic is the canaries'.
+/// Returns whether this is the canary topic.
 pub fn is_own(topic: &Topic) -> bool {
     topic.namespace == NAMESPACE && topic.name == TOPIC
 }

@@ -6,45 +6,40 @@ use std::sync::{Arc, Weak};
 
 use scheduler::lane::{LaneId, Position};
 
-/// Changes kept for watches that resume.
+/// The number of changes that are always kept, for watches that resume.
 const KEPT_MIN: usize = 16_384;
-/// Changes kept for a watch that is behind, in some 40 MB.
+/// The most changes that are kept for a watch that is behind. They take about 40 MB.
 const KEPT_MAX: usize = 262_144;
 
-/// Something that watchers cannot find by looking at what fell due.
+/// A change that a watch cannot find by scanning the triggers that became due.
 #[derive(Clone, Debug)]
 pub struct Change {
-    /// By the entry at this index, or by one a little before.
+    /// The index of the entry that made the change, or of a slightly later one.
     pub index: u64,
-    /// What.
     pub what: Changed,
 }
 
-/// What changed.
 #[derive(Clone, Debug)]
 pub enum Changed {
     /// A command changed the state of a trigger.
     Trigger {
-        /// Tenant.
         namespace: String,
-        /// Which.
         id: String,
     },
-    /// A topic was resumed or its rate limit let some pass: triggers that had been due before fired.
+    /// Overdue triggers fired because their topic was resumed or its rate limit let them pass.
     Released {
-        /// Their lane.
         lane: LaneId,
-        /// They lie after this position.
+        /// The triggers are after this position.
         after: Position,
     },
 }
 
-/// While it lives, the changes after its index are kept, up to a limit.
+/// Keeps the changes after an index in the buffer, up to a limit, until dropped.
 #[derive(Debug)]
 pub struct Hold(Arc<AtomicU64>);
 
 impl Hold {
-    /// The changes up to this index are needed no more.
+    /// Releases the changes up to this index.
     pub fn advance(&self, index: u64) {
         self.0.store(index, Ordering::Relaxed);
     }
@@ -54,23 +49,22 @@ impl Hold {
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     kept: VecDeque<Change>,
-    /// Changes up to this index are not all kept.
+    /// Some changes up to this index have been dropped.
     lost: u64,
     holds: Vec<Weak<AtomicU64>>,
 }
 
 impl Changes {
-    /// Adds the newest.
     pub fn push(&mut self, change: Change) {
         self.kept.push_back(change);
     }
 
-    /// Forgets all up to an index.
+    /// Empties the buffer, and marks all changes up to `index` as dropped.
     pub fn restart(&mut self, index: u64) {
         (self.kept, self.lost) = (VecDeque::new(), index);
     }
 
-    /// Keeps those after an index.
+    /// Keeps the changes after `index` until the result is dropped.
     pub fn hold(&mut self, index: u64) -> Hold {
         let hold = Hold(Arc::new(index.into()));
         self.holds.retain(|hold| hold.strong_count() > 0);
@@ -78,7 +72,7 @@ impl Changes {
         hold
     }
 
-    /// Drops the oldest, as far as nobody needs them. A watch that has lost one needs none.
+    /// Drops the oldest changes that no watch needs. A watch that has already missed a change keeps none.
     pub fn trim(&mut self) {
         let holds = self.holds.iter().filter_map(Weak::upgrade).map(|hold| hold.load(Ordering::Relaxed));
         let held = holds.filter(|index| *index >= self.lost).min().unwrap_or(u64::MAX);
@@ -90,7 +84,7 @@ impl Changes {
         }
     }
 
-    /// Those after an index; `None` when not all of them are kept.
+    /// Returns the changes after `index`, or `None` if some of them were dropped.
     pub fn after(&self, index: u64) -> Option<impl Iterator<Item = &Change>> {
         (index >= self.lost).then(|| self.kept.range(self.kept.partition_point(|change| change.index <= index)..))
     }

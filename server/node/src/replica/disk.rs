@@ -1,4 +1,4 @@
-//! Whether the disk has room for more.
+//! Rejects writes when the disk is nearly full.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::error::Error;
 
-/// Refuses writes while less than a mark is free; cheap to clone. Looked at with every command, measured now and then.
+/// The free space of the disk, and the minimum for writes. It is measured periodically and checked for every command.
+/// Clones share it.
 #[derive(Clone, Debug)]
 pub struct DiskGuard {
     free: Arc<AtomicU64>,
@@ -14,12 +15,12 @@ pub struct DiskGuard {
 }
 
 impl DiskGuard {
-    /// With this mark in bytes. Until the first measurement there is room.
+    /// Creates a guard that accepts writes until the first measurement.
     pub fn new(min_bytes: u64) -> DiskGuard {
         DiskGuard { free: Arc::new(AtomicU64::new(u64::MAX)), min: min_bytes }
     }
 
-    /// One that never refuses.
+    /// Creates a guard that never rejects a write.
     pub fn none() -> DiskGuard {
         DiskGuard::new(0)
     }
@@ -34,22 +35,18 @@ impl DiskGuard {
         }
     }
 
-    /// What the last measurement found free.
+    /// Returns the result of the latest measurement.
     pub fn free_bytes(&self) -> u64 {
         self.free.load(Ordering::Relaxed)
     }
 
-    /// Records a measurement. Returns whether there is room.
+    /// Records a measurement, and returns whether there is enough space.
     pub fn set(&self, free_bytes: u64) -> bool {
         self.free.store(free_bytes, Ordering::Relaxed);
         free_bytes >= self.min
     }
 
-    /// Whether there is room.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::DiskLow`] with both numbers.
+    /// Fails with [`Error::DiskLow`] if the free space is below the minimum.
     pub fn check(&self) -> Result<(), Error> {
         let free_bytes = self.free_bytes();
         if free_bytes < self.min { Err(Error::DiskLow { free_bytes, min_bytes: self.min }) } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! What a replica tells the rest of its node about what it applied: the wheel, the leader's dispatcher, watchers.
+//! Publishes a replica's applied entries to the rest of the node: the wheel, the leader's dispatcher and watches.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -20,18 +20,18 @@ use super::namespaces::Namespaces;
 use super::record_watchers::Records;
 use super::recount::{Recount, Recounter};
 
-/// How far a replica has come.
+/// The position of a replica in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// Index of the last entry applied and readable.
+    /// The index of the last entry that is applied and readable.
     pub index: u64,
-    /// Its time.
+    /// The timestamp of that entry.
     pub watermark: Timestamp,
-    /// The feature level in force since.
+    /// The feature level in force after that entry.
     pub level: u32,
 }
 
-/// What one replica tells.
+/// The published state of one replica.
 pub struct Feed {
     partition: u32,
     inner: Mutex<Inner>,
@@ -43,7 +43,7 @@ pub struct Feed {
 
 struct Inner {
     dues: Dues,
-    /// Between apply and its publication: the store may be ahead of the wheel, so no split may begin.
+    /// True between apply and publication. The store may then be ahead of the wheel, so no split may begin.
     applying: bool,
     dispatcher: Option<mpsc::UnboundedSender<Vec<Fed>>>,
     topics: Arc<Vec<Topic>>,
@@ -51,7 +51,7 @@ struct Inner {
 }
 
 impl Feed {
-    /// Of a partition; splits of the wheel are counted by `recounter`.
+    /// Creates the feed of a partition. `recounter` counts the rows for splits of the wheel.
     pub fn new(partition: u32, recounter: Recounter) -> Arc<Feed> {
         Arc::new(Feed {
             partition,
@@ -69,37 +69,37 @@ impl Feed {
         })
     }
 
-    /// Which partition.
     pub fn partition(&self) -> u32 {
         self.partition
     }
 
-    /// How far the replica has come. Told again, unchanged, when [`Feed::next_entry`] may have another answer.
+    /// Subscribes to the replica's progress. Subscribers are also notified, with an unchanged value, when the result of
+    /// [`Feed::next_entry`] may have changed.
     pub fn progress(&self) -> watch::Receiver<Progress> {
         self.progress.subscribe()
     }
 
-    /// The time of the last entry applied and readable.
+    /// Returns the timestamp of the last entry that is applied and readable.
     pub fn watermark(&self) -> Timestamp {
         self.progress.borrow().watermark
     }
 
-    /// Who waits for records of the business domains.
+    /// Returns the watchers of business records.
     pub fn records(&self) -> &Records {
         &self.records
     }
 
-    /// Settings and counts of namespaces.
+    /// Returns the settings and trigger counts of namespaces.
     pub fn namespaces(&self) -> &Namespaces {
         &self.namespaces
     }
 
-    /// Entries are being applied: the store may be ahead of what was published.
+    /// Marks the start of apply. Until `publish`, the store may be ahead of the feed.
     pub(crate) fn applying(&self) {
         self.lock().applying = true;
     }
 
-    /// The entries are readable in `store`. Takes them.
+    /// Publishes entries that are now readable in `store`, and empties `applied`.
     pub(crate) fn publish(self: &Arc<Self>, store: &raft::Store, applied: &mut Vec<Applied>, topics: &Topics) {
         let Some(last) = applied.last() else {
             self.lock().applying = false;
@@ -146,11 +146,11 @@ impl Feed {
         {
             inner.dispatcher = None;
         }
-        // Under the lock, so that whoever begins to follow knows where.
+        // Send under the lock, so that `follow` returns the exact position at which its entries start.
         self.progress.send_replace(progress);
     }
 
-    /// The store is another than before.
+    /// Reloads the feed after the store was replaced.
     pub fn restored<D>(self: &Arc<Self>, store: &raft::Store, machine: &Machine<D>) -> Result<(), StoreError>
     where
         D: scheduler::domain::Domain,
@@ -161,7 +161,7 @@ impl Feed {
         let mut inner = self.lock();
         inner.dues.restore(&Rows(store))?;
         inner.applying = false;
-        // Whoever followed the store before cannot go on: a dispatcher ends with its term, watches begin anew.
+        // Readers of the previous store cannot continue: the dispatcher ends with its term, and watches restart.
         inner.dispatcher = None;
         inner.changes.restart(progress.index);
         inner.topics = topics;
@@ -170,7 +170,7 @@ impl Feed {
         Ok(())
     }
 
-    /// Sends a leader's dispatcher every entry published after the place that is returned.
+    /// Subscribes the leader's dispatcher to every entry that is published after the returned position.
     pub fn follow(&self) -> (Progress, mpsc::UnboundedReceiver<Vec<Fed>>) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let mut inner = self.lock();
@@ -179,12 +179,12 @@ impl Feed {
         (progress, receiver)
     }
 
-    /// When an entry is needed to move time.
+    /// Returns when the next entry is needed to advance time.
     pub fn next_entry(&self) -> NextEntry {
         self.lock().dues.next_entry()
     }
 
-    /// Triggers due later than the watermark, all lanes together, canaries left out.
+    /// Returns the number of triggers that are due after the watermark, in all lanes, without canaries.
     pub fn pending(&self) -> u64 {
         let inner = self.lock();
         let own = inner.topics.iter().find(|topic| canary_topic::is_own(topic)).map(|topic| topic.id);
@@ -193,15 +193,16 @@ impl Feed {
         inner.dues.wheel().pending().saturating_sub(own)
     }
 
-    /// How many triggers are due in each of the 24 hours from `now` on, canaries left out. Cheap: from the wheel's counts.
+    /// Returns the number of triggers due in each of the 24 hours from `now`, without canaries. It is cheap, because it
+    /// uses the wheel's counts.
     pub fn due_by_hour(&self, now: Timestamp) -> [u64; 24] {
         let inner = self.lock();
         let own = inner.topics.iter().find(|topic| canary_topic::is_own(topic)).map(|topic| topic.id);
         inner.dues.wheel().by_hour(now, |lane| Some(lane.topic()) != own)
     }
 
-    /// What `read` takes from the wheel, the topics by their numbers here, and the rows it was taken from. `None`
-    /// while entries are being applied: the rows may be ahead of the wheel.
+    /// Calls `read` on the wheel. Returns its result, the topics indexed by their local ids, and the matching snapshot
+    /// of the rows. Returns `None` during apply, when the rows may be ahead of the wheel.
     pub fn with_wheel<T>(
         &self,
         store: &raft::Store,
@@ -211,17 +212,16 @@ impl Feed {
         (!inner.applying).then(|| (read(inner.dues.wheel()), inner.topics.clone(), store.snapshot()))
     }
 
-    /// The topics of this partition.
     pub fn topics(&self) -> Arc<Vec<Topic>> {
         self.lock().topics.clone()
     }
 
-    /// Whether all changes after `index` are kept.
+    /// Returns whether all changes after `index` are still buffered.
     pub fn is_kept(&self, index: u64) -> bool {
         self.lock().changes.after(index).is_some()
     }
 
-    /// The changes after `index` that are wanted, in order; `None` when not all of them are kept any more.
+    /// Returns the wanted changes after `index` in order, or `None` if some changes were dropped.
     pub fn changes_after(&self, index: u64, is_wanted: impl Fn(&Changed) -> bool) -> Option<Vec<Change>> {
         let inner = self.lock();
         Some(inner.changes.after(index)?.filter(|change| is_wanted(&change.what)).cloned().collect())
@@ -232,7 +232,7 @@ impl Feed {
         self.lock().changes.hold(index)
     }
 
-    /// A split has been counted.
+    /// Finishes a split of the wheel whose rows have been counted.
     pub(crate) fn finish_split(self: &Arc<Self>, counting: Counting, counts: Counts, store: &raft::Store) {
         let mut inner = self.lock();
         let Some(drift) = inner.dues.finish_split(counting, counts) else { return };
@@ -240,12 +240,12 @@ impl Feed {
             tracing::error!(partition = self.partition, split = ?counting.split, ?drift, "the wheel and the rows had come apart");
             crate::metrics::wheel_drift();
         }
-        // While entries are being applied the store may be ahead; their publication begins the splits then.
+        // During apply the store may be ahead of the wheel. `publish` then begins the splits.
         if !inner.applying {
             self.begin_splits(&mut inner, store);
         }
         drop(inner);
-        // Nothing was applied, but the next entry may be needed at another moment.
+        // Nothing was applied, but the next entry may now be needed at a different time.
         self.progress.send_modify(|_| {});
     }
 
@@ -266,7 +266,7 @@ impl Inner {
     fn take_in(&mut self, applied: Applied) -> Fed {
         let index = applied.index;
         self.dues.take_in(applied, |namespace, id| {
-            // Records of the business domains are told on their own.
+            // Ids with a space belong to business records, which have their own watchers.
             if !id.contains(' ') {
                 self.changes.push(Change { index, what: Changed::Trigger { namespace, id } });
             }
@@ -274,10 +274,10 @@ impl Inner {
     }
 }
 
-/// Lanes that let more pass than they did before at the watermark then, and up to where they had.
+/// Returns the lanes that have now fired further at `watermark` than before, each with its previous position.
 fn released_since(before: &[Topic], now: &[Topic], watermark: Timestamp) -> Vec<(LaneId, Position)> {
     let mut released = Vec::new();
-    // A place whose topic is gone is another's, and nothing of that was held back.
+    // If a topic's id was reused, the new topic has no triggers that were held back.
     for (old, new) in before.iter().zip(now) {
         for class in [Class::High, Class::Normal, Class::Low] {
             let passed = old.lanes[class as usize].fired_up_to(watermark);

@@ -1,4 +1,4 @@
-//! The composed state machine as raft sees it: the scheduler's core over RocksDB rows.
+//! Adapts the scheduler's state machine, with all business domains, to Raft and RocksDB.
 
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,10 +19,10 @@ use super::feed::Feed;
 /// The test build `bosingakd-next` cannot apply an entry that contains this text.
 const POISON: &[u8] = b"POISON-ENTRY-DRILL";
 
-/// What the proposer of an entry is answered.
+/// The result of an entry, for its proposer.
 #[derive(Debug)]
 pub struct Answers {
-    /// Time of the entry.
+    /// The timestamp of the entry.
     pub time: Timestamp,
     /// One per command, in order.
     pub replies: Vec<Reply>,
@@ -33,12 +33,12 @@ pub struct Adapter {
     machine: Machine<Domains>,
     feed: Arc<Feed>,
     marks: Arc<RwLock<Marks>>,
-    /// Applied and not yet readable.
+    /// Entries that are applied but not yet readable.
     unpublished: Vec<Applied>,
 }
 
 impl Adapter {
-    /// A state machine that tells `feed` what it applied.
+    /// Creates a state machine that publishes its applied entries to `feed`.
     pub fn new(feed: Arc<Feed>) -> Adapter {
         Adapter {
             machine: Machine::new(Domains),
@@ -62,7 +62,7 @@ impl raft::StateMachine for Adapter {
             if cfg!(feature = "next") && entry.payload.windows(POISON.len()).any(|bytes| bytes == POISON) {
                 return Err(Halt { index: entry.index, reason: "this test build halts on purpose".into() });
             }
-            // A panic would take the group down without naming the entry.
+            // An uncaught panic would stop the group without naming the entry.
             let applied =
                 catch_unwind(AssertUnwindSafe(|| self.machine.apply(entry.index, entry.payload.clone(), &mut overlay)));
             let mut applied = match applied {
@@ -97,7 +97,7 @@ impl raft::StateMachine for Adapter {
     fn flushed(&mut self, durable: &raft::Snapshot) {
         match retention::marks(&Rows(durable)) {
             Ok(marks) => *self.marks.write().expect("the marks' lock is never held over a panic") = marks,
-            // The older marks drop less, which is always allowed.
+            // Keeping the older marks is safe: compaction only drops fewer rows.
             Err(error) => tracing::warn!(%error, "cannot read what compaction may drop"),
         }
     }
@@ -121,7 +121,7 @@ pub fn write(overlay: &Overlay<'_>, batch: &mut Batch) {
     });
 }
 
-/// Rows as the core reads them: those of a store, or as they were at one moment.
+/// Adapts a store or a snapshot to the scheduler's `Read` trait.
 pub struct Rows<'a, R = raft::Store>(pub &'a R);
 
 impl<R: raft::ReadRows> Read for Rows<'_, R> {

@@ -1,6 +1,6 @@
-//! What a replica keeps in memory about namespaces: their settings, and how many triggers they have pending in its partition.
+//! A replica's in-memory view of namespaces: their settings, and their pending triggers in this partition.
 //!
-//! Both follow the log, so a leader checks a new trigger without reading a row.
+//! Both are updated from the log, so a leader checks a new trigger without reading a row.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,7 +16,7 @@ use scheduler::store::{Read, StoreError};
 /// The namespaces of one replica, as of the last entry that it applied.
 #[derive(Default)]
 pub struct Namespaces {
-    /// Most namespaces have none.
+    /// Most namespaces have no settings.
     settings: Mutex<BTreeMap<String, Arc<NamespaceSettings>>>,
     counts: Mutex<Counts>,
 }
@@ -24,24 +24,24 @@ pub struct Namespaces {
 #[derive(Default)]
 struct Counts {
     topics: Arc<Vec<Topic>>,
-    /// By the number of the topic. A number goes to another topic only while its count is 0.
+    /// Indexed by topic id. An id is reused only while its count is 0.
     by_topic: Vec<u64>,
-    /// The sums that were asked for since the last change.
+    /// A cache of sums, cleared on every change.
     by_namespace: BTreeMap<String, u64>,
 }
 
 impl Namespaces {
-    /// The settings of a namespace; `None` if it has no quota and is not sealed.
+    /// Returns the settings of a namespace, or `None` if it has no quota and is not sealed.
     pub fn settings(&self, namespace: &str) -> Option<Arc<NamespaceSettings>> {
         lock(&self.settings).get(namespace).cloned()
     }
 
-    /// The namespaces that have settings.
+    /// Returns all namespaces that have settings.
     pub fn all(&self) -> BTreeMap<String, Arc<NamespaceSettings>> {
         lock(&self.settings).clone()
     }
 
-    /// Triggers of a namespace that have not ended, without dead letters.
+    /// Returns the number of a namespace's triggers that have not ended, without dead letters.
     pub fn pending(&self, namespace: &str) -> u64 {
         let mut counts = lock(&self.counts);
         if let Some(sum) = counts.by_namespace.get(namespace) {
@@ -53,7 +53,7 @@ impl Namespaces {
         sum
     }
 
-    /// Begins again from these rows.
+    /// Reloads the settings and counts from the rows.
     pub(crate) fn load(&self, rows: &dyn Read, topics: &Arc<Vec<Topic>>) -> Result<(), StoreError> {
         let mut by_topic = vec![0; topics.len()];
         for (topic, count) in topics.iter().zip(&mut by_topic) {
@@ -67,7 +67,7 @@ impl Namespaces {
         Ok(())
     }
 
-    /// Takes in applied entries. `topics` are those after the last of them.
+    /// Updates the view with applied entries. `topics` is the list after the last of them.
     pub fn follow(&self, applied: &[Applied], topics: &Arc<Vec<Topic>>) {
         let mut counts = lock(&self.counts);
         counts.topics = topics.clone();

@@ -1,4 +1,4 @@
-//! Who waits for a change of a record of the business domains in a partition of this node.
+//! Notifies the tasks that wait for a change of a business record in one replica.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -7,11 +7,11 @@ use tokio::sync::watch;
 
 type Key = (String, String);
 
-/// Those who wait, by record.
+/// The watchers of each record.
 #[derive(Clone, Debug, Default)]
 pub struct Records(Arc<Mutex<HashMap<Key, watch::Sender<u64>>>>);
 
-/// Somebody who waits; forgotten when dropped.
+/// A watcher of one record. Dropping it unregisters it.
 #[derive(Debug)]
 pub struct Waiting {
     records: Records,
@@ -20,16 +20,16 @@ pub struct Waiting {
 }
 
 impl Records {
-    /// Waits for changes of a record from now on. `id` is as the domain told it.
+    /// Starts watching a record. `id` is the id that the domain reports in its change effects.
     pub fn wait_for(&self, namespace: &str, id: &str) -> Waiting {
         let key = (namespace.to_owned(), id.to_owned());
         let changes = self.lock().entry(key.clone()).or_default().subscribe();
         Waiting { records: self.clone(), key, changes }
     }
 
-    /// The record changed with the entry at `index`, and that can be read.
+    /// Notifies the watchers of a record. The entry at `index` changed it, and must be readable.
     pub fn changed(&self, namespace: &str, id: &str, index: u64) {
-        // Most records are changed while nobody waits.
+        // Most records change without a watcher, so avoid building the key.
         let mut waiting = self.lock();
         if !waiting.is_empty()
             && let Some(told) = waiting.get_mut(&(namespace.to_owned(), id.to_owned()))
@@ -44,14 +44,14 @@ impl Records {
 }
 
 impl Waiting {
-    /// How many others wait for the same record.
+    /// Returns the number of other watchers of the same record.
     pub fn others(&self) -> usize {
         self.records.lock().get(&self.key).map_or(0, |told| told.receiver_count() - 1)
     }
 
-    /// Ends when the record has changed since this was called last, or since the waiting began.
+    /// Waits until the record has changed since the previous call, or since the watch started.
     pub async fn changed(&mut self) {
-        // The sender is kept as long as somebody waits.
+        // The sender exists as long as the record has a watcher.
         let _ = self.changes.changed().await;
     }
 }
@@ -59,7 +59,7 @@ impl Waiting {
 impl Drop for Waiting {
     fn drop(&mut self) {
         let mut waiting = self.records.lock();
-        // This one is still counted.
+        // The count still includes this watcher.
         if waiting.get(&self.key).is_some_and(|told| told.receiver_count() <= 1) {
             waiting.remove(&self.key);
         }

@@ -7,28 +7,23 @@ use leader::dues::Counting;
 use super::feed::Feed;
 use super::machine::Rows;
 
-/// Work for the thread.
+/// A request to count the rows of one slot.
 pub struct Recount {
-    /// Who asks.
+    /// The feed that receives the result.
     pub feed: Arc<Feed>,
-    /// What to count.
     pub counting: Counting,
     /// The rows as they were when the split began.
     pub snapshot: raft::Snapshot,
-    /// The rows, for the splits that follow.
+    /// The current rows, for further splits.
     pub store: raft::Store,
 }
 
-/// Hands work to the thread; cheap to clone. The thread ends with the last clone.
+/// Sends requests to the counting thread. The thread ends when the last clone is dropped.
 #[derive(Clone)]
 pub struct Recounter(mpsc::Sender<Recount>);
 
 impl Recounter {
     /// Starts the thread.
-    ///
-    /// # Errors
-    ///
-    /// The system has no thread to give.
     pub fn start() -> std::io::Result<Recounter> {
         let (sender, receiver) = mpsc::channel::<Recount>();
         std::thread::Builder::new().name("recount".into()).spawn(move || {
@@ -40,7 +35,8 @@ impl Recounter {
                         drop(snapshot);
                         feed.finish_split(counting, counts, &store);
                     }
-                    // The slot stays coarse and counts as possibly due all the time: never late, only busier.
+                    // The slot stays coarse and always counts as possibly due. That costs extra work, but fires nothing
+                    // late.
                     Err(error) => {
                         tracing::error!(partition = feed.partition(), ?split, %error, "cannot count a slot of the wheel");
                     }

@@ -1,12 +1,12 @@
-//! Which partition a trigger lives in.
+//! Maps a trigger's id to its partition.
 
 use sha2::{Digest, Sha256};
 
-/// Number of slots; fixed for ever.
+/// The number of hash slots. It must never change.
 pub const SLOTS: u16 = 4_096;
 
-/// The part of an id that decides its place: the text between the first `{` and the next `}` when there is any
-/// (Redis Cluster's convention), else the whole id.
+/// Returns the hash tag of an id, which decides its slot. As in Redis Cluster, it is the text between the first `{` and
+/// the next `}`. If that text is missing or empty, it is the whole id.
 pub fn tag(id: &str) -> &str {
     let Some(open) = id.find('{') else { return id };
     match id[open + 1..].find('}') {
@@ -15,13 +15,13 @@ pub fn tag(id: &str) -> &str {
     }
 }
 
-/// The slot of an id: the first 12 bits of SHA-256 over namespace, a zero byte and the tag.
+/// Returns the slot of an id: the first 12 bits of SHA-256 over the namespace, a zero byte and the tag.
 pub fn slot(namespace: &str, id: &str) -> u16 {
     let digest = Sha256::new().chain_update(namespace).chain_update([0]).chain_update(tag(id)).finalize();
     u16::from(digest[0]) << 4 | u16::from(digest[1]) >> 4
 }
 
-/// The partition of an id among `partitions`.
+/// Returns the partition of an id, given the number of partitions.
 pub fn partition(namespace: &str, id: &str, partitions: u32) -> u32 {
     u32::from(slot(namespace, id)) % partitions
 }
@@ -53,7 +53,7 @@ mod tests {
         assert_ne!(slot("ab", "c"), slot("a", "bc"));
     }
 
-    /// The place of an id is a promise on disk: these values, made with sha256sum, may never change.
+    /// Stored data depends on these values, so they must never change. They were computed with sha256sum.
     #[test]
     fn slots_never_change() {
         let known = [("hello", 0xe20), ("order-1", 0x2a2), ("order-2", 0x60a), ("order-3", 0x34f)];

@@ -1,4 +1,4 @@
-//! The arithmetic of one namespace's quotas on one node. Times are those of the monotonic clock.
+//! The quota arithmetic of one namespace on one node. Times are monotonic.
 
 use std::time::Duration;
 
@@ -6,29 +6,29 @@ use scheduler::command::NamespaceSettings;
 
 use crate::error::Exceeded;
 
-/// How often a node tells the others what it admitted.
+/// How often a node reports its admitted triggers to the other nodes.
 pub(super) const REPORT_EVERY: Duration = Duration::from_millis(800);
-/// Over how many such periods the rate is measured.
+/// The number of report periods over which the rate is measured.
 const PERIODS: usize = 5;
 
 #[derive(Default)]
 pub(super) struct Meter {
-    /// Triggers of admitted calls that have no answer yet.
+    /// The triggers of admitted calls that are still in flight.
     under_way: u64,
-    /// The rate that the tokens are for. They are full when it changes, so an excess under the old rate is forgotten.
+    /// The rate of the token bucket. A change of rate refills the bucket, so an excess under the old rate is forgotten.
     rate: u32,
-    /// At most those of one second; negative after an excess.
+    /// At most the tokens of one second. Negative after an excess.
     tokens: f64,
     filled_at: Duration,
-    /// Taken here since the last report.
+    /// The tokens taken on this node since the last report.
     unreported: u64,
-    /// Taken on all nodes in the current period, and in those before it.
+    /// The tokens taken on all nodes in the current period. `periods` has those of earlier periods.
     current: u64,
     periods: [u64; PERIODS],
 }
 
 impl Meter {
-    /// Takes room for `count` triggers, beside the `pending` ones.
+    /// Reserves quota for `count` triggers, in addition to the `pending` ones.
     pub fn take(
         &mut self,
         settings: &NamespaceSettings,
@@ -45,7 +45,7 @@ impl Meter {
         }
         if settings.schedules_per_second > 0 {
             self.fill(settings.schedules_per_second, now);
-            // One token admits a call of any size. Otherwise one that is larger than the rate would never pass.
+            // One token admits a call of any size. Otherwise a call that is larger than the rate would never pass.
             if self.tokens < 1.0 {
                 let rate = f64::from(self.rate);
                 let retry_after = Duration::from_millis(((1.0 - self.tokens) * 1_000.0 / rate).ceil() as u64);
@@ -59,25 +59,25 @@ impl Meter {
         Ok(())
     }
 
-    /// A call that took room for `count` triggers is over.
+    /// Releases the reservation of a finished call.
     pub fn answered(&mut self, count: u64) {
         self.under_way -= count;
     }
 
-    /// Another node admitted `count` triggers under this rate.
+    /// Records that another node admitted `count` triggers under this rate.
     pub fn taken_elsewhere(&mut self, rate: u32, count: u64, now: Duration) {
         self.fill(rate, now);
         self.spend(count);
     }
 
-    /// Returns the rate, and what was taken here in the period.
+    /// Ends a report period. Returns the rate, and the tokens that this node took in the period.
     pub fn end_period(&mut self) -> (u32, u64) {
         self.periods.rotate_right(1);
         self.periods[0] = std::mem::take(&mut self.current);
         (self.rate, std::mem::take(&mut self.unreported))
     }
 
-    /// What all nodes took in the last periods.
+    /// Returns the average rate of all nodes over the last periods.
     pub fn per_second(&self) -> u32 {
         let seconds = REPORT_EVERY.as_secs_f64() * PERIODS as f64;
         (self.periods.iter().sum::<u64>() as f64 / seconds).ceil() as u32
@@ -104,7 +104,7 @@ mod tests {
         NamespaceSettings { schedules_per_second, ..Default::default() }
     }
 
-    /// Red when reports are ignored, or an excess is forgiven: three nodes would admit up to three times the rate.
+    /// Fails if reports are ignored or an excess is forgotten: three nodes would admit up to three times the rate.
     #[test]
     fn three_busy_nodes_keep_the_rate_on_average() {
         let mut nodes: [Meter; 3] = Default::default();

@@ -1,7 +1,7 @@
 //! Quotas of namespaces: how many triggers may be pending, and how many may be scheduled per second.
 //!
-//! A leader checks both before it proposes. It counts pending triggers in this node's replicas of all partitions. For the rate, every node
-//! keeps a token bucket for the whole cluster and tells the others what it took.
+//! A leader checks both before it proposes. It counts pending triggers in this node's replicas of all partitions. For
+//! the rate, every node keeps a token bucket for the whole cluster and reports its use to the other nodes.
 
 mod meter;
 
@@ -26,26 +26,26 @@ use meter::{Meter, REPORT_EVERY};
 /// How long a call at the limit waits to learn whether the calls before it leave room.
 const DECIDED_WITHIN: Duration = Duration::from_secs(2);
 
-/// What the namespaces use of their quotas, as this node knows it. Clones share it.
+/// The quota usage of each namespace, as far as this node knows. Clones share it.
 #[derive(Clone, Default)]
 pub struct Quotas(Arc<Mutex<BTreeMap<String, Arc<Usage>>>>);
 
-/// Of one namespace.
+/// The usage of one namespace.
 #[derive(Default)]
 struct Usage {
     meter: Mutex<Meter>,
-    /// An admitted call has been answered.
+    /// Notified when an admitted call finishes.
     answered: Notify,
-    /// Calls that wait for that stand in line, so that an answer wakes only the first.
+    /// Queues the calls that wait for `answered`, so that a notification wakes only the first.
     line: tokio::sync::Mutex<()>,
 }
 
-/// Room for the triggers of one call, until they are counted as pending or turn out not to be new.
+/// The quota reserved for one call's triggers, until they count as pending or turn out not to be new.
 #[derive(Default)]
 #[must_use = "the room is given back when this is dropped"]
 pub struct Admission(Option<(Arc<Usage>, u64)>);
 
-/// Where a call asks for room.
+/// The inputs of a quota check.
 pub struct Asked<'a> {
     pub quotas: &'a Quotas,
     pub clock: &'a Clock,
@@ -55,7 +55,7 @@ pub struct Asked<'a> {
     pub settings: &'a NamespaceSettings,
 }
 
-/// What a node admitted since its last report.
+/// The triggers that a node has admitted since its last report.
 #[derive(Clone, PartialEq, Message)]
 struct Report {
     #[prost(message, repeated, tag = "1")]
@@ -73,13 +73,14 @@ struct Taken {
 }
 
 impl Quotas {
-    /// Schedules per second of a namespace with such a quota, in the last four seconds and on all nodes.
+    /// Returns a namespace's schedules per second on all nodes, over the last four seconds. It is 0 without a rate
+    /// quota.
     pub fn schedules_per_second(&self, namespace: &str) -> u32 {
         let usage = lock(&self.0).get(namespace).cloned();
         usage.map_or(0, |usage| lock(&usage.meter).per_second())
     }
 
-    /// Takes in the report of another node.
+    /// Applies the report of another node.
     pub(crate) fn hear(&self, report: &[u8], now: Duration) -> Result<(), String> {
         for taken in Report::decode(report).map_err(|error| error.to_string())?.namespaces {
             lock(&self.usage(&taken.namespace).meter).taken_elsewhere(taken.schedules_per_second, taken.count, now);
@@ -105,13 +106,13 @@ impl Quotas {
     }
 }
 
-/// Triggers of a namespace that have not ended, without dead letters, in this node's replicas.
+/// Returns the number of a namespace's triggers that have not ended, without dead letters, in this node's replicas.
 pub fn pending(partitions: &[Partition], namespace: &str) -> u64 {
     partitions.iter().map(|partition| partition.feed().namespaces().pending(namespace)).sum()
 }
 
 impl Asked<'_> {
-    /// Takes room for as many triggers as `count_new` finds to be new.
+    /// Reserves quota for the number of new triggers that `count_new` returns.
     pub async fn admit(
         &self,
         count_new: &(impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync),
@@ -126,7 +127,7 @@ impl Asked<'_> {
             let answered = usage.answered.notified();
             let Err(exceeded) = self.take(&usage, count) else { return Ok(Admission(Some((usage.clone(), count)))) };
             let may_wait = matches!(exceeded, Exceeded::Undecided { .. }) && Instant::now() < deadline;
-            // After the refusal, so that a first request that filled the quota is seen.
+            // Count again after a rejection: this may be a retry, and its first attempt may have filled the quota.
             let new = match may_wait {
                 true => self.partition.find_local(count_new)?,
                 false => self.partition.find(count_new).await?,
@@ -145,7 +146,8 @@ impl Asked<'_> {
     }
 
     fn take(&self, usage: &Usage, count: u64) -> Result<(), Exceeded> {
-        // Counted under the lock: a trigger is pending before its admission ends, so it is in one of the two numbers at least.
+        // Count under the lock. A trigger becomes pending before its admission ends, so at least one of the two numbers
+        // includes it.
         let mut meter = lock(&usage.meter);
         let pending = if self.settings.pending_max == 0 { 0 } else { pending(self.partitions, self.namespace) };
         meter.take(self.settings, pending, count, self.clock.mono())
@@ -161,7 +163,8 @@ impl Drop for Admission {
     }
 }
 
-/// Tells the other nodes what this one admitted, until dropped. Sends nothing while no namespace uses a rate.
+/// Reports this node's admitted triggers to the other nodes, until dropped. Sends nothing while no namespace uses a
+/// rate quota.
 pub async fn report(quotas: Quotas, raft: raft::Node<Adapter>) {
     loop {
         tokio::time::sleep(REPORT_EVERY).await;
@@ -172,7 +175,7 @@ pub async fn report(quotas: Quotas, raft: raft::Node<Adapter>) {
         let message = Bytes::from([&[TELL_SCHEDULED][..], &report.encode_to_vec()].concat());
         for member in raft.members().into_iter().filter(|member| member.node != raft.id()) {
             let (raft, message) = (raft.clone(), message.clone());
-            // A node that misses a report admits that much too many, once.
+            // A node that misses a report exceeds the quota once, by the amount in that report.
             tokio::spawn(async move { raft.call(member.node, message, REPORT_EVERY * 2).await.is_ok() });
         }
     }

@@ -1,4 +1,4 @@
-//! What comes in for a dispatcher: entries that were applied, decisions on its proposals, and what sessions and calls tell.
+//! The inputs of a dispatcher: applied entries, the results of its proposals, and events from sessions and calls.
 
 use std::pin::Pin;
 
@@ -11,26 +11,26 @@ use tokio::sync::mpsc;
 
 use super::Event;
 
-/// Events taken before rows are handed out again.
+/// The most events that are handled before the dispatcher delivers again.
 const EVENTS_AT_ONCE: usize = 256;
 
-/// A proposal on its way.
+/// A proposal in flight.
 pub type Deciding = Pin<Box<dyn Future<Output = Decided> + Send>>;
 
-/// What became of a proposal.
+/// A proposal and its result.
 pub struct Decided {
     pub proposal: Proposal,
     pub decision: Decision,
 }
 
-/// Where a dispatcher listens.
+/// The channels that a dispatcher reads.
 pub struct Inputs {
     pub entries: mpsc::UnboundedReceiver<Vec<Fed>>,
     pub decisions: FuturesUnordered<Deciding>,
     pub events: mpsc::Receiver<Event>,
 }
 
-/// What has come in since the last time, to be told in this order.
+/// One batch of inputs. Handle the fields in this order.
 #[derive(Default)]
 pub struct Came {
     pub entries: Vec<Fed>,
@@ -39,12 +39,8 @@ pub struct Came {
 }
 
 impl Inputs {
-    /// Waits until something is there, or `wake` is over, and takes what there is of every kind: none has to wait until the
-    /// others fall silent, which under load they never do.
-    ///
-    /// # Errors
-    ///
-    /// Nothing will come in any more; the text says why.
+    /// Waits for an input or for `wake`, then takes the available inputs of every kind, so that no kind starves under
+    /// load. Fails with the reason when a channel has closed.
     pub async fn next(&mut self, wake: impl Future<Output = ()>) -> Result<Came, String> {
         let mut came = Came::default();
         tokio::select! {
@@ -59,7 +55,7 @@ impl Inputs {
         while let Some(Some(decided)) = self.decisions.next().now_or_never() {
             came.decisions.push(decided);
         }
-        // After the decisions: a decision must be told after what its entry changed, and that is here by now.
+        // Read entries after decisions. A decision must be handled after its entry, and that entry has arrived by now.
         while let Ok(more) = self.entries.try_recv() {
             came.entries.extend(more);
         }
@@ -84,7 +80,7 @@ mod tests {
         vec![Fed { index: 1, watermark: Timestamp::MIN, lanes: Vec::new(), effects: Vec::new() }]
     }
 
-    /// Red when `next` returns after the first kind that is there: outcomes and credit then wait for as long as entries come.
+    /// Fails if `next` returns only one kind of input: outcomes and credit would starve while entries keep arriving.
     #[tokio::test]
     async fn events_and_decisions_are_heard_though_entries_never_end() {
         let (feed, entries) = mpsc::unbounded_channel();

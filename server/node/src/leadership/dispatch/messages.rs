@@ -10,123 +10,105 @@ use tokio::sync::{mpsc, oneshot};
 use super::{Activity, Outbox, PollerName, Standing};
 use crate::error::Error;
 
-/// What an executor's session is sent.
+/// A message from the dispatcher to an executor's session.
 #[derive(Debug)]
 pub enum Outbound {
-    /// Work.
     Deliveries(Vec<Delivery>),
-    /// Verdicts on outcomes it reported.
+    /// The verdicts on outcomes that the executor reported.
     Results(Vec<OutcomeResult>),
-    /// Its share of a topic's shards.
+    /// The session's share of a topic's shards.
     Assigned {
-        /// Which topic.
         topic: Arc<str>,
-        /// How many shards.
+        /// The number of shards.
         owned: u32,
-        /// Grows with every change.
+        /// Increases with every change.
         version: u64,
     },
-    /// Which leases were extended.
+    /// The result of a lease extension.
     Extended(Extended),
-    /// The session is over.
+    /// The session has ended.
     GoAway {
-        /// Why.
         reason: String,
-        /// Where the leader is, when known.
+        /// The leader's client address, if known.
         leader: Option<String>,
     },
 }
 
-/// What sessions and calls tell the dispatcher.
+/// A message from a session or a call to the dispatcher.
 pub enum Event {
-    /// An executor asks for work.
+    /// Opens a session for an executor.
     Open {
-        /// Its hello.
         hello: Hello,
-        /// Where to send to.
         outbound: Outbox,
-        /// The answer.
         reply: oneshot::Sender<Welcome>,
     },
-    /// It can hold this many more.
+    /// The session can accept this many more deliveries.
     Credit(SessionId, u32),
-    /// It wants no more.
+    /// The session wants no further deliveries.
     Drain(SessionId),
-    /// It is gone.
+    /// The session has ended.
     Close(SessionId),
-    /// The caller of a poll hung up before the response, so none of its deliveries has arrived.
+    /// The caller of a poll disconnected before the response, so none of its deliveries has arrived.
     Abandon(SessionId),
-    /// It needs longer.
+    /// Extends the leases of a session.
     Extend {
-        /// The executor's session.
         session: SessionId,
-        /// The leases to extend.
         leases: Vec<HeldLease>,
-        /// Their handlers have not started before now.
+        /// The handlers of these leases have not started before now.
         not_started: bool,
     },
-    /// Somebody needs longer, and has no stream.
+    /// Extends the leases of an executor that has no stream.
     ExtendByCall {
-        /// Who.
         executor: Arc<str>,
-        /// Of all the leases.
+        /// The namespace of all the leases.
         namespace: Arc<str>,
-        /// Of this term or an earlier one.
+        /// Leases of this term or an earlier one.
         leases: Vec<HeldLease>,
-        /// Their handlers have not started before now.
+        /// The handlers of these leases have not started before now.
         not_started: bool,
-        /// The answer.
         reply: oneshot::Sender<Extended>,
     },
     /// A polling worker has made a call, which may not reach this partition.
     Seen(PollerName, Activity),
-    /// It reports outcomes on its stream.
+    /// An executor reports outcomes on its stream.
     Report(SessionId, Arc<str>, Vec<Outcome>),
-    /// Somebody reports outcomes without a stream.
+    /// An executor reports outcomes without a stream.
     Call {
-        /// Who.
         executor: Arc<str>,
-        /// What.
         outcomes: Vec<Outcome>,
         /// The verdicts, in any order.
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },
     /// A caller aborts a trigger.
     Abort {
-        /// The command to propose.
         command: Abort,
         /// The trigger's generation as the caller read it.
         generation: Generation,
         /// Receives one result.
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },
-    /// Somebody wants to know how it goes.
+    /// Requests the dispatcher's status.
     Status(oneshot::Sender<Standing>),
-    /// Somebody wants to know which rows are handed out.
+    /// Asks which of these rows are in flight.
     Holds {
-        /// Where they are.
         rows: Vec<(LaneId, Position)>,
-        /// One answer for each, in order.
+        /// One value for each row, in order.
         reply: oneshot::Sender<Vec<bool>>,
     },
 }
 
-/// Talks to the dispatcher of a partition and term; cheap to clone.
+/// Sends events to the dispatcher of one partition and term. Cheap to clone.
 #[derive(Clone)]
 pub struct Handle(mpsc::Sender<Event>);
 
 impl Handle {
-    /// With where its events are heard.
+    /// Returns a handle, and the receiver of its events.
     pub fn new(events_max: usize) -> (Handle, mpsc::Receiver<Event>) {
         let (events, inbox) = mpsc::channel(events_max);
         (Handle(events), inbox)
     }
 
-    /// Tells it something, waiting for room.
-    ///
-    /// # Errors
-    ///
-    /// The term is over: [`Error::NotLeader`] with `partition`.
+    /// Sends an event, and waits if the channel is full. Fails with [`Error::NotLeader`] if the term has ended.
     pub async fn tell(&self, partition: u32, event: Event) -> Result<(), Error> {
         self.0.send(event).await.map_err(|_| Error::NotLeader { partition, leader: None })
     }

@@ -1,7 +1,7 @@
-//! Runs the dispatcher of a partition while this node leads it: on a thread of its own, since it reads rows.
+//! Runs the dispatcher of a partition while this node leads it. It has its own thread, because it reads rows.
 //!
-//! It delivers only inside a lease that a majority acknowledged, in the term it was made for. A leader that was stopped
-//! and wakes up after another one was elected finds its lease run out and delivers nothing.
+//! It delivers only in its own term, and only during a leader lease that a majority has acknowledged. A paused leader
+//! that resumes after another was elected finds its lease expired, and delivers nothing.
 
 mod inputs;
 mod messages;
@@ -48,31 +48,25 @@ use crate::security::payload_keys::Keyring;
 use inputs::{Decided, Deciding, Inputs};
 use pollers::Pollers;
 
-/// Events of executors that may wait; more make their streams wait.
+/// The capacity of the event channel. When it is full, the executors' streams wait.
 const EVENTS_MAX: usize = 1_024;
 
-/// What sessions are told when they have to go elsewhere.
+/// The reason that sessions receive when the term ends.
 const TERM_OVER: &str = "another node leads the partition";
 
-/// What a dispatcher works with.
+/// The dependencies of a dispatcher.
 pub struct Context {
-    /// Which partition.
     pub partition: u32,
-    /// Its term and where it begins.
+    /// The term, and the log position at which it starts.
     pub term: Term,
-    /// The group led.
     pub group: raft::Group<Adapter>,
-    /// What was applied.
     pub feed: Arc<Feed>,
-    /// The partition's time.
     pub clock: Arc<LeaderClock>,
-    /// Takes its proposals.
     pub proposer: Proposer,
-    /// From when on a trigger is late,
+    /// The delay after which a trigger counts as late.
     pub late_bound: Duration,
-    /// and who remembers it.
     pub late: LateTriggers,
-    /// Opens sealed payloads.
+    /// Decrypts sealed payloads.
     pub keyring: Keyring,
 }
 
@@ -85,11 +79,7 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts the thread.
-    ///
-    /// # Errors
-    ///
-    /// The system has no thread to give.
+    /// Starts the dispatcher's thread.
     pub fn start(context: Context) -> std::io::Result<Running> {
         let (handle, inbox) = Handle::new(EVENTS_MAX);
         let (stop, stopped) = oneshot::channel();
@@ -102,17 +92,16 @@ impl Running {
         Ok(Running { handle, stop: Some(stop), ended })
     }
 
-    /// Talks to it.
     pub fn handle(&self) -> Handle {
         self.handle.clone()
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits until the dispatcher ends by itself.
     pub async fn ended(&mut self) {
         let _ = (&mut self.ended).await;
     }
 
-    /// Stops it; its sessions are told where the leader is.
+    /// Stops the dispatcher. Its sessions receive the address of the new leader.
     pub fn stop(mut self, leader: Option<String>) {
         if let Some(stop) = self.stop.take() {
             let _ = stop.send(leader);
@@ -126,7 +115,7 @@ struct Runner {
     /// The origin of the driver's monotonic clock.
     began: Instant,
     sessions: HashMap<SessionId, Outbox>,
-    /// The session that completes canaries: they are no part of what is measured of others.
+    /// The session that completes canaries. The metrics of other triggers leave it out.
     canary: Option<SessionId>,
     calls: HashMap<u64, Call>,
     calls_made: u64,
@@ -190,7 +179,7 @@ impl Runner {
                 tracing::error!(partition = self.context.partition, %error, "the dispatcher stopped");
                 (error, Err(()))
             }
-            // The next one may have taken over its feed already.
+            // The dispatcher of the next term may already have taken over the feed.
             Err(_) => (TERM_OVER.to_owned(), stopped.await.map_err(drop)),
             Ok(leader) => (TERM_OVER.to_owned(), leader.map_err(drop)),
         };
@@ -200,7 +189,7 @@ impl Runner {
         }
     }
 
-    /// Works until something breaks; says what.
+    /// Runs until an error occurs, and returns it.
     async fn work(&mut self, events: mpsc::Receiver<Event>) -> String {
         let (progress, entries) = self.context.feed.follow();
         self.index = progress.index;
@@ -266,17 +255,18 @@ impl Runner {
         }
     }
 
-    /// What these rows hold is for another replica to deliver: this one halts, or it would lead and deliver nothing.
+    /// Halts the replica after a read error, so that another replica takes over. Otherwise this one would lead and
+    /// deliver nothing.
     async fn unreadable(&self, error: StoreError) -> String {
         let reason = error.to_string();
-        // A replica that is being opened again may be there by now, and nothing is wrong with it.
+        // A replica that was being reopened may be open by now, and is healthy.
         if error.0 != NOT_OPEN {
             self.context.group.halt(&reason).await;
         }
         reason
     }
 
-    /// Whether this node is certain to lead, in the term this dispatcher was made for.
+    /// Returns whether this node certainly leads in the dispatcher's term.
     fn may_send(&self) -> bool {
         self.is_in_term() && self.context.group.lease_valid()
     }
@@ -293,7 +283,7 @@ impl Runner {
 
     fn poll(&mut self) -> Result<bool, StoreError> {
         let store = self.store()?;
-        // Whoever has hung up gets nothing more, also when that was told to nobody.
+        // Close disconnected sessions first, including those that sent no `Close` event.
         let gone = self.sessions.iter().filter(|(_, outbox)| outbox.is_closed()).map(|(session, _)| *session);
         for session in gone.collect::<Vec<_>>() {
             self.close(session);
@@ -304,7 +294,7 @@ impl Runner {
 
     fn perform(&mut self, action: Action, decisions: &mut FuturesUnordered<Deciding>) {
         match action {
-            // None of its payloads could be opened.
+            // None of the payloads could be decrypted.
             Action::Deliver { deliveries, .. } if deliveries.is_empty() => {}
             Action::Deliver { session, deliveries } => {
                 let now = self.context.clock.now();
@@ -357,7 +347,7 @@ impl Runner {
         }
     }
 
-    /// Sends something to a session. One that has hung up, or does not read, ends with that; its leases run out.
+    /// Sends a message to a session. Closes a session that has disconnected or does not read; its leases then expire.
     fn send(&mut self, session: SessionId, outbound: Outbound) {
         if self.sessions.get(&session).is_some_and(|outbox| !outbox.send(outbound)) {
             self.close(session);
@@ -380,7 +370,7 @@ impl Runner {
     fn hear(&mut self, event: Event) -> Result<(), StoreError> {
         let now = self.now();
         match event {
-            // Whoever asked has given up, and may be asking again: what it holds is read for nobody.
+            // The caller has given up and may be retrying, so do not read the rows of its leases.
             Event::Open { reply, .. } if reply.is_closed() => {}
             Event::Open { hello, outbound, reply } => {
                 let is_canary = *hello.executor == *canary::EXECUTOR;
@@ -510,7 +500,7 @@ fn store_of(context: &Context) -> Result<raft::Store, StoreError> {
     context.group.store().ok_or_else(|| StoreError(NOT_OPEN.into()))
 }
 
-/// What is said of rows that are nowhere to be read at the moment.
+/// The error text for a replica whose store is not open.
 const NOT_OPEN: &str = "the partition is not open on this node";
 
 fn now(clock: &LeaderClock) -> Now {
@@ -532,12 +522,12 @@ async fn decision(proposed: Result<super::proposer::Awaited, Error>) -> Decision
     };
     match answer {
         Ok(answer) => Decision::Applied { index: answer.index, time: answer.time, reply: answer.reply },
-        // Too large for the log, today and tomorrow: whoever reported it is told.
+        // The command will never fit in a log entry, so the executor that reported it gets a rejection.
         Err(Error::Invalid(_)) => {
             let refusal = Refusal::Invalid { field: "result", expected: "what an entry of the log has room for" };
             Decision::Applied { index: 0, time: Timestamp::MIN, reply: Reply::Refused(refusal) }
         }
-        // When the term is over, so is this dispatcher.
+        // The retries end with the term, because the dispatcher stops then.
         Err(_) => Decision::Again,
     }
 }
@@ -547,7 +537,7 @@ mod tests {
     use super::*;
     use crate::leadership::proposer::propose_error;
 
-    /// Red when a command that no entry has room for is answered like one that can be proposed again: it would be, for ever.
+    /// Fails if a command that is too large for an entry is retried: it would be retried forever.
     #[tokio::test]
     async fn what_is_too_large_for_the_log_is_refused_once() {
         let refused = |error| decision(Err(propose_error(0, error)));

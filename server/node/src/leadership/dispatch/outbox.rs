@@ -1,4 +1,4 @@
-//! What an executor's session is to be sent, until it is.
+//! The bounded queue of messages to an executor's session.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,23 +7,23 @@ use tokio::sync::mpsc;
 
 use super::Outbound;
 
-/// Deliveries, verdicts and leases that may wait to be read: some times what an executor may hold at once. One that goes on asking
-/// and never reads gets no more.
+/// The limit of unread deliveries, verdicts and leases. It is several times what an executor may hold at once, and
+/// stops an executor that keeps requesting work but never reads.
 const UNREAD_MAX: usize = 262_144;
 
-/// Where a dispatcher puts them.
+/// The dispatcher's end of the queue.
 pub struct Outbox {
     sender: mpsc::UnboundedSender<Outbound>,
     unread: Arc<AtomicUsize>,
 }
 
-/// Where a session takes them from. Whoever drops it has hung up.
+/// The session's end of the queue. Dropping it disconnects the session.
 pub struct Unread {
     receiver: mpsc::UnboundedReceiver<Outbound>,
     unread: Arc<AtomicUsize>,
 }
 
-/// For one session.
+/// Creates the queue of one session.
 pub fn outbox() -> (Outbox, Unread) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let unread = Arc::new(AtomicUsize::new(0));
@@ -31,7 +31,7 @@ pub fn outbox() -> (Outbox, Unread) {
 }
 
 impl Outbox {
-    /// Puts something in; false when nobody reads it, or not fast enough.
+    /// Queues a message. Returns false if the session has disconnected or reads too slowly.
     pub fn send(&self, outbound: Outbound) -> bool {
         let count = items(&outbound);
         if self.unread.fetch_add(count, Ordering::Relaxed) > UNREAD_MAX {
@@ -40,14 +40,13 @@ impl Outbox {
         self.sender.send(outbound).is_ok()
     }
 
-    /// Whether the session has hung up.
     pub fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }
 }
 
 impl Unread {
-    /// The next message; `None` when the session is over.
+    /// Returns the next message, or `None` when the session has ended.
     pub async fn recv(&mut self) -> Option<Outbound> {
         let outbound = self.receiver.recv().await?;
         self.unread.fetch_sub(items(&outbound), Ordering::Relaxed);
@@ -72,7 +71,6 @@ mod tests {
         Outbound::Assigned { topic: "t".into(), owned: 1, version: 1 }
     }
 
-    /// Red when `send` does not count, or `recv` does not take off.
     #[tokio::test]
     async fn what_nobody_reads_is_bounded() {
         let (outbox, mut unread) = outbox();

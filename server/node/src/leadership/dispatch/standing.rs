@@ -20,11 +20,11 @@ pub struct Standing {
     pub polled: Vec<TopicName>,
     /// The lateness of its deliveries.
     pub lateness: Lateness,
-    /// How late the work of each topic may be.
+    /// The lateness target of each topic.
     pub targets: Targets,
     /// The last log index that it has seen.
     pub index: u64,
-    /// It waits for the result of a proposal.
+    /// Whether it waits for the result of a proposal.
     pub is_proposing: bool,
     /// The number of calls in this term that renewed a lease without a stream.
     pub renewals: u64,

@@ -1,4 +1,4 @@
-//! Opens sealed payloads on their way to executors. Work whose payload cannot be opened becomes a dead letter.
+//! Decrypts sealed payloads before delivery. A trigger whose payload cannot be decrypted becomes a dead letter.
 
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
@@ -10,15 +10,16 @@ use super::Runner;
 use crate::security::payload_keys::Keyring;
 use crate::security::vault::Unreadable;
 
-/// The executor that receipts of such dead letters name.
+/// The executor name in the receipts of such dead letters.
 const EXECUTOR: &str = "bosingakd";
-/// Calls are counted from 1, so nobody waits for these verdicts.
+/// Calls are numbered from 1, so these verdicts go to no caller.
 const NOBODY: Origin = Origin::Call(0);
 /// The number of the field `payload` of a [`Trigger`].
 const PAYLOAD_FIELD: u32 = 2;
 
 impl Runner {
-    /// Opens the payloads of deliveries, and takes out those that stay closed. Returns whether the dispatcher has failures to propose.
+    /// Decrypts the payloads of deliveries, and removes the deliveries for which that fails. Returns whether the
+    /// dispatcher has failures to propose.
     pub(super) fn unseal(&mut self, action: &mut Action) -> bool {
         let Action::Deliver { session, deliveries } = action else { return false };
         let mut failures = Vec::new();
@@ -32,7 +33,7 @@ impl Runner {
         }
         let (now, count) = (self.now(), failures.len() as u32);
         self.driver.dispatcher.report(now, NOBODY, &EXECUTOR.into(), failures);
-        // The executor never sees them, so it would not give this credit back.
+        // The executor never sees these deliveries, so it would not return their credit.
         self.driver.dispatcher.credit(now, *session, count);
         true
     }
@@ -47,7 +48,7 @@ fn open(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), Unreadable> {
     Ok(())
 }
 
-/// The payload in an encoded [`Trigger`]. Only the shard key can stand before it, so plain work is not decoded here.
+/// Finds the payload in an encoded [`Trigger`] without decoding it. Only the shard key can precede the payload.
 fn payload_of(mut value: &[u8]) -> Option<&[u8]> {
     loop {
         let (number @ ..=PAYLOAD_FIELD, WireType::LengthDelimited) = decode_key(&mut value).ok()? else { return None };

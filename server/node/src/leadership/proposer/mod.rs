@@ -1,6 +1,7 @@
-//! Gathers concurrent commands of a partition into log entries, and moves time when nobody asks for anything.
+//! Batches the concurrent commands of a partition into log entries. Without commands, it proposes empty entries to
+//! advance time.
 //!
-//! [`leader::queue`] decides when there is an entry. This is its lock, its timers and the way to the log.
+//! [`leader::queue`] decides when to propose an entry. This module adds the lock, the timers and the calls to Raft.
 
 #[cfg(test)]
 mod tests;
@@ -29,7 +30,7 @@ use crate::replica::feed::Feed;
 use crate::replica::machine::Adapter;
 use reply::ReplyTo;
 
-/// The queue of one partition; cheap to clone.
+/// The command queue of one partition. Clones share it.
 #[derive(Clone)]
 pub struct Proposer(Arc<Shared>);
 
@@ -46,7 +47,7 @@ struct Shared {
 struct State {
     queue: Queue<ReplyTo>,
     standing: Standing,
-    /// Why moments counted from now are refused, while they are.
+    /// The reason why time is held. While it is set, commands with a relative due time are rejected.
     hold: Option<String>,
 }
 
@@ -56,29 +57,25 @@ impl State {
     }
 }
 
-/// What this node is to the partition.
+/// This node's role in the partition.
 enum Standing {
     Leading,
     Following { leader: Option<String> },
     Stopping,
 }
 
-/// What a term's proposals need.
+/// The context in which the proposer runs for one term.
 pub struct Term<'a> {
-    /// Its number.
     pub term: u64,
-    /// The group led.
     pub group: &'a raft::Group<Adapter>,
-    /// What was applied.
     pub feed: &'a Feed,
-    /// What may be stamped.
     pub clock: &'a LeaderClock,
-    /// The feature level all members know.
+    /// The feature level that all members support.
     pub level: &'a CommonLevel,
 }
 
 impl Proposer {
-    /// An empty queue that refuses everything until this node leads.
+    /// Creates an empty queue. It rejects all commands until this node leads.
     pub fn new(partition: u32, config: ProposerConfig, disk: DiskGuard) -> Proposer {
         let ProposerConfig { entry_bytes_max, outstanding_max, queue_bytes_max } = config;
         let queue =
@@ -87,39 +84,31 @@ impl Proposer {
         Proposer(Arc::new(Shared { partition, config, disk, began: Instant::now(), state, wake: Notify::new() }))
     }
 
-    /// Queues a command a client asked for.
+    /// Queues a client's command.
     ///
-    /// # Errors
-    ///
-    /// Nothing was tried: this node does not lead, the queue or the disk is full, or the command needs to know the
-    /// present moment and time is held.
+    /// Fails without any effect if this node does not lead, if the queue or the disk is full, or if the command has a
+    /// relative due time while time is held.
     pub fn propose(&self, kind: Kind) -> Result<Awaited, Error> {
         self.0.disk.check()?;
         let (reply, awaited) = ReplyTo::one(ReplyTo::Client);
         self.enqueue(Commands::of(kind), reply).map(|()| awaited)
     }
 
-    /// Queues commands of one client for one entry, of at most [`bulk_bytes_max`](Self::bulk_bytes_max).
-    ///
-    /// # Errors
-    ///
-    /// As [`propose`](Self::propose).
+    /// Like [`propose`](Self::propose), for several commands of one client that go into one entry. They may have at
+    /// most [`bulk_bytes_max`](Self::bulk_bytes_max) bytes.
     pub fn propose_all(&self, commands: Commands) -> Result<AwaitedAll, Error> {
         self.0.disk.check()?;
         let (reply, awaited) = ReplyTo::all();
         self.enqueue(commands, reply).map(|()| awaited)
     }
 
-    /// How many bytes of commands may be queued together.
+    /// Returns the size limit of commands that are queued together.
     pub fn bulk_bytes_max(&self) -> usize {
         self.0.config.entry_bytes_max.min(GATHER_BYTES)
     }
 
-    /// Queues a command of the node's own, which frees room rather than take it: a full disk is no reason to refuse it.
-    ///
-    /// # Errors
-    ///
-    /// As [`propose`](Self::propose).
+    /// Like [`propose`](Self::propose), for the node's own commands. These tend to free space, so they are accepted
+    /// even if the disk is full.
     pub fn propose_internal(&self, kind: Kind) -> Result<Awaited, Error> {
         let (reply, awaited) = ReplyTo::one(ReplyTo::Node);
         self.enqueue(Commands::of(kind), reply).map(|()| awaited)
@@ -153,31 +142,27 @@ impl Proposer {
         Ok(())
     }
 
-    /// For a business command that counts a delay from now: the proposer cannot see that in its bytes.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::ClockHeld`] while time is held.
+    /// Fails with [`Error::ClockHeld`] while time is held. Call it for a business command with a relative time, because
+    /// the proposer does not decode business commands.
     pub fn check_clock(&self) -> Result<(), Error> {
         self.lock().check_clock()
     }
 
-    /// Whether commands are taken here.
+    /// Returns whether this node accepts commands.
     pub fn is_leading(&self) -> bool {
         matches!(self.lock().standing, Standing::Leading)
     }
 
-    /// Bytes of commands waiting.
     pub fn queued_bytes(&self) -> usize {
         self.lock().queue.bytes()
     }
 
-    /// While there is a reason, moments counted from now are refused with it.
+    /// Sets or clears the reason for rejecting commands with a relative due time.
     pub fn set_hold(&self, hold: Option<String>) {
         self.lock().hold = hold;
     }
 
-    /// This node leads: commands are taken.
+    /// Starts accepting commands, because this node leads.
     pub fn lead(&self) {
         let mut state = self.lock();
         if !matches!(state.standing, Standing::Stopping) {
@@ -185,7 +170,8 @@ impl Proposer {
         }
     }
 
-    /// Another node leads. Commands not proposed yet are refused, with the leader's client address if it is known.
+    /// Stops accepting commands, because another node leads. Queued commands are rejected, with the leader's client
+    /// address if it is known.
     pub fn follow(&self, leader: Option<String>) {
         let mut state = self.lock();
         if !matches!(state.standing, Standing::Stopping) {
@@ -199,14 +185,14 @@ impl Proposer {
         }
     }
 
-    /// The node is about to stop: no further command is taken; those waiting are still proposed.
+    /// Stops accepting commands, because the node shuts down. Queued commands are still proposed.
     pub fn stop(&self) {
         self.lock().standing = Standing::Stopping;
         self.0.wake.notify_one();
     }
 
-    /// Proposes until dropped: what is queued, and bare entries when time has to move. Runs while this node leads in
-    /// the term, after it has applied what earlier terms left.
+    /// Proposes queued commands until dropped, and empty entries when time must advance. Call it after this leader has
+    /// applied the entries of earlier terms.
     pub async fn run(&self, term: Term<'_>) {
         let slots = Arc::new(Slots::default());
         loop {
@@ -221,7 +207,7 @@ impl Proposer {
             };
             let time_needs_entry = async {
                 if under_way > 0 {
-                    // Its publication wakes us.
+                    // The publication of the entry in flight wakes this loop.
                     return std::future::pending().await;
                 }
                 match term.feed.next_entry() {
@@ -251,7 +237,7 @@ impl Proposer {
         }
     }
 
-    /// See [`Queue::next`].
+    /// Drops the commands that their clients no longer wait for, then calls [`Queue::next`].
     fn next(&self, under_way: usize) -> Option<Vec<Waiting<ReplyTo>>> {
         let mut state = self.lock();
         for _ in 0..state.queue.forget(ReplyTo::is_given_up) {
@@ -266,7 +252,7 @@ impl Proposer {
         time
     }
 
-    /// By the machine's own clock, also when the partition's is virtual.
+    /// Sleeps in real time, even if the partition's clock is virtual.
     async fn sleep_until(&self, at: Option<Duration>) {
         match at {
             Some(at) => tokio::time::sleep_until(self.0.began + at).await,
@@ -276,7 +262,7 @@ impl Proposer {
 
     async fn submit(&self, term: &Term<'_>, batch: Vec<Waiting<ReplyTo>>, slots: &Arc<Slots>) {
         let time = self.stamp(term);
-        // Never below what is in force: what was applied last is not older than what this node was told.
+        // Never write below the level in force. The last applied entry may be newer than the members' reports.
         let level = term.level.in_term(term.term).max(term.feed.progress().borrow().level);
         let payload = entry::encode(time, batch.iter().map(|waiting| &waiting.commands), level);
         let commands = batch.iter().map(|waiting| waiting.commands.count()).sum();
@@ -284,7 +270,7 @@ impl Proposer {
         let started = Instant::now();
         let slot = Slots::take(slots);
         let partition = self.0.partition;
-        // In this order entries enter the log, so that their times never step back.
+        // Entries enter the log in the order of these calls, so their timestamps never decrease.
         match term.group.submit(term.term, payload).await {
             Ok(pending) => {
                 let this = self.clone();
@@ -302,7 +288,7 @@ impl Proposer {
                 drop(slot);
                 crate::metrics::decided(started.elapsed(), false);
                 reply::answer(partition, batch, Err(error));
-                // The end of the term is about to be told; until then do not spin.
+                // The term is about to end. Avoid a busy loop until then.
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
@@ -313,7 +299,7 @@ impl Proposer {
     }
 }
 
-/// How many entries are under way.
+/// Counts the entries in flight.
 #[derive(Default)]
 struct Slots {
     taken: std::sync::atomic::AtomicUsize,

@@ -1,4 +1,4 @@
-//! How whoever queued commands learns what became of them.
+//! Returns the results of queued commands to their callers.
 
 use leader::queue::Waiting;
 use scheduler::reply::{Refusal, Reply};
@@ -8,23 +8,16 @@ use tokio::sync::oneshot;
 use crate::error::Error;
 use crate::replica::machine::Answers;
 
-/// A command's answer and the entry it was in.
+/// The reply to a command, and the log entry that contained it.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// What the state machine said.
     pub reply: Reply,
-    /// Index of the entry.
     pub index: u64,
-    /// Time of the entry.
     pub time: Timestamp,
 }
 
 impl Answer {
-    /// The reply, a refusal as an error.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Refused`] when the state machine refused.
+    /// Returns the reply, or [`Error::Refused`] if the state machine rejected the command.
     pub fn accepted(self, partition: u32) -> Result<Reply, Error> {
         match self.reply {
             Reply::Refused(refusal) => Err(Error::Refused { partition, refusal }),
@@ -33,30 +26,24 @@ impl Answer {
     }
 }
 
-/// An answer that is awaited.
+/// The pending result of one command.
 pub struct Awaited(oneshot::Receiver<Result<Answer, Error>>);
 
 impl Awaited {
-    /// Waits for the answer. The command is durable on a majority when this says so. Giving up waiting takes the command
-    /// back only if a client asked for it and it is still in the queue.
+    /// Waits for the result. After `Ok`, the command is durable on a majority. An error means that it was not applied,
+    /// or that the outcome is unknown.
     ///
-    /// # Errors
-    ///
-    /// Why it was not applied, or that this is not known.
+    /// Dropping the future cancels the command only if it is a client's command and is still queued.
     pub async fn answer(self) -> Result<Answer, Error> {
         self.0.await.unwrap_or_else(|_| Err(term_over()))
     }
 }
 
-/// The replies to several commands of one entry, awaited.
+/// The pending results of several commands in one entry.
 pub struct AwaitedAll(oneshot::Receiver<Result<Vec<Reply>, Error>>);
 
 impl AwaitedAll {
-    /// As [`Awaited::answer`]: one reply for each command, in order.
-    ///
-    /// # Errors
-    ///
-    /// Why none was applied, or that this is not known.
+    /// Like [`Awaited::answer`], with one reply for each command, in order. An error applies to all commands.
     pub async fn replies(self) -> Result<Vec<Reply>, Error> {
         self.0.await.unwrap_or_else(|_| Err(term_over()))
     }
@@ -66,30 +53,30 @@ fn term_over() -> Error {
     Error::OutcomeUnknown { reason: "the leader gave up the term".into() }
 }
 
-/// Where answers go.
+/// The receiver of a result.
 pub(super) enum ReplyTo {
-    /// To a client, who may give up.
+    /// A client, which may stop waiting.
     Client(oneshot::Sender<Result<Answer, Error>>),
-    /// To a client with several commands.
+    /// A client with several commands.
     Bulk(oneshot::Sender<Result<Vec<Reply>, Error>>),
-    /// To the node, which needs the command applied also when it does not wait.
+    /// The node itself. Its command must be applied even if it does not wait.
     Node(oneshot::Sender<Result<Answer, Error>>),
 }
 
 impl ReplyTo {
-    /// Both ends for one command; `to` is a variant of this.
+    /// Creates the channel for one command. `to` is a variant of this enum.
     pub(super) fn one(to: fn(oneshot::Sender<Result<Answer, Error>>) -> ReplyTo) -> (ReplyTo, Awaited) {
         let (sender, receiver) = oneshot::channel();
         (to(sender), Awaited(receiver))
     }
 
-    /// Both ends for several.
+    /// Creates the channel for several commands.
     pub(super) fn all() -> (ReplyTo, AwaitedAll) {
         let (sender, receiver) = oneshot::channel();
         (ReplyTo::Bulk(sender), AwaitedAll(receiver))
     }
 
-    /// Whether nobody waits for the answer and nobody else needs it done.
+    /// Returns whether the commands can be dropped because their client has stopped waiting.
     pub(super) fn is_given_up(&self) -> bool {
         match self {
             ReplyTo::Client(sender) => sender.is_closed(),
@@ -98,7 +85,7 @@ impl ReplyTo {
         }
     }
 
-    /// Whoever asked may have given up.
+    /// Sends an error. The caller may have stopped waiting.
     pub(super) fn fail(self, error: Error) {
         match self {
             ReplyTo::Client(sender) | ReplyTo::Node(sender) => drop(sender.send(Err(error))),
@@ -107,7 +94,7 @@ impl ReplyTo {
     }
 }
 
-/// Tells everybody what their entry came to.
+/// Sends the result of an entry to the caller of each of its commands.
 pub(super) fn answer(
     partition: u32,
     batch: Vec<Waiting<ReplyTo>>,
@@ -122,7 +109,7 @@ pub(super) fn answer(
     };
     let mut replies = replies.into_iter();
     for Waiting { commands, reply } in batch {
-        // A missing reply leaves its sender dropped, which reads as an unknown outcome.
+        // If replies are missing, the senders are dropped, and the callers see an unknown outcome.
         if replies.len() < commands.count() {
             return;
         }
@@ -135,7 +122,7 @@ pub(super) fn answer(
     }
 }
 
-/// How a proposal failed, for a client.
+/// Converts a failed proposal into the error for a client.
 pub fn propose_error(partition: u32, error: raft::ProposeError) -> Error {
     use raft::ProposeError;
     match error {
@@ -156,7 +143,7 @@ pub fn propose_error(partition: u32, error: raft::ProposeError) -> Error {
     }
 }
 
-/// The refusal in an answer, if it is one.
+/// Returns the state machine's rejection, if the result is one.
 pub fn refusal(answer: &Result<Answer, Error>) -> Option<&Refusal> {
     match answer {
         Ok(Answer { reply: Reply::Refused(refusal), .. }) => Some(refusal),

@@ -1,4 +1,4 @@
-//! What is refused, given up and answered.
+//! Tests of how the proposer rejects, drops and answers commands.
 
 use scheduler::command::{Cancel, Command, Schedule, When};
 use scheduler::reply::Reply;
