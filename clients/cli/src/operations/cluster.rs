@@ -11,6 +11,7 @@ use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL};
 use crate::common::json;
 use crate::common::output::remark;
+use crate::common::plural::plural;
 use crate::common::table::{Table, clean};
 use crate::common::timestamp;
 use crate::scheduling::backlog;
@@ -113,7 +114,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             print(
                 context,
                 &answer,
-                &format!("entry {index} of partition {partition} is skipped on {} nodes", answer.nodes.len()),
+                &format!("entry {index} of partition {partition} is skipped on {}", plural(answer.nodes.len(), "node")),
             )?;
         }
         Verb::TransferLeader { partition, to } => {
@@ -139,16 +140,24 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
         Verb::AddNode { node, endpoint, peer_endpoint } => {
             let answer = context.patient().add_node(AddNodeRequest { node, endpoint, peer_endpoint }).await?;
-            print(context, &answer, &format!("node {node} votes in {} partitions", answer.partitions.len()))?;
+            print(context, &answer, &format!("node {node} votes in {}", plural(answer.partitions.len(), "partition")))?;
         }
         Verb::RemoveNode { node, confirm } => {
             confirm.ask(&format!("removing node {node}"))?;
             let answer = context.patient().remove_node(RemoveNodeRequest { node }).await?;
-            print(context, &answer, &format!("node {node} is removed from {} partitions", answer.partitions.len()))?;
+            print(
+                context,
+                &answer,
+                &format!("node {node} is removed from {}", plural(answer.partitions.len(), "partition")),
+            )?;
         }
         Verb::Drain { node, force } => {
             let answer = context.patient().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
-            print(context, &answer, &format!("node {node} leads {} partitions", led(&answer.partitions, node)))?;
+            print(
+                context,
+                &answer,
+                &format!("node {node} leads {}", plural(led(&answer.partitions, node), "partition")),
+            )?;
         }
         Verb::Undrain { node } => {
             let answer = context.patient().drain_node(DrainNodeRequest { node, undo: true, force: false }).await?;
@@ -233,12 +242,12 @@ fn troubles(status: &StatusResponse) -> String {
     let without_leader = status.partitions.iter().filter(|partition| partition.leader == 0).count();
     let unreachable = status.nodes.iter().filter(|node| !node.reachable).count();
     let counts = [
-        (status.alarms.len(), "alarms"),
-        (without_leader, "partitions without leader"),
-        (unreachable, "nodes unreachable"),
+        (status.alarms.len(), "alarm", ""),
+        (without_leader, "partition", " without leader"),
+        (unreachable, "node", " unreachable"),
     ];
-    let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-    counts.map(|(count, what)| format!("{count} {what}")).collect::<Vec<_>>().join(", ")
+    let counts = counts.into_iter().filter(|(count, ..)| *count > 0);
+    counts.map(|(count, noun, state)| plural(count, noun) + state).collect::<Vec<_>>().join(", ")
 }
 
 fn nodes(status: &StatusResponse) -> Table {
@@ -392,9 +401,9 @@ mod tests {
             })
         };
         assert_eq!(of(0, [1, 2], [true, true]), "");
-        assert_eq!(of(1, [1, 2], [true, true]), "1 alarms");
+        assert_eq!(of(1, [1, 2], [true, true]), "1 alarm");
         assert_eq!(of(0, [0, 0], [true, true]), "2 partitions without leader");
-        assert_eq!(of(2, [1, 0], [false, true]), "2 alarms, 1 partitions without leader, 1 nodes unreachable");
+        assert_eq!(of(2, [1, 0], [false, true]), "2 alarms, 1 partition without leader, 1 node unreachable");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::output::remark;
+use crate::common::plural::plural;
 use crate::common::table::{Table, clean};
 use crate::common::{duration, timestamp};
 use crate::scheduling::trigger::list::{Filter, label};
@@ -135,7 +136,7 @@ fn takes_dead_letters(action: BulkAction) -> bool {
 /// Returns a count with its noun, as in "2 dead letters".
 fn counted(action: BulkAction, count: u64) -> String {
     let noun = if takes_dead_letters(action) { "dead letter" } else { "trigger" };
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+    plural(count, noun)
 }
 
 fn show(
