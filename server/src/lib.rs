@@ -9,8 +9,8 @@
 //!
 //! # Invariants
 //!
-//! - The layers export routers and boxed futures. An `async fn` is compiled in the crate that awaits it, so exporting one
-//!   would compile it again here.
+//! - The layers export routers and boxed futures. An `async fn` is compiled in the crate that awaits it, so exporting
+//!   one would compile it again here.
 //! - A node stops in this order: it transfers leadership, rejects new commands, finishes its calls, and closes the log.
 //!
 //! # Modules, in reading order

@@ -20,7 +20,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 ///
 /// Rows are inserted at random memory addresses, so with 4 KiB pages much of the time goes to address translation.
 /// Debian's kernel gives huge pages only to processes that request them.
-#[expect(unsafe_code, reason = "the name is jemalloc's, and nobody else's")]
+#[expect(unsafe_code, reason = "only jemalloc uses this symbol name")]
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 11] = b"thp:always\0";
 
@@ -246,7 +246,7 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     tokio::select! {
         () = signals.until_stop(std::slice::from_ref(&server)) => {}
         reason = server.fatal() => {
-            tracing::error!(reason, "cannot go on");
+            tracing::error!(reason, "fatal error; exiting");
             // Exit at once: any further response of this process could be wrong.
             std::process::exit(1);
         }
@@ -278,12 +278,12 @@ async fn dev(options: &Options, values: &Values, secure: bool, ready_file: Optio
         announce(server.node().raft().id(), server.addresses(), false);
     }
     if options.virtual_clock {
-        say(&format!("the clock stands at {}", cluster.servers()[0].node().clock().wall()));
+        say(&format!("the virtual clock is at {}", cluster.servers()[0].node().clock().wall()));
     }
     if let Some(access) = cluster.access() {
         say(&format!("export BOSINGAK_ACCESS={}", std::path::absolute(access)?.display()));
     }
-    say("ready; Ctrl-C ends it");
+    say("ready; press Ctrl-C to stop");
     if let Some(file) = ready_file {
         let lines = cluster.servers().iter().map(|server| line(server.node().raft().id(), server.addresses()));
         write_ready(file, &lines.collect::<Vec<_>>())?;
@@ -324,7 +324,7 @@ fn announce(node: u64, addresses: &Addresses, json: bool) {
 fn say(line: &str) {
     let mut out = std::io::stdout().lock();
     if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush()) {
-        tracing::debug!(%error, line, "nobody reads standard output");
+        tracing::debug!(%error, line, "cannot write to standard output");
     }
 }
 

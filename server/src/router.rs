@@ -46,7 +46,7 @@ pub(crate) fn router(
         (Ok(v1), Ok(v1alpha)) => {
             routes.add_service(with_gzip!(v1, small)).add_service(with_gzip!(v1alpha, small));
         }
-        (Err(error), _) | (_, Err(error)) => tracing::error!(%error, "reflection is off"),
+        (Err(error), _) | (_, Err(error)) => tracing::error!(%error, "cannot start gRPC reflection"),
     }
 
     let api = http::Api::new(gateway.clone(), sockets);

@@ -157,13 +157,13 @@ impl Server {
     pub async fn shutdown(self) {
         let grace = self.node.config().shutdown_grace;
         self.node.begin_leaving();
-        tracing::info!("stops: hands leadership over");
+        tracing::info!("stopping: transferring leadership");
         let alone = self.node.raft().members().len() <= 1;
         if !alone && !grace.is_zero() {
             match tokio::time::timeout(grace, self.node.raft().drain()).await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "leadership could not be handed over"),
-                Err(_) => tracing::warn!("leadership was not handed over in time"),
+                Ok(Err(error)) => tracing::warn!(%error, "cannot transfer leadership"),
+                Err(_) => tracing::warn!("leadership was not transferred within shutdown.grace"),
             }
         }
         self.stop().await;
@@ -178,7 +178,7 @@ impl Server {
             tasks.close();
             closing.cancel();
             if tokio::time::timeout(grace, tasks.wait()).await.is_err() {
-                tracing::info!("{what} were still under way");
+                tracing::info!("{what} were still running after shutdown.grace");
             }
         }
         self.node.raft().shutdown().await;

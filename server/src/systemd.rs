@@ -10,7 +10,7 @@ pub fn ready() {
     if let Some(socket) = std::env::var_os("NOTIFY_SOCKET")
         && let Err(error) = send(&socket, b"READY=1\n")
     {
-        tracing::warn!(%error, ?socket, "cannot tell systemd that the node is ready");
+        tracing::warn!(%error, ?socket, "cannot notify systemd that the node is ready");
     }
 }
 

@@ -110,7 +110,7 @@ impl Node {
         let drained = Drained::default();
         let is_drained = crate::cluster::drained::is_marked(&config.data);
         if is_drained {
-            tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to take it back", me.node);
+            tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to return it to service", me.node);
         }
         drained.set(me.node, is_drained);
         raft.set_draining(is_drained);
@@ -263,7 +263,8 @@ impl Node {
             }
             error => error,
         })?;
-        let unreadable = |error| Error::Internal(format!("the leader's answer to {}: {error}", R::CALL.name));
+        let unreadable =
+            |error| Error::Internal(format!("cannot decode the leader's response to {}: {error}", R::CALL.name));
         R::Response::decode(answer).map(Some).map_err(unreadable)
     }
 

@@ -88,7 +88,7 @@ impl ClusterService for AdminHandler {
         if self.node.partitions().iter().any(has_no_other_voter) {
             return Err(Error::invalid(
                 "node",
-                format!("expected another node than the last voter: add a node before you remove node {node}"),
+                format!("expected a node other than the last voter: add a node before you remove node {node}"),
             )
             .into());
         }
@@ -248,7 +248,9 @@ impl AdminHandler {
         match tokio::time::timeout(CHANGE_TIMEOUT, change).await {
             Ok(Ok(result)) => result.map_err(|error| change_error(0, error)),
             Ok(Err(panic)) => Err(Error::Internal(panic.to_string())),
-            Err(_) => Err(Error::MembershipBusy { reason: "the change is still under way; look at the status".into() }),
+            Err(_) => Err(Error::MembershipBusy {
+                reason: "the change is still in progress; see `bosingak cluster status`".into(),
+            }),
         }
     }
 }
@@ -276,7 +278,7 @@ impl Anywhere<v1::ListLateRequest> for AdminHandler {
             match found {
                 Ok(found) => answer.triggers.extend(found),
                 Err(error) => {
-                    tracing::debug!(node, %error, "a node did not say what was late");
+                    tracing::debug!(node, %error, "cannot get a node's late triggers");
                     answer.missing.push(node);
                 }
             }
@@ -389,7 +391,7 @@ pub(super) fn change_error(partition: u32, error: raft::ChangeError) -> Error {
         ChangeError::NotLeader { leader } => {
             Error::NotLeader { partition, leader: leader.map(|leader| leader.endpoint) }
         }
-        ChangeError::Busy => Error::MembershipBusy { reason: "another change of members is under way".into() },
+        ChangeError::Busy => Error::MembershipBusy { reason: "another membership change is in progress".into() },
         ChangeError::UnknownNode(node) => Error::UnknownNode { node },
         ChangeError::Refused(reason) | ChangeError::TimedOut(reason) => Error::MembershipBusy { reason },
         ChangeError::Unavailable(reason) => Error::NoQuorum { partition, reason },

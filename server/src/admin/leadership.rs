@@ -164,7 +164,7 @@ fn target(status: &raft::GroupStatus, me: u64, to: u64, survey: &Survey) -> Resu
     };
     match unfit(target) {
         Some(reason) if !reason.is_empty() && voters().any(|voter| is_fit(voter.node)) => {
-            Err(wrong_state(status.partition, format!("node {target} would hand the lead back at once: {reason}")))
+            Err(wrong_state(status.partition, format!("node {target} would give up leadership at once: {reason}")))
         }
         _ => Ok(target),
     }

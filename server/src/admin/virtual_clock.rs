@@ -47,7 +47,7 @@ impl AdminHandler {
             Some(Target::To(to)) => {
                 let to = wire::moment_of(&mut v, "to", &to);
                 v.require(to.since(clock.wall()).as_millis() <= ADVANCE_MS_MAX, "to", || {
-                    format!("expected a moment at most {ADVANCE_MS_MAX} ms from now, got {to}")
+                    format!("expected a time at most {ADVANCE_MS_MAX} ms from now, got {to}")
                 });
                 to
             }
@@ -65,7 +65,8 @@ impl AdminHandler {
                 _ => target.since(clock.wall()),
             };
             if !clock.catch_up(by) {
-                let expected = format!("expected at most {behind}, for it runs so far behind the machine's, got {by}");
+                let expected =
+                    format!("expected at most {behind} (how far this clock is behind the machine's), got {by}");
                 return Err(Error::invalid("target", expected));
             }
             return Ok(v1::AdvanceClockResponse { now: Some(wire::moment(clock.wall())), fired: 0 });
@@ -139,7 +140,7 @@ fn next_stop(states: Vec<(Standing, NextEntry)>, now: Timestamp, real: Duration,
     for (standing, next) in states {
         match next {
             NextEntry::At(at) => stops.push(at),
-            // An overdue entry hides the partition's next due time.
+            // The partition needs an entry now, so its next due time is unknown.
             NextEntry::Owed => settled = false,
             NextEntry::Never => {}
         }

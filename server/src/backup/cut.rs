@@ -28,7 +28,7 @@ pub(super) async fn take(handler: &AdminHandler) -> Result<Vec<Checkpoint>, Erro
         match attempt(handler).await {
             Ok(checkpoints) => return Ok(checkpoints),
             Err(error) if begun.elapsed() >= PATIENCE => return Err(error),
-            Err(error) => tracing::info!(%error, "the backup starts again"),
+            Err(error) => tracing::info!(%error, "retrying the backup"),
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -31,7 +31,7 @@ type Parts = mpsc::Sender<Result<BackupResponse, Status>>;
 impl RecoveryService for AdminHandler {
     async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<Answers<BackupResponse>>, Status> {
         if let Some(partition) = self.node.partitions().iter().find(|partition| !partition.has_leader()) {
-            let reason = "this node knows no leader of it".into();
+            let reason = "this node does not know its leader".into();
             return Err(Error::NoQuorum { partition: partition.number(), reason }.into());
         }
         let (handler, (parts, stream)) = (self.clone(), mpsc::channel(2));
@@ -42,7 +42,7 @@ impl RecoveryService for AdminHandler {
                 () = handler.node.stopping() => Err(Error::ShuttingDown),
             };
             if let Err(error) = result {
-                tracing::warn!(%error, "a backup was not finished");
+                tracing::warn!(%error, "a backup did not finish");
                 if !parts.is_closed() {
                     let _ = parts.send_timeout(Err(error.into()), STALL_MAX).await;
                 }

@@ -47,7 +47,7 @@ pub(super) fn check_secrets(config: &Config, replicas: &[Replica]) -> Result<(),
     if fits || !tried {
         return Ok(());
     }
-    vault.and(Err(Error::GiftKey("the gift key opens none of the stored links and codes".into())))
+    vault.and(Err(Error::GiftKey("the gift key decrypts none of the stored links and codes".into())))
 }
 
 fn vault(config: &Config) -> Result<Vault, Error> {

@@ -93,7 +93,7 @@ pub fn restore(from: &[PathBuf], config: &Config, gift_key_lost: bool, now: Time
     if now < newest {
         let (now, newest) = (rfc3339(now.as_millis()), rfc3339(newest.as_millis()));
         return Err(Error::Refused(format!(
-            "this machine's clock says {now}, and the data are of {newest}: set the clock"
+            "this machine's clock ({now}) is behind the newest data ({newest}): set the clock"
         )));
     }
     if sources.manifest.is_none() && !gift_key_lost {

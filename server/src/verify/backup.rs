@@ -70,7 +70,7 @@ fn rows(manifest: &Manifest, report: &mut Report) {
         }
     }
     if report.is_fine() && accounts != manifest.accounts {
-        report.findings.push(damage(NAME, "its account totals are not those of the rows"));
+        report.findings.push(damage(NAME, "its account totals do not match the rows"));
     }
 }
 

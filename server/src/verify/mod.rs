@@ -22,8 +22,8 @@ use crate::backup::manifest::Manifest;
 const SHOWN_MAX: usize = 1_000;
 
 /// The advice for inconsistent rows.
-const ROWS_REMEDY: &str = "keep the directory. If verify finds nothing on the other nodes, replace this one under a new number; \
-    if it says the same everywhere, it is a bug of the program: report it";
+const ROWS_REMEDY: &str = "keep the directory. If verify finds nothing on the other nodes, replace this node with one that has a new id; \
+    if it finds the same on every node, this is a bug: report it";
 
 /// The reason why a directory cannot be checked.
 #[derive(Debug, thiserror::Error)]
@@ -148,7 +148,7 @@ impl Report {
                 writeln!(out, "{dir}: backup of cluster {cluster:?} as of {time}, {} partitions", partitions.len())?;
             }
             (None, None) if self.is_backup => writeln!(out, "{dir}: backup of an unknown cluster")?,
-            (None, None) => writeln!(out, "{dir}: of an unknown node")?,
+            (None, None) => writeln!(out, "{dir}: data of an unknown node")?,
         }
         if !self.is_backup {
             writeln!(out, "log: {} segments, {} records", self.files.log_segments, self.files.log_records)?;
@@ -193,7 +193,7 @@ impl Report {
             }
         }
         if !self.partitions.iter().all(Checked::is_fine) {
-            writeln!(out, "\nrows that disagree, to do: {ROWS_REMEDY}")?;
+            writeln!(out, "\ninconsistent rows, to do: {ROWS_REMEDY}")?;
         }
         let verdict = match (self.is_fine(), self.is_backup) {
             (true, _) => "fine",

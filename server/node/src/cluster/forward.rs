@@ -58,7 +58,7 @@ impl Forwarder {
         let (tls, raft, address) = (self.tls.clone(), self.raft.clone(), endpoint.to_owned());
         let connector = tower::service_fn(move |_| connect(tls.clone(), raft.members(), address.clone()));
         let channel = Endpoint::from_shared(format!("http://{endpoint}"))
-            .map_err(|error| Error::Internal(format!("address of a node {endpoint:?}: {error}")))?
+            .map_err(|error| Error::Internal(format!("invalid node address {endpoint:?}: {error}")))?
             .connect_timeout(Duration::from_secs(1))
             .http2_keep_alive_interval(Duration::from_secs(10))
             .keep_alive_timeout(Duration::from_secs(5))

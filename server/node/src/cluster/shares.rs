@@ -2,8 +2,8 @@
 
 use scheduler::command::TopicSettings;
 
-/// Returns one partition's share of the limits. The shares add up to the total, except that each is at least 1: a limit
-/// below the number of partitions is exceeded.
+/// Returns one partition's share of the limits. The shares add up to the total, except that each is at least 1: a
+/// concurrency limit below the number of partitions is exceeded.
 pub fn share_of(settings: &TopicSettings, partition: u32, partitions: u32) -> TopicSettings {
     let share = |total: u64| match total {
         0 => 0,

@@ -9,7 +9,7 @@ use crate::node::{Node, SILENT_MAX};
 
 /// Returns the alarm for an overdue canary.
 pub fn canary(partition: u32, age: Duration) -> String {
-    format!("partition {partition} may not be firing: no canary came through for {} s", age.as_secs())
+    format!("partition {partition} may not be firing: no canary has completed for {} s", age.as_secs())
 }
 
 /// Returns the alarms that this node knows without asking another, worst first.
@@ -132,9 +132,9 @@ fn vacant(groups: &[raft::GroupStatus]) -> Option<String> {
     match vacant.len() {
         0 => None,
         all if all == groups.len() => {
-            Some("this node is a member of no partition: it is starting, waits to be added, or was removed".into())
+            Some("this node is a member of no partition: it is starting, is waiting to be added, or was removed".into())
         }
-        _ => Some(format!("this node is no member of partitions {}", vacant.join(", "))),
+        _ => Some(format!("this node is not a member of partitions {}", vacant.join(", "))),
     }
 }
 
@@ -201,8 +201,8 @@ mod tests {
             vacant(&groups)
         };
         assert_eq!(of([Running, Running]), None);
-        assert_eq!(of([Running, Vacant]).unwrap(), "this node is no member of partitions 1");
-        assert!(of([Vacant, Vacant]).unwrap().contains("waits to be added"));
+        assert_eq!(of([Running, Vacant]).unwrap(), "this node is not a member of partitions 1");
+        assert!(of([Vacant, Vacant]).unwrap().contains("waiting to be added"));
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub fn of(node: &Node, of_series: Vec<String>) -> Vec<String> {
 pub fn of_survey(survey: &Survey) -> Vec<String> {
     let warning = |id: u64| match &survey[&id] {
         Ok(report) if report.drained => {
-            Some(format!("node {id} is drained; run `bosingak cluster undrain {id}` to take it back"))
+            Some(format!("node {id} is drained; run `bosingak cluster undrain {id}` to return it to service"))
         }
         Err(Missing::OlderBuild) => {
             Some(format!("node {id} runs an older build, and its alarms are unknown; ask it with --address"))
@@ -150,10 +150,10 @@ fn local(node: &Node) -> Vec<String> {
 pub fn of_config(config: &Config) -> Vec<String> {
     let (mut warnings, tls) = (Vec::new(), config.tls.as_ref());
     if is_exposed(config) && tls.is_none() {
-        warnings.push("no TLS: traffic can be read, and anybody can act as a node; see `bosingak setup`".into());
+        warnings.push("no TLS: traffic can be read, and anyone can act as a node; see `bosingak setup`".into());
     }
     if is_client_port_exposed(config) && (config.api_keys_file.is_none() || config.anonymous) {
-        warnings.push("anybody may call, without a key; set api.keys_file, then remove api.anonymous".into());
+        warnings.push("calls need no API key; set api.keys_file, then remove api.anonymous".into());
     }
     let secrets = [
         ("api.keys_file", config.api_keys_file.as_ref()),

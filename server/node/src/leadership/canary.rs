@@ -168,7 +168,7 @@ impl Term<'_> {
                 // If an earlier canary with this id is in flight or still retained, try the next id.
                 if !matches!(refusal(&answer), Some(Refusal::AlreadyExists(_))) {
                     if let Err(error) = answer {
-                        tracing::debug!(partition, %error, "no canary was scheduled");
+                        tracing::debug!(partition, %error, "cannot schedule a canary");
                     }
                     break;
                 }

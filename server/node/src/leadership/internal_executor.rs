@@ -157,7 +157,7 @@ async fn outcome<F: Future<Output = Done>>(
 /// Logs a rejection, which is a bug: a domain accepts its own trigger even if nothing is left to do.
 fn told(partition: u32, namespace: &str, result: &OutcomeResult) {
     if let Verdict::Refused(refusal) = &result.verdict {
-        tracing::error!(partition, namespace, %refusal, "an internal trigger was refused; it is handed out again");
+        tracing::error!(partition, namespace, %refusal, "an internal trigger was rejected; it will be delivered again");
     }
 }
 

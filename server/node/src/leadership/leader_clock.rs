@@ -44,11 +44,11 @@ impl LeaderClock {
         // A gap below one second is not logged: an idle partition may show one after its leader was paused.
         if let Some(from) = stamp.jumped_from.filter(|from| stamp.time.since(*from) >= Delay::from_secs(1)) {
             let gap = stamp.time.since(from);
-            tracing::info!(partition = self.partition, %from, to = %stamp.time, %gap, "replicated time moved on at once");
+            tracing::info!(partition = self.partition, %from, to = %stamp.time, %gap, "replicated time jumped forward");
         }
         match (&inner.alarm, &stamp.alarm) {
             (None, Some(alarm)) => tracing::warn!(partition = self.partition, %alarm, "clock alarm"),
-            (Some(_), None) => tracing::info!(partition = self.partition, "clock alarm is over"),
+            (Some(_), None) => tracing::info!(partition = self.partition, "clock alarm cleared"),
             _ => {}
         }
         inner.hold = stamp.alarm.as_ref().filter(|alarm| alarm.is_hold()).map(ToString::to_string);

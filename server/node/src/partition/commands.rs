@@ -36,8 +36,8 @@ impl Partition {
         self.commit(namespace, Kind::Own(Own::of::<B>(&command))).await?.own::<B>().map_err(unreadable)
     }
 
-    /// Like [`commit_as`](Self::commit_as), for small commands that must succeed while the disk is low, such as an audit
-    /// entry or the end of a session.
+    /// Like [`commit_as`](Self::commit_as), for small commands that must succeed while the disk is low, such as an
+    /// audit entry or the end of a session.
     pub async fn commit_despite_disk<B: Business>(
         &self,
         namespace: &str,
@@ -62,12 +62,12 @@ pub fn require_level(partition: &Partition, level: u32) -> Result<(), Error> {
 fn reply_of(answer: Result<Answer, Error>) -> Result<Reply, Error> {
     match answer.map_err(refused)? {
         Answer::Business(body) => Reply::decode(body).map_err(unreadable),
-        other => Err(Error::Internal(format!("a business command was answered {other:?}"))),
+        other => Err(Error::Internal(format!("unexpected reply to a business command: {other:?}"))),
     }
 }
 
 fn unreadable(error: prost::DecodeError) -> Error {
-    Error::Internal(format!("the reply of a domain cannot be read: {error}"))
+    Error::Internal(format!("cannot decode the reply to a business command: {error}"))
 }
 
 /// Encodes a business command.
@@ -87,6 +87,6 @@ pub fn refused(error: Error) -> Error {
 pub fn of_domain(partition: u32, body: Bytes) -> Error {
     match Refusal::decode(body) {
         Ok(refusal) => Error::Domain { partition, refusal },
-        Err(error) => Error::Internal(format!("the refusal of a domain cannot be read: {error}")),
+        Err(error) => Error::Internal(format!("cannot decode the rejection of a business command: {error}")),
     }
 }

@@ -121,7 +121,7 @@ impl Partition {
         *self.0.caught_up.borrow()
     }
 
-    /// Waits until [`has_caught_up`](Self::has_caught_up). Fails if this node does not lead.
+    /// Waits until this leader has applied the entries of earlier terms. Fails if this node does not lead.
     pub async fn catch_up(&self) -> Result<(), Error> {
         if self.has_caught_up() {
             return Ok(());

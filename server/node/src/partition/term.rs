@@ -29,7 +29,7 @@ impl Partition {
             let now = leadership.borrow_and_update().clone();
             crate::metrics::leader_changed();
             if now.we_lead {
-                tracing::info!(partition = self.0.number, term = now.term, "leads");
+                tracing::info!(partition = self.0.number, term = now.term, "became leader");
                 self.0.proposer.lead();
                 self.0.leadership.send_replace(now.clone());
                 let ended = async {
@@ -54,7 +54,7 @@ impl Partition {
                 if let Some(running) = running {
                     tokio::spawn(self.clone().part(running));
                 }
-                tracing::info!(partition = self.0.number, term = now.term, "leads no more");
+                tracing::info!(partition = self.0.number, term = now.term, "no longer leader");
             } else {
                 self.0.proposer.follow(self.elsewhere(&now));
                 self.0.leadership.send_replace(now);
@@ -81,7 +81,7 @@ impl Partition {
             match self.0.group.read_barrier().await {
                 Ok(index) => break index + 1,
                 Err(error) => {
-                    tracing::debug!(partition = self.0.number, term, %error, "waits to have applied earlier terms");
+                    tracing::debug!(partition = self.0.number, term, %error, "waiting for earlier terms to be applied");
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             }
@@ -136,7 +136,7 @@ impl Partition {
                     running.insert(started).ended().await;
                     self.0.dispatcher.send_replace(None);
                 }
-                Err(error) => tracing::error!(partition = self.0.number, %error, "no thread for the dispatcher"),
+                Err(error) => tracing::error!(partition = self.0.number, %error, "cannot start the dispatcher"),
             }
             // End the term: a second dispatcher in it would reuse fencing tokens.
             self.give_up(term).await
@@ -178,10 +178,10 @@ impl Partition {
         if clock.hold().is_some() && fresh {
             // The partition is new, so a wrong clock cannot fire anything early, and a time near 1970 would be useless.
             now = clock.accept();
-            tracing::warn!(partition = self.0.number, %now, "begins at this node's clock; no majority of clocks agreed");
+            tracing::warn!(partition = self.0.number, %now, "no majority of clocks agrees; using this node's clock");
         }
         self.0.proposer.set_hold(clock.hold());
-        tracing::debug!(partition = self.0.number, %now, "time of the term begins");
+        tracing::debug!(partition = self.0.number, %now, "the term's clock has started");
     }
 
     /// Transfers leadership to any other voter that accepts it. Returns whether one did.

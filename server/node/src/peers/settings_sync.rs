@@ -85,7 +85,7 @@ impl Change {
             Change::Namespace(command) => protocol::set_namespace(partition.number(), command),
         };
         if let Err(error) = node.raft().call(leader.node, request, OFFER_EVERY * 5).await {
-            tracing::debug!(partition = partition.number(), %error, "the leader did not take new settings");
+            tracing::debug!(partition = partition.number(), %error, "the leader did not accept new settings");
         }
     }
 

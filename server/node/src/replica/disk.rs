@@ -31,7 +31,7 @@ impl DiskGuard {
             Ok(free) => {
                 self.set(free);
             }
-            Err(error) => tracing::warn!(dir = %dir.display(), %error, "cannot tell how much room the disk has"),
+            Err(error) => tracing::warn!(dir = %dir.display(), %error, "cannot measure the free disk space"),
         }
     }
 

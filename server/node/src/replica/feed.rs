@@ -112,7 +112,7 @@ impl Feed {
                 partition = self.partition,
                 from = level,
                 to = last.level,
-                "goes over to another feature level"
+                "switched to a higher feature level"
             );
         }
         let mut inner = self.lock();
@@ -237,7 +237,7 @@ impl Feed {
         let mut inner = self.lock();
         let Some(drift) = inner.dues.finish_split(counting, counts) else { return };
         if !drift.0.is_empty() {
-            tracing::error!(partition = self.partition, split = ?counting.split, ?drift, "the wheel and the rows had come apart");
+            tracing::error!(partition = self.partition, split = ?counting.split, ?drift, "the wheel's counts did not match the rows");
             crate::metrics::wheel_drift();
         }
         // During apply the store may be ahead of the wheel. `publish` then begins the splits.

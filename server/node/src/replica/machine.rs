@@ -98,7 +98,7 @@ impl raft::StateMachine for Adapter {
         match retention::marks(&Rows(durable)) {
             Ok(marks) => *self.marks.write().expect("the marks' lock is never held over a panic") = marks,
             // Keeping the older marks is safe: compaction only drops fewer rows.
-            Err(error) => tracing::warn!(%error, "cannot read what compaction may drop"),
+            Err(error) => tracing::warn!(%error, "cannot read the retention marks for compaction"),
         }
     }
 

@@ -155,7 +155,8 @@ async fn only_a_new_cluster_must_be_open_on_purpose() {
     drop(taken);
 
     let cluster = format!("bosingak --address 127.0.0.1:{first} cluster");
-    let (status, warnings) = (format!("{cluster} status"), ["warning: node 1: anybody may call", "node 1: no TLS"]);
+    let (status, warnings) =
+        (format!("{cluster} status"), ["warning: node 1: calls need no API key", "node 1: no TLS"]);
     let mut node = shell.serve(&(serve(first) + " --set tls.mode=off --set api.anonymous=true")).await;
     shell.until(&status, &warnings).await;
     node.kill().await.unwrap();
@@ -175,7 +176,7 @@ async fn only_a_new_cluster_must_be_open_on_purpose() {
             &[],
         )
         .await;
-    shell.until(&status, &["nodes 1, 2: anybody may call", "node 2: bosingakd was replaced"]).await;
+    shell.until(&status, &["nodes 1, 2: calls need no API key", "node 2: bosingakd was replaced"]).await;
 }
 
 #[tokio::test]

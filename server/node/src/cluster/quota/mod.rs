@@ -42,7 +42,7 @@ struct Usage {
 
 /// The quota reserved for one call's triggers, until they count as pending or turn out not to be new.
 #[derive(Default)]
-#[must_use = "the room is given back when this is dropped"]
+#[must_use = "the reserved quota is released when this is dropped"]
 pub struct Admission(Option<(Arc<Usage>, u64)>);
 
 /// The inputs of a quota check.

@@ -49,7 +49,7 @@ impl Inputs {
                 came.entries = entries.ok_or("the partition's rows were replaced")?;
             }
             Some(decided) = self.decisions.next(), if !self.decisions.is_empty() => came.decisions.push(decided),
-            event = self.events.recv() => came.events.push(event.ok_or("nobody listens any more")?),
+            event = self.events.recv() => came.events.push(event.ok_or("the dispatcher's event channel was closed")?),
             () = wake => {}
         }
         while let Some(Some(decided)) = self.decisions.next().now_or_never() {

@@ -37,11 +37,7 @@ pub enum Outbound {
 /// A message from a session or a call to the dispatcher.
 pub enum Event {
     /// Opens a session for an executor.
-    Open {
-        hello: Hello,
-        outbound: Outbox,
-        reply: oneshot::Sender<Welcome>,
-    },
+    Open { hello: Hello, outbound: Outbox, reply: oneshot::Sender<Welcome> },
     /// The session can accept this many more deliveries.
     Credit(SessionId, u32),
     /// The session wants no further deliveries.

@@ -524,7 +524,7 @@ async fn decision(proposed: Result<super::proposer::Awaited, Error>) -> Decision
         Ok(answer) => Decision::Applied { index: answer.index, time: answer.time, reply: answer.reply },
         // The command will never fit in a log entry, so the executor that reported it gets a rejection.
         Err(Error::Invalid(_)) => {
-            let refusal = Refusal::Invalid { field: "result", expected: "what an entry of the log has room for" };
+            let refusal = Refusal::Invalid { field: "result", expected: "a result that fits in a log entry" };
             Decision::Applied { index: 0, time: Timestamp::MIN, reply: Reply::Refused(refusal) }
         }
         // The retries end with the term, because the dispatcher stops then.

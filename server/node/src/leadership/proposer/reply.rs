@@ -50,7 +50,7 @@ impl AwaitedAll {
 }
 
 fn term_over() -> Error {
-    Error::OutcomeUnknown { reason: "the leader gave up the term".into() }
+    Error::OutcomeUnknown { reason: "the leader's term ended".into() }
 }
 
 /// The receiver of a result.
@@ -135,7 +135,7 @@ pub fn propose_error(partition: u32, error: raft::ProposeError) -> Error {
         ProposeError::Unavailable { reason } => Error::NoQuorum { partition, reason },
         ProposeError::ShuttingDown => Error::ShuttingDown,
         ProposeError::TooLarge { bytes, limit } => {
-            Error::invalid("request", format!("expected what fits into {limit} bytes of the log, got {bytes}"))
+            Error::invalid("request", format!("expected at most {limit} bytes in one log entry, got {bytes}"))
         }
         ProposeError::OutcomeUnknown => {
             Error::OutcomeUnknown { reason: "leadership was lost before the outcome was known".into() }
