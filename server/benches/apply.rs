@@ -1,9 +1,14 @@
-//! What one replica pays to apply schedules: the state machine, its rows in RocksDB, and what is told to the feed.
+//! Measures what one replica spends on applying schedule commands: the state machine, the write to RocksDB, and the
+//! update of the feed.
 //!
-//! `cargo bench -p bosingak-server --bench apply -- [TRIGGERS] [PER_ENTRY] [ENTRIES_PER_WRITE] [STORES] [BUFFER_MIB]`; without
-//! arguments a million triggers, 250 an entry, one entry a write, in four partitions with write buffers of 32 MiB each, as a node has by default.
-//! Stores take turns, as the partitions of a node do, because what an insert costs depends on what is in the processor's caches. Times
-//! are of this thread; flushes and compactions run beside it and are in the last row.
+//! `cargo bench -p bosingak-server --bench apply -- [TRIGGERS] [PER_ENTRY] [ENTRIES_PER_WRITE] [STORES] [BUFFER_MIB]`
+//!
+//! The defaults are one million triggers, 250 triggers per entry, one entry per write, and four partitions with write
+//! buffers of 32 MiB each, like a default node.
+//!
+//! The stores take turns, as the partitions of a node do, because the cost of an insert depends on the contents of the
+//! CPU caches. The first three rows of the output are CPU time of this thread. Flushes and compactions run on other
+//! threads and appear in the last row.
 
 use std::time::Duration;
 
@@ -18,7 +23,7 @@ use scheduler::command::{Command, Entry, Kind, Schedule, When};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// As `bosingakd` has it.
+/// The same jemalloc settings as in `bosingakd`.
 #[expect(unsafe_code, reason = "the name is jemalloc's, and nobody else's")]
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 11] = b"thp:always\0";
@@ -29,7 +34,7 @@ struct Partition {
     index: u64,
 }
 
-/// Processor time of this thread, or of the whole process.
+/// Returns the CPU time of this thread or of the whole process, depending on `clock`.
 fn used(clock: libc::clockid_t) -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `time` is valid for writes, and both clocks exist on every Linux.
@@ -39,7 +44,7 @@ fn used(clock: libc::clockid_t) -> Duration {
     Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
-/// An entry of triggers due within the hour after next, as `bosingak-loadtest schedule` makes them.
+/// Builds an entry of triggers that are due in one to two hours, like those of `bosingak-loadtest schedule`.
 fn entry(payload: &Bytes, partition: usize, first: u64, count: u64) -> Bytes {
     let start = 1_800_000_000_000;
     let one = |number: u64| {

@@ -1,8 +1,9 @@
-//! A data directory of format 1, as a build of its time left it behind: today's must find nothing wrong with it, read the same triggers
-//! out of it, and go on with it.
+//! Compatibility with a data directory of format 1, written by an old build. The current build must verify it, read the
+//! same triggers from it, and continue to use it.
 //!
-//! `tests/golden/directory.1.txt` holds its files, `triggers.1.txt` what is in it. A new format gets files of its own beside them, and a
-//! case here; those that are there are never edited. `GOLDEN=write cargo test … golden` writes the files that are missing.
+//! `tests/golden/directory.1.txt` holds the files of the directory, and `triggers.1.txt` lists its triggers. Never edit
+//! these golden files: a new format gets new files and a new test here. `GOLDEN=write cargo test … golden` writes
+//! missing files.
 
 pub mod files;
 
@@ -27,9 +28,9 @@ use server::verify::verify;
 use tokio::net::TcpListener;
 
 const PARTITIONS: u32 = 2;
-/// Time of the first entry.
+/// The time of the first entry.
 const BEGIN: u64 = 1_000_000;
-/// No condition takes longer, however busy the machine is.
+/// A timeout that is long enough for a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn kept_file(name: &str) -> PathBuf {
@@ -59,12 +60,12 @@ async fn open(dir: &Path) -> Node<Adapter> {
     let recounter = Recounter::start().expect("a thread");
     let machine = move |partition| Adapter::new(Feed::new(partition, recounter.clone()));
     let node = Node::open(config, listener, machine).await.expect("it opens");
-    // Does nothing where there is a cluster already.
+    // This does nothing if the cluster already exists.
     node.init(&[member]).await.expect("it is founded");
     node
 }
 
-/// Lets go of the directory too.
+/// Shuts the node down and releases its data directory.
 async fn close(node: Node<Adapter>) {
     node.shutdown().await;
     drop(node);
@@ -83,7 +84,7 @@ async fn propose(node: &Node<Adapter>, partition: u32, time: u64, commands: Vec<
     answers
 }
 
-/// A request id that was made at `time`: a UUIDv7.
+/// Returns a request id (a UUIDv7) with the timestamp `time`.
 fn request(time: u64, number: u8) -> Bytes {
     let [.., a, b, c, d, e, f] = time.to_be_bytes();
     Bytes::copy_from_slice(&[a, b, c, d, e, f, 0x70, 0, 0x80, 0, 0, 0, 0, 0, 0, number])
@@ -106,7 +107,7 @@ fn settings(rate_milli_per_second: u64, paused: bool) -> TopicSettings {
     TopicSettings { rate_milli_per_second, paused, retention_ms: 86_400_000, ..scheduler::record::default_settings() }
 }
 
-/// Everything that happens to triggers, once.
+/// Applies every kind of trigger command once.
 async fn live_a_little(node: &Node<Adapter>, partition: u32) {
     let namespace = || "shop".to_owned();
     let set = |topic: &str, settings| {
@@ -205,7 +206,7 @@ async fn live_a_little(node: &Node<Adapter>, partition: u32) {
     propose(node, partition, time, commands).await;
 }
 
-/// Fills the log, so that it is of several segments and its beginning is dropped.
+/// Fills the log until it has several segments and its start can be purged.
 async fn fill(node: &Node<Adapter>, partition: u32) {
     for number in 0..10 {
         let time = BEGIN + 3_000 + number;
@@ -215,7 +216,7 @@ async fn fill(node: &Node<Adapter>, partition: u32) {
     }
 }
 
-/// Whether a beginning of the log is gone, which takes a checkpoint of every partition.
+/// Returns whether the first log segment was purged, which requires a checkpoint of every partition.
 fn is_cut(dir: &Path) -> bool {
     !dir.join("log/segment-0000000001.log").exists()
 }
@@ -225,13 +226,13 @@ fn tables(dir: &Path, partition: u32) -> usize {
     rows.keys().filter(|path| path.extension().is_some_and(|extension| extension == "sst")).count()
 }
 
-/// A line for every trigger there is to be read, partition by partition.
+/// Returns one line for each readable trigger, partition by partition.
 async fn triggers(node: &Node<Adapter>) -> String {
     let mut text = String::new();
     for partition in 0..PARTITIONS {
         let group = node.group(partition).expect("there");
         let begun = Instant::now();
-        // Leadership may be lost and won on a machine that is busy with something else.
+        // On a busy machine the node may lose and regain leadership.
         while group.read_barrier().await.is_err() {
             assert!(begun.elapsed() < LIMIT, "nobody leads partition {partition}");
         }
@@ -269,7 +270,7 @@ fn line(text: &mut String, partition: u32, view: &TriggerView) {
     );
 }
 
-/// Writes the kept files if they are asked for and not there.
+/// Writes the golden files if `GOLDEN=write` is set and they are missing.
 async fn keep(directory: &Path, listed: &Path) {
     if std::env::var_os("GOLDEN").is_none_or(|value| value != "write") || directory.exists() {
         return;
@@ -286,7 +287,7 @@ async fn keep(directory: &Path, listed: &Path) {
         tokio::task::yield_now().await;
     }
     for partition in 0..PARTITIONS {
-        // Something only the log has.
+        // Add a trigger that exists only in the log.
         let newest = Kind::Schedule(schedule("newest", "mail", BEGIN + 5_000));
         propose(&node, partition, BEGIN + 4_000, vec![newest]).await;
     }
@@ -298,7 +299,8 @@ async fn keep(directory: &Path, listed: &Path) {
     close(node).await;
 }
 
-/// Red when a file of the log, of RocksDB or of a data directory, or a row in it, is not read any more as it was written.
+/// Fails if a log file, a RocksDB file, another file of the data directory or a row is no longer read as it was
+/// written.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_format_1_is_read_and_lived_on() {
     let (directory, listed) = (kept_file("directory.1.txt"), kept_file("triggers.1.txt"));
@@ -314,7 +316,7 @@ async fn a_directory_of_format_1_is_read_and_lived_on() {
     let node = open(dir.path()).await;
     assert_eq!(triggers(&node).await, fs::read_to_string(listed).expect("kept"));
     for partition in 0..PARTITIONS {
-        // Years later: what waited has fired, what had failed once is due again, and what has ended is forgotten.
+        // 400 days later, waiting triggers have fired, the retry is due, and ended triggers are past their retention.
         let answers =
             propose(&node, partition, BEGIN + 400 * 86_400_000, vec![Kind::Schedule(schedule("new", "mail", 0))]);
         assert_eq!(answers.await.replies.len(), 1);

@@ -1,4 +1,17 @@
-//! All tests that need a server or its data, in one program: each program takes a while to link.
+//! The integration tests of the server. They form one program, because each test program takes long to link.
+//!
+//! Most tests start servers in the test's process, on free loopback ports. Start with the support modules:
+//!
+//! - `support`: a single node, executor streams, and waits with a timeout.
+//! - `world`: a node on a virtual clock, with scripted executors for gifts and payments.
+//!
+//! The tests:
+//!
+//! - `grpc`, `http`: the two APIs, and compatibility with earlier releases.
+//! - `series`, `zone_moves`: recurring schedules, and updates of time zone data.
+//! - `gift`, `sale`: the business domains.
+//! - `access`, `secure`, `namespaces`: API keys and users, TLS, quotas and encrypted payloads.
+//! - `golden`, `retention_on_disk`, `verify`: stored data.
 
 mod access;
 mod gift;

@@ -1,4 +1,4 @@
-//! The state machine on RocksDB: what a compaction dropped, or a crash took with the memtable, changes no answer.
+//! The state machine on RocksDB: no reply depends on what a compaction removed or a crash lost from the memtable.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// A replica without a log: rows, and the machine on them.
+/// A store and its state machine, without a log.
 struct Replica {
     dir: TempDir,
     store: Store,
@@ -27,13 +27,13 @@ struct Replica {
 }
 
 impl Replica {
-    /// On the rows that are in `dir`.
+    /// Opens the replica on the rows in `dir`.
     fn open(dir: TempDir, applied: u64) -> Replica {
         let mut adapter = Adapter::new(Feed::new(0, Recounter::start().unwrap()));
         let config = StoreConfig { memory_bytes: 16 << 20, write_buffer_bytes: 4 << 20, background_threads: 1 };
         let store = Store::open_alone(&dir.path().join("rows"), &config, adapter.compaction_filter()).unwrap();
         adapter.restored(&store).unwrap();
-        // What was opened is in files: it says what may be dropped from now on.
+        // A newly opened store is entirely on disk, so its state decides what compaction may drop from now on.
         adapter.flushed(&store.snapshot());
         Replica { dir, store, adapter, applied }
     }
@@ -61,9 +61,10 @@ impl Replica {
         self.store.compact();
     }
 
-    /// What a crash now would leave: the files, without what is only in memory.
+    /// Returns the replica that a crash would leave now: the files, without the memtable.
     fn crashed(&self) -> Replica {
-        // RocksDB removes files that a compaction replaced in its own time; a copy is of one moment if they are the same afterwards.
+        // RocksDB deletes compacted files in the background. The copy is consistent if the list of files is unchanged
+        // afterwards.
         let rows = self.dir.path().join("rows");
         let left = loop {
             let left = tempfile::tempdir().unwrap();
@@ -78,10 +79,10 @@ impl Replica {
     }
 }
 
-/// Names and lengths, but for the lock.
+/// Returns the name and length of each file, except the lock file.
 fn files(dir: &Path) -> BTreeMap<OsString, u64> {
     let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
-    // What is gone meanwhile has no length.
+    // Skip files that were deleted in the meantime.
     let files = entries.filter_map(|entry| Some((entry.file_name(), entry.metadata().ok()?.len())));
     files.filter(|(name, _)| name != "LOCK").collect()
 }
@@ -107,7 +108,7 @@ fn schedule(fingerprint: u64, at: u64) -> Kind {
     })
 }
 
-/// Uses one id again and again, each time when its retention of seven days has just not and has just passed.
+/// Returns a log that reuses one id just before and just after its retention of seven days ends.
 fn log() -> Vec<(u64, Vec<Kind>)> {
     let lane = LaneId::new(TopicId(0), Class::Normal).number();
     let generation = Generation::new(1, 0);
@@ -134,7 +135,7 @@ fn log() -> Vec<(u64, Vec<Kind>)> {
     ]
 }
 
-/// Red when `retention::marks` takes the floor instead of `forgotten`.
+/// Fails if `retention::marks` uses the floor instead of `forgotten`.
 #[test]
 fn id_reused_after_retention_same_answer_also_after_a_crash_that_lost_the_memtable() {
     let log = log();
@@ -159,7 +160,7 @@ fn id_reused_after_retention_same_answer_also_after_a_crash_that_lost_the_memtab
         assert_eq!(digest(&replica), digest(&plain), "flush before {flush}");
 
         let mut crashed = replica.crashed();
-        // RocksDB has not flushed by itself: something was lost, unless the flush was the last.
+        // RocksDB has not flushed on its own, so the crash lost every entry after the explicit flush.
         assert_eq!(crashed.applied, flush as u64);
         crashed.flush_and_compact();
         for (number, entry) in log.iter().enumerate().skip(flush) {

@@ -1,4 +1,4 @@
-//! A server in the test's process, and what clients of it need.
+//! A server in the test's process, and helpers for calling it.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-/// Longer than anything here should take; a test that waits for it has failed.
+/// The timeout of every wait. A test that reaches it has failed.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A cluster of one node on free ports, and its directory.
@@ -38,7 +38,7 @@ impl One {
         one
     }
 
-    /// Before anything is led.
+    /// Starts the node without waiting for it to lead its partitions.
     pub async fn opening(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
         let mut config = Config::for_tests(dir.path().join("data"));
         config.partitions = 2;
@@ -61,7 +61,7 @@ impl One {
         ExecutorServiceClient::new(self.channel.clone())
     }
 
-    /// Executor streams, one per partition.
+    /// Opens one executor stream per partition.
     pub async fn work(&self, executor: &str, topic: &str) -> Vec<Work> {
         let mut streams = Vec::new();
         for partition in 0..self.server.node().partitions().len() as u32 {
@@ -114,7 +114,7 @@ impl Work {
         }
     }
 
-    /// The next deliveries.
+    /// Waits for the next deliveries.
     pub async fn deliveries(&mut self) -> Vec<v1::Delivery> {
         loop {
             match within(self.next()).await {
@@ -125,7 +125,7 @@ impl Work {
         }
     }
 
-    /// The next verdicts.
+    /// Waits for the next verdicts on reported outcomes.
     pub async fn results(&mut self) -> Vec<v1::OutcomeResult> {
         loop {
             match within(self.next()).await {
@@ -150,12 +150,12 @@ pub fn request(message: v1::work_request::Message) -> v1::WorkRequest {
     v1::WorkRequest { message: Some(message) }
 }
 
-/// Waits, but not for ever.
+/// Awaits a future, and panics after [`PATIENCE`].
 pub async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, future).await.expect("in time")
 }
 
-/// Asks again until the answer is some.
+/// Calls `ask` until it returns `Some`, and panics after [`PATIENCE`].
 pub async fn until<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     within(async {
         loop {
@@ -185,12 +185,12 @@ pub fn outcome(delivery: &v1::Delivery, outcome: v1::delivery_outcome::Outcome) 
     }
 }
 
-/// A year whose days are all more than a year ahead, and within the horizon.
+/// Returns a year whose days are all more than a year ahead, and within the scheduling horizon.
 pub fn year_ahead() -> i16 {
     jiff::Zoned::now().year() + 2
 }
 
-/// A request for a trigger due this much later than the entry that takes it.
+/// Returns a request for a trigger that is due `delay` after the time of its log entry.
 pub fn after(id: &str, topic: &str, delay: Duration) -> v1::ScheduleRequest {
     let delay = prost_types::Duration { seconds: delay.as_secs() as i64, nanos: delay.subsec_nanos() as i32 };
     schedule(id, topic, v1::when::When::After(delay))
@@ -206,14 +206,14 @@ pub fn schedule(id: &str, topic: &str, when: v1::when::When) -> v1::ScheduleRequ
     }
 }
 
-/// The reason a call was refused with.
+/// Returns the code and the reason of a rejected call.
 pub fn reason<T: std::fmt::Debug>(result: Result<T, tonic::Status>) -> (tonic::Code, String) {
     let status = result.expect_err("refused");
     let reason = node::wire::status::reason_of(&status).unwrap_or_else(|| panic!("no reason in {status:?}"));
     (status.code(), reason)
 }
 
-/// A page over plain HTTP.
+/// Fetches a path over plain HTTP, and returns the response with its headers.
 pub async fn page(address: std::net::SocketAddr, path: &str) -> String {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let mut connection = tokio::net::TcpStream::connect(address).await.expect("connects");

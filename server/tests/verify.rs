@@ -1,5 +1,5 @@
-//! `verify` on directories that a real node wrote: it changes nothing, refuses one in use, and whatever is damaged it either says so
-//! or a node that starts on it has the same rows.
+//! `verify` on directories that a real node wrote. It changes nothing, and rejects a directory that is in use. Any
+//! damage is either reported or harmless: a node that starts on the directory has the same rows.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,11 +27,11 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 
 const PARTITIONS: u32 = 2;
-/// How often everything happens to triggers.
+/// The number of rounds of trigger commands.
 const ROUNDS: u64 = 30;
-/// Time of the last entry.
+/// The time of the last entry.
 const END: u64 = 1_030_000;
-/// No condition takes longer, however busy the machine is.
+/// A timeout that is long enough for a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn config(dir: &Path, port: u16) -> Config {
@@ -63,7 +63,7 @@ async fn open(dir: &Path) -> Result<Node<Adapter>, raft::Error> {
     let recounter = Recounter::start().expect("a thread");
     let machine = move |partition| Adapter::new(Feed::new(partition, recounter.clone()));
     let node = Node::open(config, listener, machine).await?;
-    // Does nothing where there is a cluster already.
+    // This does nothing if the cluster already exists.
     if let Err(error) = node.init(&[member]).await {
         node.shutdown().await;
         return Err(error);
@@ -71,7 +71,7 @@ async fn open(dir: &Path) -> Result<Node<Adapter>, raft::Error> {
     Ok(node)
 }
 
-/// The term in which this node leads a partition.
+/// Waits until this node leads a partition, and returns the term.
 async fn leads(node: &Node<Adapter>, partition: u32) -> Option<u64> {
     let mut leadership = node.group(partition)?.leadership();
     let led = tokio::time::timeout(LIMIT / 4, leadership.wait_for(|leadership| leadership.we_lead)).await;
@@ -94,7 +94,7 @@ fn schedule(id: String, at: u64) -> Kind {
         when: Some(When::At(at)),
         priority: 1,
         fingerprint: 1,
-        // Incompressible enough that tables have more than a few blocks.
+        // The payload compresses badly, so that tables have more than a few blocks.
         payload: Bytes::from(
             (0..400u64).map(|n| (n.wrapping_mul(at | 1).wrapping_mul(0x9e37_79b9) >> 13) as u8).collect::<Vec<_>>(),
         ),
@@ -106,7 +106,7 @@ fn cancel(id: String) -> Kind {
     Kind::Cancel(Cancel { namespace: "shop".into(), id, ..Cancel::default() })
 }
 
-/// Fills a partition with everything that happens to triggers.
+/// Fills a partition with scheduled, completed, retried, failed and cancelled triggers.
 async fn live_a_little(node: &Node<Adapter>, partition: u32) {
     let lane = LaneId::new(TopicId(0), Class::Normal);
     let mut time = END - ROUNDS * 1_000;
@@ -147,7 +147,7 @@ async fn live_a_little(node: &Node<Adapter>, partition: u32) {
     }
 }
 
-/// A directory with tables, a log of several segments whose beginning was purged, and rows that only the log has.
+/// Creates a directory with tables, a purged log of several segments, and entries that exist only in the log.
 async fn directory() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let node = open(dir.path()).await.unwrap();
@@ -158,14 +158,15 @@ async fn directory() -> TempDir {
     dir
 }
 
-/// What a node that starts on the directory answers from; `None` when it does not start or stops.
+/// Starts a node on the directory and returns the digest of each partition. Returns `None` if the node fails to start
+/// or halts.
 async fn digests(dir: &Path) -> Option<Vec<[u8; 32]>> {
     let node = open(dir).await.ok()?;
     let mut digests = Vec::new();
     for partition in 0..PARTITIONS {
         let group = node.group(partition)?;
         let begun = Instant::now();
-        // Leadership may be lost and won on a machine that is busy with something else.
+        // On a busy machine the node may lose and regain leadership.
         while leads(&node, partition).await.is_none() || group.read_barrier().await.is_err() {
             if matches!(group.status().health, Health::Halted(_)) || begun.elapsed() > LIMIT {
                 return None;
@@ -177,7 +178,7 @@ async fn digests(dir: &Path) -> Option<Vec<[u8; 32]>> {
     Some(digests)
 }
 
-/// Every file with its bytes.
+/// Reads every file under a directory.
 fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(dir).unwrap() {
@@ -201,7 +202,7 @@ fn copy(from: &Path) -> TempDir {
     to
 }
 
-/// splitmix64.
+/// A SplitMix64 random number generator.
 struct Random(u64);
 
 impl Random {
@@ -214,11 +215,11 @@ impl Random {
     }
 }
 
-/// Damages one file and says how.
+/// Damages one file and returns a description of the damage.
 fn damage(dir: &Path, random: &mut Random) -> String {
     let files: Vec<_> = tree(dir).into_iter().filter(|(_, bytes)| !bytes.is_empty()).collect();
     let (path, mut bytes) = files[random.below(files.len())].clone();
-    // Segments are mostly zeros that nothing is written to yet.
+    // Most of a log segment is preallocated zeros.
     let used = bytes.iter().rposition(|byte| *byte != 0).map_or(1, |last| last + 1);
     let at = random.below(used);
     let what = match random.below(10) {
@@ -246,7 +247,7 @@ fn damage(dir: &Path, random: &mut Random) -> String {
     format!("{}: {what}", path.strip_prefix(dir).unwrap().display())
 }
 
-/// Red when checksums of tables, of the log or of the small files are not compared: rows get lost and nobody says so.
+/// Fails if the checksums of tables, the log or the small files are not checked. Rows would then be lost silently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damage_is_reported_or_harmless() {
     let whole = directory().await;
@@ -276,7 +277,7 @@ async fn damage_is_reported_or_harmless() {
     assert!(reported > flips / 4 && harmless > 0, "{reported} reported, {harmless} harmless");
 }
 
-/// Red when opening the rows to be read writes a LOG.
+/// Fails if opening RocksDB for reading writes a `LOG` file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_changed_and_a_directory_in_use_is_refused() {
     let dir = tempfile::tempdir().unwrap();
@@ -316,11 +317,11 @@ async fn nothing_is_changed_and_a_directory_in_use_is_refused() {
     assert!(damaged == Some(1) && text.contains("DAMAGE: NODE: "), "{text}");
 }
 
-/// Damages the block in the middle of every table, so that the node opens and meets it later.
+/// Damages the middle of every table, so that the node starts and finds the damage only later.
 fn damage_tables(dir: &Path) {
     for (path, mut bytes) in tree(dir) {
         if path.extension().is_some_and(|extension| extension == "sst") {
-            // In three blocks: one alone may hold only rows that no command reads.
+            // Damage three blocks, because a single one may hold only rows that no command reads.
             let eighth = bytes.len() / 8;
             (3..=5).for_each(|place| bytes[place * eighth] ^= 1);
             fs::write(path, bytes).unwrap();
@@ -328,7 +329,7 @@ fn damage_tables(dir: &Path) {
     }
 }
 
-/// A replica that reads a wrong checksum answers with an error, and halts when that was to apply an entry.
+/// A replica that reads a wrong checksum returns an error. If it was applying an entry, it halts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_row_is_never_answered() {
     let dir = directory().await;
@@ -344,14 +345,14 @@ async fn a_damaged_row_is_never_answered() {
     let ids: Vec<String> = (0..ROUNDS).flat_map(|round| (0..16).map(move |place| format!("{round}-{place}"))).collect();
 
     let Ok(node) = open(dir.path()).await else {
-        // A node that refuses to start has answered nothing either.
+        // A node that fails to start has returned no wrong data either.
         return sound.shutdown().await;
     };
     let group = node.group(0).unwrap();
     let halted = || matches!(group.status().health, Health::Halted(_));
     let begun = Instant::now();
     let mut compared = false;
-    // A checkpoint or a compaction may meet the damage first: then the whole node is to end.
+    // A checkpoint or a compaction may find the damage first. The whole node must then exit.
     let fatal = node.fatal();
     let ends = || fatal.borrow().is_some();
     while !halted() && !ends() {
@@ -367,7 +368,7 @@ async fn a_damaged_row_is_never_answered() {
             }
         }
         compared = true;
-        // Moves what has not fired, which takes reading its row.
+        // `RunNow` on a trigger that has not fired has to read its row.
         for id in &ids {
             let (namespace, id) = ("shop".to_owned(), id.clone());
             let command = Kind::RunNow(RunNow { namespace, id, ..RunNow::default() });
@@ -381,8 +382,10 @@ async fn a_damaged_row_is_never_answered() {
     sound.shutdown().await;
 }
 
-/// The whole server: a row that cannot be read is an error to whoever asks, and the replica stops, so that another leads and delivers.
-/// Red when `Partition::read_local` and the dispatcher only pass the error on.
+/// In a full server, an unreadable row is an error for the caller, and the replica halts so that another node can lead
+/// and deliver.
+///
+/// Fails if `Partition::read_local` and the dispatcher only return the error.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_reads_a_damaged_row_stops_the_replica() {
     let dir = directory().await;
@@ -391,7 +394,7 @@ async fn a_server_that_reads_a_damaged_row_stops_the_replica() {
     (config.cluster, config.node, config.partitions, config.canary_interval) = ("test".into(), 1, PARTITIONS, None);
     let listeners = Listeners::bind(&config).await.unwrap();
     let Ok(server) = Server::start(config, listeners, Clock::real()).await else {
-        // One that refuses to start answers nothing either.
+        // A server that fails to start returns no wrong data either.
         return;
     };
     let address = format!("http://{}", server.addresses().client);
@@ -401,7 +404,7 @@ async fn a_server_that_reads_a_damaged_row_stops_the_replica() {
         let group = server.node().raft().group(partition).unwrap();
         matches!(group.status().health, Health::Halted(_))
     };
-    // A table that a checkpoint or a compaction cannot read is the disk's fault: then the whole node is to end.
+    // If a checkpoint or a compaction cannot read a table, the disk is at fault and the whole node must exit.
     let fatal = server.node().raft().fatal();
     let ends = || fatal.borrow().is_some();
     let begun = Instant::now();

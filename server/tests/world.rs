@@ -1,4 +1,4 @@
-//! A cluster of one node on a virtual clock, and executors that do what a test tells them.
+//! A single-node cluster on a virtual clock, with executors that follow a test's script.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -23,31 +23,32 @@ use tonic::transport::Channel;
 
 use crate::support::{One, Work, outcome, within};
 
-/// 2027-02-13T12:00:00+09:00, twelve hours before the bell.
+/// 2027-02-13T12:00:00+09:00, twelve hours before the midnight at which the test gifts are sent.
 pub const NOON_BEFORE: u64 = 1_802_487_600_000;
 
-/// What executors are to say, and what they saw.
+/// The outcomes that the executors report, and a record of the work that they received.
 #[derive(Debug, Default)]
 pub struct Script {
-    /// Of payments; captured unless said.
+    /// The result of each payment's confirmation. The default is `Captured`.
     pub payments: BTreeMap<String, payment::payment_outcome::Kind>,
-    /// Of questions about payments; captured unless said.
+    /// The result of each payment's status query. The default is `Captured`.
     pub queries: BTreeMap<String, payment::payment_outcome::Kind>,
-    /// Links as they were sent, by gift, in order.
+    /// The links that were sent for each gift, in order.
     pub links: BTreeMap<String, Vec<String>>,
-    /// News by gift, in order.
+    /// The notifications that were sent for each gift, in order.
     pub news: BTreeMap<String, Vec<notification::News>>,
-    /// Won that were given back, by gift.
+    /// The refunded amount of each gift, in won.
     pub refunds: BTreeMap<String, u64>,
-    /// Gifts whose money the provider does not give back: its words.
+    /// The payments whose refund the provider rejects, with its error text.
     pub kept: BTreeMap<String, String>,
-    /// Terminals that operators were told about: shop and terminal.
+    /// The locked terminals that operators were alerted about, as (shop, terminal).
     pub locked: Vec<(String, String)>,
-    /// What comes of sending, by gift; sent unless said. `None`: the executor has its turn, and is not heard of again.
+    /// The result of sending each gift. The default is success. With `None`, the executor begins the attempt and never
+    /// reports.
     pub sends: BTreeMap<String, Option<prost_types::Any>>,
-    /// News that cannot be told: the provider's words. All others are told by their first channel.
+    /// The kinds of notification that fail, with the provider's error text. All others are sent on their first channel.
     pub untold: BTreeMap<notification::News, String>,
-    /// Messages that reached nobody, as their provider says later.
+    /// The ids of messages that the provider later reports as undelivered.
     pub undelivered: BTreeSet<String>,
 }
 
@@ -65,7 +66,7 @@ impl World {
         world
     }
 
-    /// On what is in a directory, without executors.
+    /// Starts a node on the data in `dir`, without executors.
     pub async fn open(dir: tempfile::TempDir, now: u64, change: impl FnOnce(&mut Config)) -> World {
         let key = dir.path().join("gift.key");
         let clock = Clock::standing_at(Timestamp::from_millis(now));
@@ -95,7 +96,7 @@ impl World {
         }
     }
 
-    /// Starts an executor of one topic.
+    /// Starts an executor for one topic.
     pub async fn work_on(&self, topic: &str) {
         for work in self.one.work(&format!("executor-of-{topic}"), topic).await {
             tokio::spawn(play(work, self.one.channel.clone(), self.script.clone()));
@@ -125,12 +126,12 @@ impl World {
         within(self.gifts().get_gift(request)).await.expect("there").into_inner().gift.expect("a gift")
     }
 
-    /// Moves time, until everything that falls due on the way is done. Answers the time it is then, in seconds.
+    /// Advances the clock, and waits until all work that becomes due is done. Returns the new Unix time in seconds.
     pub async fn advance(&self, seconds: i64) -> i64 {
         self.move_clock(admin::advance_clock_request::Target::By(prost_types::Duration { seconds, nanos: 0 })).await
     }
 
-    /// Moves time to this many seconds before the midnight of the 14th.
+    /// Advances the clock to `seconds` before 00:00 on 14 February.
     pub async fn until_midnight_less(&self, seconds: i64) {
         let to = prost_types::Timestamp { seconds: (NOON_BEFORE / 1_000) as i64 + 43_200 - seconds, nanos: 0 };
         self.move_clock(admin::advance_clock_request::Target::To(to)).await;
@@ -142,14 +143,14 @@ impl World {
         answer.now.expect("a moment").seconds
     }
 
-    /// Waits for a state that is reached without anybody moving time.
+    /// Waits until a gift reaches a state, without advancing the clock.
     pub async fn until_state(&self, id: &str, state: gift::GiftState) -> gift::Gift {
         crate::support::until(async || Some(self.get(id).await).filter(|gift| gift.state() == state)).await
     }
 
     pub async fn reconciled(&self) -> payment::Balance {
         let now = self.advance(0).await;
-        // A partition where nothing happens comes to know the time with its next canary.
+        // An idle partition advances its watermark only with its next canary.
         let answer = crate::support::until(async || {
             self.advance(10).await;
             let mut payments = PaymentServiceClient::new(self.one.channel.clone());
@@ -170,7 +171,7 @@ impl World {
         total
     }
 
-    /// The token of the newest link that was sent.
+    /// Returns the token of the newest link that was sent for a gift.
     pub fn token(&self, id: &str) -> String {
         let script = self.script.lock().expect("not poisoned");
         let link = script.links[id].last().expect("a link").clone();
@@ -182,7 +183,7 @@ impl World {
     }
 }
 
-/// A gift of one coffee for the 14th of February.
+/// Returns a request for a gift of one coffee on 14 February.
 pub fn wish(id: &str) -> gift::ReserveRequest {
     gift::ReserveRequest {
         gift_id: id.into(),
@@ -204,13 +205,13 @@ pub fn party(id: &str, name: &str, phone: &str) -> gift::Party {
     gift::Party { id: id.into(), name: name.into(), phone: phone.into(), ..Default::default() }
 }
 
-/// On a day, or at a time of a day, in the recipient's zone.
+/// Returns a send time for a date, or a date and time, in the recipient's time zone.
 pub fn on(date_time: &str) -> gift::SendTime {
     let local = v1::LocalTime { date_time: date_time.into(), ..Default::default() };
     gift::SendTime { when: Some(gift::send_time::When::Local(local)) }
 }
 
-/// Does the work of one stream.
+/// Handles the deliveries of one stream according to the script.
 async fn play(mut work: Work, channel: Channel, script: Arc<Mutex<Script>>) {
     loop {
         let message = match work.answers.message().await {
@@ -273,7 +274,7 @@ async fn done(
             let request =
                 gift::BeginSendRequest { gift_id: work.gift.clone(), round: work.round, ..Default::default() };
             let mut client = GiftDeliveryServiceClient::new(channel.clone());
-            // With one that nobody knows, which is told so and does not matter to the other.
+            // Batch the request with one for an unknown gift, whose error must not affect the other item.
             let unknown = gift::BeginSendRequest { gift_id: "nobody".to_owned(), round: 1, ..Default::default() };
             let together = gift::BatchBeginSendRequest { items: vec![unknown, request] };
             let answer = within(client.batch_begin_send(together)).await.expect("turns").into_inner();

@@ -26,7 +26,7 @@ fn text(moment: Option<prost_types::Timestamp>) -> String {
     moment.map(|moment| moment.to_string()).unwrap_or_default()
 }
 
-/// Zone data in which Vancouver has the rules of another zone.
+/// Writes zone data in which Vancouver has the rules of the zone `like`.
 fn zone_data(directory: &Path, version: &str, like: &str) -> Option<PathBuf> {
     let path = directory.join(version);
     std::fs::create_dir_all(path.join("America")).unwrap();
@@ -89,7 +89,7 @@ async fn what_waits_for_a_local_time_follows_new_zone_data() {
     put(to, "morning", MORNING, VANCOUVER, Compatible).await;
     put(to, "seoul", MORNING, "Asia/Seoul", Compatible).await;
     put(to, "skipped", "2027-03-14T02:30", VANCOUVER, Reject).await;
-    // Of the triggers, a pass comes to this one last.
+    // The recalculation reaches this trigger last.
     put(to, "last", "2027-12-01T09:00", VANCOUVER, Compatible).await;
     let monthly = series::Series {
         id: "monthly".into(),
@@ -120,10 +120,10 @@ async fn what_waits_for_a_local_time_follows_new_zone_data() {
         assert_eq!(get(to, &trigger.id).await, trigger);
     }
     until_series_is_due(&world, "2027-01-20T17:00:00Z").await;
-    // The request that scheduled it is still known.
+    // The original request is still recognized as a duplicate.
     put(to, "morning", MORNING, VANCOUVER, Compatible).await;
 
-    // Older data moves only what still older data has resolved.
+    // Older zone data moves only triggers that were resolved with even older data.
     let world = restarted(world, "2027-01-12T00:00Z", "2998a", "America/Regina").await;
     until_due(&world.one.channel, "skipped", "2027-03-14T08:30:00Z").await;
     assert_eq!((get(&world.one.channel, "morning").await.due, world.get("gift").await.send_at), (moved.due, moved.due));

@@ -11,7 +11,7 @@ use super::scopes::{complete, methods, probe, take};
 use super::{Guarded, Paid, by, reserve};
 use crate::support::{outcome, until, within};
 
-/// All entries, read two at a time.
+/// Reads all audit entries, in pages of two.
 pub async fn entries(nodes: &Guarded) -> Vec<Value> {
     let (mut entries, mut token) = (Vec::new(), String::new());
     loop {
@@ -31,7 +31,7 @@ pub async fn entries(nodes: &Guarded) -> Vec<Value> {
 async fn each_call_of_an_operator_has_one_entry_with_its_key() {
     let nodes = Guarded::start(3, &[]).await;
     reserve(&nodes, "app.s", "gift-1", "kim", Paid::Unknown).await;
-    // Nobody finds out what became of the payment, so it waits for an operator.
+    // The query about the payment fails too, so the payment needs manual review.
     let query = take(&nodes, "worker.s", "shop", "payment.query").await;
     complete(&nodes, 0, "worker.s", outcome(&query, Outcome::Fail(Failure::default()))).await;
     let declined = json!({ "wasCaptured": false, "operator": "colleague" });

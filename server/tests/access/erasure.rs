@@ -1,4 +1,4 @@
-//! Erases people without an account on three nodes.
+//! Erasure of the personal data of people who have no account, on three nodes.
 
 use proto::payment::v1::payment_outcome::Kind as Paid;
 use serde_json::Value::Null;

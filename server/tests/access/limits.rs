@@ -1,4 +1,4 @@
-//! The limits of the three ports, and who is still served when they are hit.
+//! The limits of the three ports, and which callers are still served when a limit is reached.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -40,7 +40,7 @@ fn post(path: &str, key: &str, announced_bytes: usize, body: &str) -> String {
     format!("POST {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}")
 }
 
-/// Waits until the metric whose line has this text reaches a value.
+/// Waits until the metric with this name and these labels is at least `least`.
 async fn until_metric(admin: SocketAddr, name: &str, labels: &str, least: usize) {
     until(async || {
         let text = page(admin, "/metrics").await;
@@ -120,7 +120,7 @@ async fn the_peer_and_admin_ports_limit_their_connections() {
             silent.push(sending(address, "").await);
         }
         until_closed(silent.remove(0)).await;
-        // With few open files, the peer port reaches its other limit first.
+        // With a low limit on open files, the peer port reaches `connections_max` first.
         let hits = |text: &str, limit: &str| !text.contains(&format!("port=\"{port}\",limit=\"{limit}\"}} 0\n"));
         let text = page(addresses.admin, "/metrics").await;
         assert!(text.starts_with("HTTP/1.1 200") && (hits(&text, limit) || hits(&text, "connections_max")), "{port}");

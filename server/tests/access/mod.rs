@@ -1,4 +1,4 @@
-//! Who may do what: keys with limits, the audit log, and users.
+//! Access control: API keys and their scopes, the audit log, users, and limits on callers.
 
 mod audit;
 mod erasure;
@@ -27,7 +27,7 @@ use tonic::transport::Channel;
 use crate::http::support::{Answer, with_json};
 use crate::support::{channel, outcome, until, within};
 
-/// Id, role and further fields of each key. The secret of all is `s`.
+/// The id, role and additional fields of each key. Every key has the secret `s`.
 const KEYS: &[(&str, &str, &str)] = &[
     ("root", "operator", ""),
     ("app", "service", ""),
@@ -43,7 +43,7 @@ const KEYS: &[(&str, &str, &str)] = &[
 
 const SHOP: &str = "/v1/namespaces/shop";
 
-/// Nodes with those keys, and the product `coffee` and the sale `spring` in the namespace `shop`.
+/// A cluster that uses [`KEYS`], with the product `coffee` and the sale `spring` in the namespace `shop`.
 struct Guarded {
     cluster: Cluster,
     http: reqwest::Client,
@@ -59,7 +59,7 @@ impl Guarded {
             ("storage.free_space_min", "0B"),
             ("cluster.partitions", "3"),
             ("api.keys_file", &keys),
-            // Calls are not repeated here, so a busy machine must cause no election.
+            // These tests do not retry calls, so a busy machine must not cause an election.
             ("raft.election_min", "4s"),
             ("raft.election_max", "5s"),
         ];
@@ -94,7 +94,8 @@ impl Guarded {
         channel(&self.address(node))
     }
 
-    /// `line` is a verb and a path; a path without a leading slash is below `shop`. An empty `bearer` shows nothing.
+    /// Builds a request. `line` is a method and a path. A path without a leading slash is relative to the namespace
+    /// `shop`. An empty `bearer` sends no credentials.
     fn request(&self, node: usize, bearer: &str, line: &str) -> reqwest::RequestBuilder {
         let (verb, path) = line.split_once(' ').expect("a verb and a path");
         let path = if path.starts_with('/') { path.to_owned() } else { format!("{SHOP}/{path}") };
@@ -103,7 +104,7 @@ impl Guarded {
         if bearer.is_empty() { request } else { request.bearer_auth(bearer) }
     }
 
-    /// An answer that is no JSON comes as a JSON string.
+    /// Sends a request. A response body that is not JSON is returned as a JSON string.
     async fn call(&self, node: usize, bearer: &str, line: &str, body: Value) -> Answer {
         let request = self.request(node, bearer, line);
         let response =
@@ -137,7 +138,7 @@ fn write_keys(dir: &tempfile::TempDir, without: &[&str]) -> PathBuf {
     path
 }
 
-/// A request over gRPC with a key or a token.
+/// Builds a gRPC request with an API key or a session token.
 fn by<T>(bearer: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     if !bearer.is_empty() {
@@ -146,7 +147,7 @@ fn by<T>(bearer: &str, message: T) -> Request<T> {
     request
 }
 
-/// Reserves a gift as 김보신, and plays the executor that reports this of its payment. Returns the gift.
+/// Reserves a gift from 김보신, and acts as the executor that reports the payment result `paid`. Returns the gift.
 async fn reserve(nodes: &Guarded, bearer: &str, id: &str, sender: &str, paid: Paid) -> Value {
     let pay = async {
         let delivery = scopes::take(nodes, "payer.s", "shop", "payment.confirm").await;
@@ -169,7 +170,7 @@ fn wish(id: &str, sender: &str) -> Value {
     })
 }
 
-/// A problem without what differs from request to request.
+/// Returns an error response without the fields that differ between requests.
 fn comparable(mut answer: Answer) -> (u16, Value) {
     (answer.json["requestId"], answer.json["instance"]) = (Value::Null, Value::Null);
     (answer.status, answer.json)

@@ -49,13 +49,14 @@ async fn other_namespaces_look_alike(nodes: &Guarded) {
     }
 }
 
-/// Every method of the protocol.
+/// Returns every method of the protocol.
 pub fn methods() -> Vec<MethodDescriptor> {
     let pool = DescriptorPool::decode(proto::DESCRIPTORS).expect("descriptors");
     pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()).collect()
 }
 
-/// A message that names the namespace, itself or in its first part that can. `None`: it cannot.
+/// Builds a message with the namespace set in the message itself or in the first nested message that has such a field.
+/// Returns `None` if there is no such field.
 fn about(kind: MessageDescriptor, namespace: &str) -> Option<DynamicMessage> {
     let mut message = DynamicMessage::new(kind.clone());
     if message.try_set_field_by_name("namespace", Field::String(namespace.into())).is_err() {
@@ -67,7 +68,7 @@ fn about(kind: MessageDescriptor, namespace: &str) -> Option<DynamicMessage> {
     Some(message)
 }
 
-/// How a method answers a request that says nothing but its namespace.
+/// Calls a method with a request that has only a namespace, and returns the status code.
 pub async fn probe(nodes: &Guarded, bearer: &str, method: &MethodDescriptor, namespace: &str) -> Code {
     let message = about(method.input(), namespace).unwrap_or_else(|| DynamicMessage::new(method.input()));
     let path = format!("/{}/{}", method.parent_service().full_name(), method.name()).parse().expect("a path");
@@ -79,9 +80,9 @@ pub async fn probe(nodes: &Guarded, bearer: &str, method: &MethodDescriptor, nam
         .map_or_else(|status| status.code(), |_| Code::Ok)
 }
 
-/// Red when a method is added that answers about another namespace, or about the whole cluster.
+/// Fails if a new method gives a limited key access to another namespace or to the whole cluster.
 async fn every_method_checks_the_namespace(nodes: &Guarded) {
-    // The last two answer item by item, and are tried on their own.
+    // `ScheduleStream` and `Complete` respond per item, and are tested separately.
     for method in methods().iter().filter(|method| !["Leaders", "ScheduleStream", "Complete"].contains(&method.name()))
     {
         for namespace in ["mall", "", "*"] {
@@ -92,7 +93,7 @@ async fn every_method_checks_the_namespace(nodes: &Guarded) {
                 method.name()
             );
         }
-        // A pause would hold up the cases that follow, and only nodes erase gifts.
+        // A pause would block the following cases, and only nodes may call the two erasure methods.
         if about(method.input(), "shop").is_some()
             && !["PauseNamespace", "EraseGifts", "EraseGiftDataStep"].contains(&method.name())
         {

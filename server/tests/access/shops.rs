@@ -1,4 +1,4 @@
-//! Keys of the role `shop`: their binding to a shop, and whose uses of vouchers they may return.
+//! Keys with the role `shop`: their binding to a shop, and which voucher uses they may return.
 
 use scheduler::upgrade::LEVEL_CONTROL;
 use serde_json::{Value, json};
@@ -55,7 +55,7 @@ async fn a_shop_key_returns_only_the_uses_of_its_key_or_shop() {
     nodes.cluster.shutdown().await;
 }
 
-/// The test forwards calls as every release does: with the secret of nodes, and the id of the caller's key.
+/// The test forwards calls as nodes of every release do: with the node secret and the id of the caller's key.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leader_takes_the_role_and_shop_from_its_own_file() {
     let (nodes, leader, _) = start().await;
@@ -88,7 +88,7 @@ async fn the_leader_takes_the_role_and_shop_from_its_own_file() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bound_key_redeems_gifts_only_for_its_shop() {
     let (nodes, _, follower) = start().await;
-    // It has the form of a gift's code, so a call that is allowed ends with NOT_FOUND.
+    // The code has the format of a gift code, so an authorized call ends with NOT_FOUND.
     let code = issue(&nodes, "order-1").await;
     for (key, body, status) in [
         ("till-a1.s", json!({ "code": code }), 404),

@@ -33,7 +33,7 @@ async fn sign_up(nodes: &Guarded, name: &str) -> User {
     user(nodes.ok("", "POST users", login(name, PASSWORD)).await)
 }
 
-/// How each node answers the token.
+/// Returns the HTTP status that each node gives for the user's token.
 async fn statuses(nodes: &Guarded, user: &User) -> Vec<u16> {
     join_all((0..3).map(async |node| nodes.call(node, &user.token, "GET gifts", Null).await.status)).await
 }
@@ -57,7 +57,7 @@ async fn sessions_begin_and_end_on_all_nodes_at_once() {
 }
 
 async fn one_of_twenty_gets_the_login(nodes: &Guarded) {
-    // A slow machine cannot hash them all in time, and tells some to try again.
+    // A slow machine cannot hash all passwords in time, and responds to some calls with 429.
     let sign_up = |number: usize| {
         until(async move || {
             let answer = nodes.call(number % 3, "", "POST users", login("kim@example.com", PASSWORD)).await;
@@ -215,7 +215,7 @@ async fn ids_are_verified(nodes: &Guarded, kim: &User, lee: &User) {
 }
 
 async fn an_erased_login_is_a_new_user(nodes: &Guarded, kim: &User) {
-    // One gift that has ended in each partition.
+    // Create one ended gift in each partition.
     let partition = |id: &String| node::replica::routing::partition("shop", id, 3);
     let ended = [0, 1, 2].map(|wanted| {
         (0..100).map(|number| format!("ended-{number}")).find(|id| partition(id) == wanted).expect("one")

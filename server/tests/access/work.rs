@@ -1,4 +1,4 @@
-//! Work over HTTP, on the cluster of `scopes`. Answers are checked against the OpenAPI document.
+//! Executor calls over HTTP, on the cluster of `scopes`. Responses are checked against the OpenAPI document.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ fn verdicts(answer: &Answer) -> Vec<&str> {
     results.map(|one| one["verdict"].as_str().expect("text").trim_start_matches("OUTCOME_VERDICT_")).collect()
 }
 
-/// How many leases were extended, and how many are lost.
+/// Returns the numbers of extended and lost leases.
 fn counts(answer: &Answer) -> [usize; 2] {
     ["extended", "lost"].map(|list| answer.json[list].as_array().expect("a list").len())
 }
@@ -101,7 +101,7 @@ pub async fn keys_are_kept_to_their_work(nodes: &Guarded, http: &Http) {
     }
 }
 
-/// Runs while the key is removed.
+/// Expects a long poll to fail when the caller of this function concurrently removes its key.
 pub async fn a_poll_ends_with_its_key(nodes: &Guarded) {
     let poll = json!({ "executor": "waits", "topics": ["payment.never"], "max": 3, "wait": "60s" });
     assert_eq!(nodes.call(0, "payer.s", "POST work/poll", poll).await.reason(), (401, "UNAUTHENTICATED"));

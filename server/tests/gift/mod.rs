@@ -1,4 +1,4 @@
-//! Gifts over the server's own gRPC port, with executors that the tests play: from the reservation to the shop, and back.
+//! Gifts from reservation to redemption or refund, mostly over gRPC, with scripted executors.
 
 mod notifications;
 mod over_http;

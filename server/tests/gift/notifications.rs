@@ -1,4 +1,4 @@
-//! What was told about gifts can be seen, and told again when it could not be.
+//! Notifications about gifts: listing them, and retrying failed ones.
 
 use proto::admin::v1 as admin;
 use proto::gift::v1 as gift;
@@ -21,10 +21,10 @@ impl World {
         NotificationServiceClient::new(self.one.channel.clone())
     }
 
-    /// Waits until what was corrected after the first release is in force: a leader asks first who else there is.
+    /// Waits until `LEVEL_CORRECTED` is active. A leader raises the level only after it has queried the members.
     async fn until_corrected(&self) {
         until(async || {
-            // An entry says at which level it is written, and canaries make some.
+            // Each entry carries its feature level. Advancing the clock makes the canaries write entries.
             self.advance(10).await;
             let status = within(self.one.admin().status(admin::StatusRequest {})).await.expect("answered").into_inner();
             let is_in_force = |partition: &admin::PartitionStatus| partition.feature_level >= LEVEL_CORRECTED;
@@ -44,7 +44,7 @@ impl World {
         found.notification.expect("one")
     }
 
-    /// Waits until a piece of news has come to a state.
+    /// Waits until a notification of this kind reaches `state`.
     async fn until_news(&self, gift_id: &str, news: News, state: NotificationState) -> Notification {
         until(async || self.list(gift_id).await.into_iter().find(|one| one.news() == news && one.state() == state))
             .await
@@ -59,7 +59,7 @@ impl World {
     }
 }
 
-/// Red when who is told what by which channel is not said, or more of a person is than needed.
+/// Fails if a notification lacks its recipient, kind or channel, or shows more personal data than necessary.
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_that_is_told_can_be_seen() {
     let world = World::start().await;
@@ -91,30 +91,31 @@ async fn what_could_not_be_told_is_tried_again_when_somebody_says_so() {
     assert!(dead.ended.is_some() && dead.failures == 1, "{dead:?}");
     assert_eq!(world.get("g").await, reserved, "news never change a gift");
 
-    // It can also be requeued like any dead letter. Its cause is still there, so it fails again.
+    // It can also be requeued like any dead letter. The cause remains, so it fails again.
     let requeue = v1::RequeueDeadLetterRequest { id: dead.id.clone(), ..Default::default() };
     let mut letters = DeadLetterServiceClient::new(world.one.channel.clone());
     within(letters.requeue_dead_letter(requeue)).await.expect("requeued");
     world.until_news("g", News::Reserved, NotificationState::Dead).await;
 
     world.untold(News::Reserved, None);
-    // Made at the cluster's time, which stands in another year.
+    // The request id must carry the cluster's time, which is in another year than the real time.
     let request_id = uuid::Builder::from_unix_timestamp_millis(NOON_BEFORE, &[7; 10]).into_uuid().to_string();
     let again = notification::RetryNotificationRequest { id: dead.id.clone(), request_id, ..Default::default() };
     within(world.notifications().retry_notification(again.clone())).await.expect("again");
     let told = world.until_news("g", News::Reserved, NotificationState::Told).await;
     assert_eq!((told.id.as_str(), told.last_error.as_str()), (dead.id.as_str(), ""));
     assert_eq!(world.news("g"), [News::Reserved]);
-    // The same request has the same answer, and is not told once more; another one has nothing to try again.
+    // A duplicate request succeeds without a second notification. A new request finds nothing to retry.
     within(world.notifications().retry_notification(again)).await.expect("repeated");
     let other = notification::RetryNotificationRequest { id: dead.id, ..Default::default() };
     assert_eq!(reason(world.notifications().retry_notification(other).await).1, "NOT_DEAD_LETTERED");
     assert_eq!(world.news("g"), [News::Reserved]);
 }
 
-/// The number was mistyped: the provider took the message, and said minutes later that it is nobody's.
+/// The phone number was mistyped: the provider accepts the message, and reports minutes later that the number does not
+/// exist.
 ///
-/// Red when that is not asked, or the gift cannot be given to the right one.
+/// Fails if the delivery status is not queried, or if the recipient cannot be corrected.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gift_that_reached_nobody_is_given_to_another_address() {
     let world = World::start().await;
@@ -153,9 +154,7 @@ async fn a_gift_that_reached_nobody_is_given_to_another_address() {
     );
 }
 
-/// The answer to the reservation was PENDING_PAYMENT.
-///
-/// Red when nobody tells the sender.
+/// The reservation returns PENDING_PAYMENT. Fails if the sender is not notified of the later decline.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_that_is_declined_later_is_told() {
     let world = World::start().await;

@@ -1,4 +1,4 @@
-//! What was told, and shops, over HTTP/JSON: the same as over gRPC.
+//! Notifications and shops over HTTP/JSON behave as they do over gRPC.
 
 use proto::notification::v1::News;
 use reqwest::Method;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::support::{until, within};
 use crate::world::{World, wish};
 
-/// A caller of one node.
+/// An HTTP client for one node.
 pub struct Http(String, reqwest::Client);
 
 impl Http {
@@ -16,7 +16,7 @@ impl Http {
     }
 
     pub fn at(address: &str) -> Http {
-        // Without it a client panics, one that only speaks http:// too. Somebody else may have installed it before.
+        // The client panics without a crypto provider, even for plain HTTP. Another test may have installed one.
         let _ = rustls::crypto::ring::default_provider().install_default();
         Http(format!("http://{address}/v1/namespaces/default"), reqwest::Client::new())
     }
@@ -30,7 +30,7 @@ impl Http {
         (status, serde_json::from_slice(&body).expect("JSON"))
     }
 
-    /// What a stream of events tells first.
+    /// Returns the first event of an event stream.
     pub async fn first_event(&self, path: &str) -> String {
         let mut response = within(self.1.get(format!("{}/{path}", self.0)).send()).await.expect("answered");
         let mut told = String::new();

@@ -1,4 +1,4 @@
-//! Payments and refunds that wait for a human: an operator settles them, and the gift leaves the list.
+//! Payments and refunds that need manual review: an operator resolves them, and the gift leaves the attention list.
 
 use proto::gift::v1 as gift;
 use proto::gift::v1::GiftState;
@@ -19,18 +19,18 @@ impl World {
         PaymentServiceClient::new(self.one.channel.clone())
     }
 
-    /// Gifts that wait for a human.
+    /// Returns the ids of the gifts on the attention list.
     async fn waiting(&self) -> Vec<String> {
         let listed = within(self.gifts().list_attention(gift::ListAttentionRequest::default())).await.expect("listed");
         listed.into_inner().gifts.into_iter().map(|gift| gift.id).collect()
     }
 
-    /// Waits until a gift is on the list, or not any more.
+    /// Waits until a gift is on the attention list, or off it if `waits` is false.
     async fn until_waiting(&self, id: &str, waits: bool) {
         until(async || (self.waiting().await.iter().any(|one| one == id) == waits).then_some(())).await;
     }
 
-    /// Reserved for a week later, and paid or not: nobody knows.
+    /// Reserves a gift for a week later, with a payment whose result stays unknown.
     async fn unknown(&self, id: &str) {
         {
             let mut script = self.script.lock().expect("not poisoned");
@@ -42,7 +42,7 @@ impl World {
         assert_eq!(answer.gift.map(|gift| gift.state()), Some(GiftState::PendingPayment));
     }
 
-    /// Taken back, and the provider keeps the money.
+    /// Reserves and cancels a gift whose refund the provider rejects.
     async fn kept(&self, id: &str) {
         self.script.lock().expect("not poisoned").kept.insert(id.into(), REFUSAL.into());
         within(self.gifts().reserve(wish(id))).await.expect("reserved");
@@ -76,7 +76,7 @@ async fn an_operator_finds_out_what_became_of_payments() {
     let world = World::start().await;
     world.unknown("taken").await;
     world.unknown("not-taken").await;
-    // While the provider is still asked, nobody else is.
+    // An operator cannot resolve the payment while the provider is still being queried.
     let early = within(world.payments().resolve_payment(resolve("taken", true))).await.expect_err("too early");
     let info = early.get_details_error_info().expect("info");
     assert_eq!((early.code(), info.reason.as_str()), (tonic::Code::FailedPrecondition, "WRONG_STATE"));
@@ -117,7 +117,7 @@ async fn an_operator_sees_to_refunds_that_the_provider_refuses() {
     assert_eq!(back.state(), GiftState::Refunded);
     assert!(has(&back, "jung gave the money back: transferred to an account"), "{:?}", back.events);
 
-    // It refuses as before, and the gift comes back onto the list.
+    // The provider rejects the refund again, and the gift returns to the list.
     let version = world.get("again").await.version;
     let answer = within(world.payments().retry_refund(retry_refund("again"))).await.expect("asked");
     assert_eq!(answer.into_inner().payment.map(|found| found.refund()), Some(RefundState::Requested));

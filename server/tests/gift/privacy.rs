@@ -1,4 +1,4 @@
-//! The leaders delete ended gifts once an operator sets a retention, and an erasure reaches many gifts.
+//! Deletion of ended gifts after an operator sets a retention period, and an erasure that covers many gifts.
 
 use proto::gift::v1 as gift;
 use proto::gift::v1::GiftState;
@@ -38,7 +38,7 @@ async fn ended_gifts_are_deleted_once_a_retention_is_set() {
     let (nonce, to) = (open(&world, &token).await.expect("opened").nonce, Some(party("", "박", "010-5555-6666")));
     let transfer = gift::TransferGiftRequest { token: token.clone(), nonce, to, ..Default::default() };
     world.gifts().transfer_gift(transfer).await.expect("transferred");
-    // No pass runs at midnight.
+    // Advance to noon, because no deletion pass runs at midnight.
     world.advance(40 * DAY + DAY / 2).await;
     world.until_state("expired", GiftState::Refunded).await;
     let before = world.reconciled().await;

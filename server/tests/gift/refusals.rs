@@ -1,4 +1,4 @@
-//! What cannot be: every refusal names what was wrong.
+//! Invalid gift requests. Every rejection names its cause.
 
 use proto::gift::v1 as gift;
 use proto::gift::v1::gift_delivery_service_client::GiftDeliveryServiceClient;
@@ -19,7 +19,7 @@ async fn wishes_that_cannot_be_granted() {
         ("message", gift::ReserveRequest { message: long, ..wish("x") }),
         ("send", gift::ReserveRequest { send: None, ..wish("x") }),
         ("send.local.date_time", gift::ReserveRequest { send: Some(on("2027-02-30")), ..wish("x") }),
-        // Twelve hours behind, five minutes ahead, and more than a year.
+        // Twelve hours in the past, only five minutes ahead, and more than a year ahead.
         ("send_at", gift::ReserveRequest { send: Some(on("2027-02-13T00:00")), ..wish("x") }),
         ("send_at", gift::ReserveRequest { send: Some(on("2027-02-13T12:05")), ..wish("x") }),
         ("send_at", gift::ReserveRequest { send: Some(on("2028-02-16")), ..wish("x") }),
@@ -40,7 +40,7 @@ async fn wishes_that_cannot_be_granted() {
     }
     let missing = gift::ReserveRequest { product_id: "tea".into(), ..wish("x") };
     assert_eq!(reason(world.gifts().reserve(missing).await).1, "NOT_FOUND");
-    // Nothing of all that is left.
+    // The rejected requests stored nothing.
     let list = gift::ListGiftsRequest { sender_id: "kim".into(), ..Default::default() };
     assert!(within(world.gifts().list_gifts(list)).await.expect("listed").into_inner().gifts.is_empty());
     assert_eq!(world.reconciled().await.captured_won, 0);
@@ -65,7 +65,7 @@ async fn links_codes_and_pages_that_are_none() {
     let accept = gift::AcceptGiftRequest { token, nonce: "made up".into(), ..Default::default() };
     assert_eq!(reason(world.gifts().accept_gift(accept).await).1, "STALE_LINK");
     assert_eq!(world.get("g").await.state(), gift::GiftState::Sent);
-    // Triggers of gifts are the server's to move.
+    // Only the server may change the triggers of a gift.
     let mut scheduler = world.one.scheduler();
     let cancel = proto::v1::CancelRequest { id: "bosingak.gift.{g}.expire.1".into(), ..Default::default() };
     assert_eq!(reason(scheduler.cancel(cancel).await).1, "INVALID_FIELD");
@@ -83,7 +83,8 @@ async fn a_node_without_a_key_has_no_gifts() {
     one.stop().await;
 }
 
-/// Red when an executor that knows nothing of waiting is told to wait: to it that is a gift whose giver passes the link on.
+/// Fails if an executor without `can_wait` is asked to wait. It would read that response as a gift whose sender
+/// forwards the link personally.
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_cannot_wait_for_an_account_is_to_ask_again() {
     let world = World::open(tempfile::tempdir().expect("a directory"), NOON_BEFORE, |_| {}).await;

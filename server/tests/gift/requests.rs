@@ -1,4 +1,4 @@
-//! Request ids of edits, whose commands the server completes from the gift.
+//! Request ids of gift edits. The server fills in the missing fields of an edit from the stored gift.
 
 use proto::gift::v1 as gift;
 use tonic::Code;
@@ -19,7 +19,7 @@ async fn a_repeated_edit_is_recognized_by_what_the_caller_sent() {
     edit("second", "최보신", "010-5555-6666").await.expect("edited");
     let again = edit("first", "박보신", "").await.expect("a repeat").into_inner();
     assert_eq!((again.receipt, again.gift), (first.receipt, Some(world.get("g").await)));
-    // Two checksums of 16 bits are equal by chance once in 65,536 runs, so one of two must differ.
+    // Two 16-bit checksums collide once in 65,536 runs, so the test requires only one of two rejections.
     let others = [edit("first", "정보신", "").await, edit("first", "한보신", "").await];
     assert!(others.iter().any(|other| other.as_ref().is_err_and(|status| status.code() == Code::InvalidArgument)));
     world.one.stop().await;

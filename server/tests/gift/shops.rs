@@ -1,4 +1,4 @@
-//! Shops and their terminals: codes of digits are taken from those who prove who they are, and guessing ends at ten an hour.
+//! Shops and their terminals. Numeric codes need an authenticated terminal, which may guess wrong ten times an hour.
 
 use proto::gift::v1 as gift;
 use proto::gift::v1::GiftState;
@@ -25,7 +25,7 @@ impl World {
         within(self.shops().put_shop(request)).await.expect("put").into_inner().shop.expect("a shop")
     }
 
-    /// Registers a terminal: its secret.
+    /// Registers a terminal and returns its secret.
     async fn add_terminal(&self, id: &str) -> String {
         within(self.shops().add_terminal(adding(id))).await.expect("registered").into_inner().secret
     }
@@ -36,7 +36,7 @@ impl World {
         found.terminals.into_iter().find(|terminal| terminal.id == "till-1").expect("a terminal")
     }
 
-    /// A gift that was accepted, and its code.
+    /// Reserves, sends and accepts a gift, and returns its code.
     async fn accepted(&self, id: &str, digits: bool) -> String {
         let product = product::Product {
             id: "tea".into(),
@@ -78,7 +78,7 @@ fn redeem(code: &str, secret: &str) -> gift::RedeemGiftRequest {
     }
 }
 
-/// A code of digits that leads nowhere.
+/// Returns a well-formed numeric code that belongs to no gift.
 fn guess(number: u64) -> String {
     domain::gifticon::code(domain::product::CodeForm::Digits, 7, domain::gifticon::Dice(number))
 }
@@ -139,7 +139,7 @@ async fn shops_and_terminals_are_kept() {
     is(reason(world.shops().get_shop(nowhere).await), NOWHERE);
 }
 
-/// Red when a code of digits is taken from anybody, or a right code is counted against a terminal.
+/// Fails if a numeric code is accepted without a terminal, or if a correct code counts as a failure of the terminal.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_code_of_digits_is_taken_from_a_terminal_only() {
     let world = World::start().await;
@@ -153,7 +153,7 @@ async fn a_code_of_digits_is_taken_from_a_terminal_only() {
     is(world.refused(redeem(&code, "guessed")).await, UNKNOWN);
     is(world.refused(gift::RedeemGiftRequest { terminal: "till-2".into(), ..redeem(&code, &secret) }).await, UNKNOWN);
     is(world.refused(gift::RedeemGiftRequest { shop: "gangnam".into(), ..redeem(&code, &secret) }).await, UNKNOWN);
-    // A word of the cluster's own is nobody else's to say.
+    // Only nodes may set the field `counted`.
     let made_up = gift::RedeemGiftRequest { counted: "0".repeat(32), ..redeem(&code, &secret) };
     assert_eq!(world.refused(made_up).await.1, "INVALID_FIELD");
     assert_eq!(world.get("g").await.state(), GiftState::Accepted);
@@ -170,7 +170,7 @@ async fn a_code_of_digits_is_taken_from_a_terminal_only() {
     assert_eq!(world.till().await.failures, 1);
 }
 
-/// Red when somebody who asks many times at once is answered more often than ten times.
+/// Fails if more than ten concurrent guesses are checked.
 #[tokio::test(flavor = "multi_thread")]
 async fn guessing_in_parallel_ends_at_ten() {
     let world = World::start().await;
@@ -186,14 +186,14 @@ async fn guessing_in_parallel_ends_at_ten() {
     let told = |wanted: &str| answers.iter().filter(|answer| *answer == wanted).count();
     assert_eq!((told("NOT_FOUND"), told("TERMINAL_LOCKED")), (10, 30));
 
-    // Not even a right code, until an hour has passed; the refusal says so.
+    // Even a correct code is rejected for an hour. The rejection has the remaining time.
     let status = within(world.gifts().redeem_gift(redeem(&code, &secret))).await.expect_err("locked");
     let left = status.get_details_retry_info().and_then(|info| info.retry_delay).expect("when it ends");
     assert!((3_590..=3_600).contains(&left.as_secs()), "{left:?}");
     is(reason(Err::<(), _>(status)), LOCKED);
     let till = world.till().await;
     assert!(till.failures == 10 && till.locked_until.is_some());
-    // Operators are told.
+    // The operators get an alert.
     world.advance(20).await;
     let alerted = until(async || {
         let script = world.script.lock().expect("not poisoned");
@@ -227,7 +227,7 @@ async fn an_operator_unlocks_a_terminal() {
     is(world.refused(redeem(&guess(10), &secret)).await, NOWHERE);
 }
 
-/// A repetition of the same request is not counted twice, and a mistyped code is none.
+/// A duplicate request is not counted twice, and a code with a wrong check digit is not counted at all.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_says_nothing_about_codes_is_not_counted() {
     let world = World::start().await;
@@ -243,7 +243,8 @@ async fn what_says_nothing_about_codes_is_not_counted() {
     assert_eq!(world.till().await.failures, 1);
 }
 
-/// Codes with letters cannot be guessed: a terminal is not needed, and believed only when it proves who it is.
+/// Codes with letters cannot be guessed, so they need no terminal. A request that names a terminal must still
+/// authenticate it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_terminal_may_take_codes_with_letters() {
     let world = World::start().await;

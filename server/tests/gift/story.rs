@@ -1,4 +1,4 @@
-//! What becomes of gifts when everybody does what they should, and when they change their minds.
+//! The life cycle of gifts: sending, use, expiry, edits, cancellation and transfer.
 
 use proto::gift::v1 as gift;
 use proto::gift::v1::GiftState;
@@ -29,7 +29,7 @@ async fn a_gift_is_reserved_sent_at_midnight_accepted_and_used() {
     assert!(again.replayed);
     assert_eq!(world.reconciled().await.held_won, 4_500);
 
-    // A moment before midnight nothing has happened.
+    // One second before midnight, nothing has happened.
     world.until_midnight_less(1).await;
     assert_eq!(world.get("g-1").await.state(), GiftState::Reserved);
     world.until_midnight_less(0).await;
@@ -69,7 +69,7 @@ async fn a_gift_is_reserved_sent_at_midnight_accepted_and_used() {
     let other = gift::RedeemGiftRequest { request_id: String::new(), ..redeem };
     assert_eq!(reason(world.gifts().redeem_gift(other).await).1, "WRONG_STATE");
 
-    // Nobody is reminded of what was used, and nothing expires.
+    // A used gift gets no reminder and does not expire.
     world.advance(40 * DAY).await;
     assert_eq!(world.get("g-1").await.state(), GiftState::Used);
     assert_eq!(world.news("g-1"), [News::Reserved, News::Sent, News::Received]);
@@ -83,7 +83,7 @@ async fn what_is_not_used_reminds_expires_and_is_paid_back() {
     within(world.gifts().reserve(wish("g-2"))).await.expect("reserved");
     world.advance(HALF_A_DAY).await;
     let sent = world.until_state("g-2", GiftState::Sent).await;
-    // Valid to the end of the thirtieth day after the 14th.
+    // The gift is valid until the end of the 30th day after 14 February.
     let left = sent.expires_at.expect("known").seconds - sent.send_at.expect("known").seconds;
     assert_eq!(left, 31 * DAY);
     let (token, end) = (world.token("g-2"), 31 * DAY);
@@ -116,7 +116,7 @@ async fn a_sender_changes_it_and_takes_it_back() {
     };
     let edited = within(world.gifts().edit_gift(edit.clone())).await.expect("changed").into_inner().gift;
     assert_eq!(edited.map(|gift| gift.message), Some("하루 늦게".into()));
-    // Midnight passes; it is not sent.
+    // The gift is not sent at its original time.
     world.advance(HALF_A_DAY + 3_600).await;
     assert_eq!(world.get("g-3").await.state(), GiftState::Reserved);
     let others = gift::CancelGiftRequest { gift_id: "g-3".into(), sender_id: "park".into(), ..Default::default() };
@@ -207,7 +207,7 @@ async fn payments_that_do_not_come_through() {
     let answer = within(world.gifts().reserve(wish("slow"))).await.expect("answered").into_inner();
     assert_eq!(answer.gift.map(|gift| gift.state()), Some(GiftState::PendingPayment));
     assert_eq!(answer.payment.map(|payment| payment.state()), Some(payment::PaymentState::Unknown));
-    // It is asked about, and was captured after all.
+    // The query shows that the payment was captured.
     world.advance(10).await;
     world.until_state("slow", GiftState::Reserved).await;
     assert_eq!(world.reconciled().await.captured_won, 9_000);

@@ -1,4 +1,4 @@
-//! Gifts on three nodes: what one of them has answered, the others do not deny.
+//! Gifts on three nodes: once one node has confirmed a gift, every node finds it.
 
 use std::time::Duration;
 
@@ -14,17 +14,17 @@ use crate::gift::over_http::Http;
 use crate::support::{channel, reason, until, within};
 use crate::world::wish;
 
-/// So little time that a reservation does not wait for its payment, and is answered as soon as it is in the log.
+/// A timeout so short that a reservation returns as soon as it is in the log, without waiting for its payment.
 const AT_ONCE: Duration = Duration::from_millis(300);
-/// How many gifts are looked for.
+/// The number of gifts that the test reserves and watches.
 const GIFTS: usize = 40;
 
-/// Red when a node says of a gift that it is not there because its own replica has not come that far: of forty gifts, twenty or more
-/// are denied then.
+/// Fails if a node returns NOT_FOUND because its own replica lags. With that bug, at least half of the gifts are not
+/// found.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gift_can_be_watched_at_any_node_as_soon_as_it_is_reserved() {
     let dir = tempfile::tempdir().expect("a directory");
-    // Time stands still: nothing but reservations moves the log on, and so tells followers what is committed.
+    // The clock stands still, so only reservations advance the log and bring followers the commit index.
     let options = Options { nodes: 3, virtual_clock: true, data: dir.path().into(), port: 0 };
     let mut values = Values::defaults();
     values.set("storage.free_space_min", "0B".into(), Origin::Flag);
@@ -60,7 +60,7 @@ async fn a_gift_can_be_watched_at_any_node_as_soon_as_it_is_reserved() {
         let reserved = GiftServiceClient::new(channels[leader].clone()).reserve(request).await;
         let reserved = match reserved {
             Ok(answer) => answer.into_inner().gift.expect("a gift"),
-            // This machine was busy with something else: nobody was told of the gift.
+            // The machine was too busy, and the reservation was not confirmed.
             Err(status) if matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled) => {
                 continue;
             }
@@ -81,7 +81,7 @@ async fn a_gift_can_be_watched_at_any_node_as_soon_as_it_is_reserved() {
         }
     }
     assert!(watched >= GIFTS / 2, "{watched} gifts were reserved in time");
-    // What is not there is not there, whoever is asked.
+    // Every node rejects a gift that does not exist.
     for channel in &channels {
         for (gift_id, sender_id) in [("nobody's", ""), ("none", ""), ("g-0", "lee")] {
             let watch =

@@ -1,4 +1,4 @@
-//! A midnight as operators see it, stop it, and hear of it.
+//! A midnight burst from the operator's view: counts, pauses, bulk changes and alerts.
 
 use proto::gift::v1::{GiftState, SendLater, SummarizeGiftsRequest};
 use proto::v1;
@@ -16,20 +16,20 @@ async fn with_gifts(count: usize) -> World {
     world
 }
 
-/// Due, waiting, sent, failed.
+/// Returns the numbers of due, waiting, sent and failed gifts from `SummarizeGifts`.
 async fn summary(world: &World) -> [u64; 4] {
     let it = world.gifts().summarize_gifts(SummarizeGiftsRequest::default()).await.unwrap().into_inner();
     [it.due, it.waiting, it.sent, it.failed]
 }
 
-/// The sum of the series that have all these words.
+/// Returns the sum of the series whose lines contain all `words`. The first word is the metric name.
 async fn metric(world: &World, words: &[&str]) -> f64 {
     let page = crate::support::page(world.one.server.addresses().admin, "/metrics").await;
     let lines = page.lines().filter(|line| line.starts_with(words[0]) && words.iter().all(|word| line.contains(word)));
     lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).reduce(|a, b| a + b).expect(words[0])
 }
 
-/// Due, waiting, sent, failed.
+/// Returns the numbers of due, waiting, sent and failed gifts from the metrics.
 async fn dashboard(world: &World) -> [u64; 4] {
     [
         metric(world, &["bosingak_topic_due_triggers", "gift.send"]).await,
@@ -58,7 +58,7 @@ async fn backlog(world: &World, topic: &str) -> v1::TopicBacklog {
     namespaces(world).list_backlog(request).await.unwrap().into_inner().topics.remove(0)
 }
 
-/// Previews and applies a change of `gift.send`. Answers how many were kept, and how many changed.
+/// Previews and applies a bulk change to `gift.send`. Returns the numbers of kept and changed triggers.
 async fn bulk(world: &World, action: v1::BulkAction) -> (u64, u64) {
     let mut client = BulkServiceClient::new(world.one.channel.clone());
     let filter = Some(v1::TriggerFilter { topic: "gift.send".into(), ..Default::default() });
@@ -93,7 +93,7 @@ async fn a_midnight_is_counted_before_and_after() {
     assert_eq!(bulk(&world, v1::BulkAction::Skip).await, (0, 1));
     assert_eq!([summary(&world).await, dashboard(&world).await], [[0, 0, 9, 1]; 2]);
 
-    // Expiry is the server's own work and goes on. The refund waits.
+    // The server handles expiry itself, so the pause does not stop it. The refund waits.
     world.advance(400 * 86_400).await;
     assert_eq!(world.get("g1").await.state(), GiftState::Expired);
     resume_everything(&world).await;

@@ -1,4 +1,4 @@
-//! A data directory as a text, to be kept.
+//! Converts a data directory to and from the text of a golden file.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use golden::{hex, unhex};
 
-/// Zeros in a row that are not worth keeping.
+/// The length from which a run of zeros is left out.
 const GAP: usize = 24;
 
-/// Every file with its bytes.
+/// Reads every file under a directory.
 pub fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(dir).expect("a directory") {
@@ -24,15 +24,16 @@ pub fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     files
 }
 
-/// The files as text: a line for each, then its bytes by offset, without long runs of zeros, of which segments are full.
-/// A file with the same bytes as an earlier one has the line `copy PATH` instead.
+/// Returns the files as text: a header line for each file, then its bytes by offset. Long runs of zeros, which fill
+/// most of a log segment, are left out. A file with the same bytes as an earlier one has the line `copy PATH` instead.
 pub fn packed(dir: &Path) -> String {
     let mut text = String::new();
     let mut earlier: BTreeMap<Vec<u8>, PathBuf> = BTreeMap::new();
     for (path, bytes) in tree(dir) {
         let path = path.strip_prefix(dir).expect("below it");
         let name = path.file_name().expect("a file").to_string_lossy();
-        // RocksDB's diagnostics, which it makes anew. Its OPTIONS files stay, because a backup's manifest lists them.
+        // Skip RocksDB's diagnostic logs, which it recreates. Keep its OPTIONS files, because a backup's manifest lists
+        // them.
         if name.starts_with("LOG") {
             continue;
         }
@@ -54,7 +55,7 @@ pub fn packed(dir: &Path) -> String {
     text
 }
 
-/// Writes the files of a [text](packed) below a directory.
+/// Writes the files of a [`packed`] text into a directory.
 pub fn unpack(text: &str, dir: &Path) {
     let mut files: Vec<(PathBuf, Vec<u8>)> = Vec::new();
     for line in text.lines() {

@@ -14,7 +14,7 @@ use crate::world::{NOON_BEFORE, World, wish};
 const TOPIC: &str = "mail";
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// A node with a virtual clock, on which the topic is paused.
+/// Starts a node with a virtual clock, and pauses the topic.
 async fn start() -> World {
     let world = World::open(tempfile::tempdir().unwrap(), NOON_BEFORE, |_| {}).await;
     pause(&world.one, TOPIC).await;
@@ -108,12 +108,12 @@ async fn only_previewed_dead_letters_are_requeued_and_only_once() {
     schedule(one, 4..6, Duration::ZERO).await;
     let mut requeue = Bulk::preview(one, BulkAction::Requeue, even_half()).await;
     assert_eq!(requeue.counted, 2);
-    // t4 is older than the preview, but dies after it.
+    // t4 was scheduled before the preview, but becomes a dead letter after it.
     make_dead_letters(one, 6..7).await;
     assert_eq!(requeue.apply().await, (2, Some(2)));
     assert_eq!(dead_letters(one).await, ["t1", "t3", "t4", "t5", "t6"]);
 
-    // The requeued triggers die again.
+    // The requeued triggers become dead letters again.
     make_dead_letters(one, 0..0).await;
     assert_eq!(requeue.apply().await, (0, Some(2)));
     assert_eq!(dead_letters(one).await.len(), 7);
@@ -156,7 +156,7 @@ async fn the_total_includes_half_applied_pages_and_lost_responses() {
             _ => schedule(one, 0..COUNT, HOUR).await,
         }
         let mut bulk = Bulk::preview(one, action, of_topic(TOPIC)).await;
-        // The same commands as those of a try that applied half of every page.
+        // This has the same effect as an earlier attempt that applied half of every page.
         Bulk::preview(one, action, even_half()).await.apply().await;
         assert_eq!(bulk.apply().await, (COUNT / 2, Some(COUNT)), "{action:?}");
         // A retry after the response was lost.

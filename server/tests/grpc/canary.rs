@@ -1,4 +1,4 @@
-//! The canary: it goes the whole way, it tells when triggers do not, and nobody else notices it.
+//! Canaries: they test the whole path of a trigger, detect when delivery stops, and stay invisible to callers.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ async fn every_second() -> One {
     One::start_with(|config| config.canary_interval = Some(SECOND)).await
 }
 
-/// Waits until one more canary came through in a partition.
+/// Waits until another canary completes in a partition.
 async fn comes_through(partition: &Partition) {
     let mut before = Duration::ZERO;
     until(async || {
@@ -37,7 +37,7 @@ async fn comes_through(partition: &Partition) {
     .await;
 }
 
-/// Stops the canaries of a partition, and with them nothing else, or lets them go on.
+/// Pauses or resumes only the canaries of a partition.
 async fn pause(partition: &Partition, paused: bool) {
     let topics = partition.feed().topics();
     let topic = topics.iter().find(|topic| topic.name == TOPIC).expect("a canary came through");
@@ -58,7 +58,7 @@ async fn health(one: &One, service: &str) -> ServingStatus {
     answer.expect("answered").into_inner().status()
 }
 
-/// The value of a metric of a partition.
+/// Returns the value of a metric for one partition.
 async fn metric(one: &One, name: &str, partition: u32) -> Option<f64> {
     let metrics = page(one.server.addresses().admin, "/metrics").await;
     let label = format!("partition=\"{partition}\"");
@@ -66,12 +66,12 @@ async fn metric(one: &One, name: &str, partition: u32) -> Option<f64> {
     line.rsplit_once(' ')?.1.parse().ok()
 }
 
-/// Turns red when canaries count as come through once they are scheduled, when `health::status` leaves out the canaries, or
-/// when `canary_page` answers 200 all the same.
+/// Fails if a canary counts as completed once it is scheduled, if `health::status` ignores canaries, or if
+/// `canary_page` returns 200 for an overdue canary.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_age_rises_when_dispatch_stops_health_tells_and_recovers() {
     let one = every_second().await;
-    // Settings of partition 0 are brought to the others in time; those of another one stay there.
+    // Stop partition 1, because topic settings in partition 0 would be copied to the others.
     let [well, stuck] = one.server.node().partitions() else { panic!("two partitions") };
     comes_through(stuck).await;
     comes_through(well).await;
@@ -89,7 +89,7 @@ async fn the_age_rises_when_dispatch_stops_health_tells_and_recovers() {
     until(async || (health(&one, "bosingak.canary.1").await == ServingStatus::NotServing).then_some(())).await;
     assert_eq!(health(&one, TOPIC).await, ServingStatus::NotServing);
     assert_eq!(health(&one, "bosingak.canary.0").await, ServingStatus::Serving);
-    // No reason to restart the process, or to send callers elsewhere.
+    // An overdue canary is no reason to restart the process or to send callers elsewhere.
     for service in ["", "bosingak.v1.SchedulerService", "bosingak.v1.ExecutorService"] {
         assert_eq!(health(&one, service).await, ServingStatus::Serving, "{service}");
     }
@@ -112,8 +112,8 @@ async fn the_age_rises_when_dispatch_stops_health_tells_and_recovers() {
     one.stop().await;
 }
 
-/// Turns red when canaries are made under new ids, kept for the default retention, or scheduled again as soon as they are
-/// through.
+/// Fails if canaries use ever new ids, are kept for the default retention, or are scheduled again as soon as they
+/// complete.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
     let one = every_second().await;
@@ -139,9 +139,9 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
                 Changed::Released { .. } => panic!("{change:?}"),
             }
         }
-        // Each is scheduled and completed, in an entry each; one fires it, and one may raise the floor behind it.
+        // A canary needs up to four entries: to schedule it, fire it, complete it and raise the floor.
         let (entries, canaries) = (index - started.index, told.div_ceil(2));
-        // Five were completed. On a busy machine several of them were scheduled before the start.
+        // Five canaries completed. On a busy machine several of them were scheduled before the start.
         assert!(told >= 5 && entries <= 4 * canaries + 4, "{entries} entries for {canaries} canaries");
         let query = ListQuery { namespace: NAMESPACE.into(), ..ListQuery::default() };
         let listed = partition.read_local(|rows| read::list(rows, &query, None)).expect("read").items;
@@ -150,8 +150,8 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
     one.stop().await;
 }
 
-/// Turns red when canaries are due ahead of a virtual clock, which then stops at each of them, or when their rows are not
-/// swept.
+/// Fails if canaries are due ahead of a virtual clock, which would then stop at each of them, or if their rows are not
+/// deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
     let clock = Clock::standing_now();
@@ -162,7 +162,7 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
         within(one.admin().advance_clock(request)).await.expect("advanced");
         let now = clock.wall();
         for partition in one.server.node().partitions() {
-            // The newest is due now, and nothing is under way.
+            // Wait until a canary that is due now has completed, so that none is in flight.
             let query = ListQuery {
                 namespace: NAMESPACE.into(),
                 states: vec![scheduler::reply::Outcome::Completed],
@@ -194,7 +194,7 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
             before = one.server.node().partitions().iter().map(rows).collect();
         }
     }
-    // Floors are raised now and then by the machine's own clock, and what is below them is swept in the next minute.
+    // Floors are raised periodically, in real time. The rows below a floor are deleted within the next minute.
     for (partition, before) in one.server.node().partitions().iter().zip(before) {
         until(async || {
             advance(61).await;
@@ -206,7 +206,7 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
     one.stop().await;
 }
 
-/// Turns red when one of the lists forgets whose the canaries are.
+/// Fails if a list, a watch, the forecast or the status does not filter out canaries.
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_sees_canaries_who_does_not_ask_for_them() {
     let one = every_second().await;
@@ -245,7 +245,7 @@ async fn nobody_sees_canaries_who_does_not_ask_for_them() {
         }
     }
 
-    // A forecast of all there is at a moment at which a canary waits.
+    // Request the full forecast at a time when a canary is scheduled.
     let ask = |topic: &str| v1::ForecastRequest {
         topic: topic.into(),
         step: Some(prost_types::Duration { seconds: 60, nanos: 0 }),
@@ -273,7 +273,7 @@ async fn nobody_sees_canaries_who_does_not_ask_for_them() {
     one.stop().await;
 }
 
-/// Turns red when a call forgets `not_reserved`.
+/// Fails if a handler does not call `not_reserved`.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_servers_own_names_are_refused() {
     use tonic_types::StatusExt;
@@ -318,11 +318,11 @@ async fn the_servers_own_names_are_refused() {
     one.stop().await;
 }
 
-/// Turns red when `canary.interval` of 0 schedules all the same, or an age is told of what does not exist.
+/// Fails if canaries are scheduled or a canary age is reported although `canary.interval` is 0.
 #[tokio::test(flavor = "multi_thread")]
 async fn without_canaries_nothing_is_written_and_nothing_told() {
     let one = One::start_with(|config| config.canary_interval = None).await;
-    // What would have scheduled a canary first delivers this.
+    // Wait until both partitions are served. A canary would have been scheduled by then.
     for partition in 0..2 {
         drop(Work::open(one.executor(), "worker", "t", partition, Vec::new()).await);
     }

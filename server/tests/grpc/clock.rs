@@ -1,4 +1,4 @@
-//! A virtual clock is moved while somebody is at work, or is gone with it.
+//! Advancing a virtual clock while an executor holds work, or has disappeared with it.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ async fn start() -> One {
     One::open(tempfile::tempdir().expect("a directory"), clock, |config| config.partitions = 1).await
 }
 
-/// Moves the clock, as somebody else does while a test goes on.
+/// Advances the clock in a background task, so that the test can continue.
 fn advance(one: &One, seconds: i64) -> tokio::task::JoinHandle<admin::AdvanceClockResponse> {
     let mut client = one.admin();
     let by = prost_types::Duration { seconds, nanos: 0 };
@@ -35,7 +35,8 @@ fn now(answer: admin::AdvanceClockResponse) -> i64 {
     answer.now.expect("a moment").seconds - (START_MS / 1_000) as i64
 }
 
-/// Red when time waits for an executor that is gone: its lease ends with time alone, and the call never.
+/// Fails if the clock waits for an executor that is gone. Its lease expires only when the clock advances, so the call
+/// would never return.
 #[tokio::test(flavor = "multi_thread")]
 async fn time_does_not_wait_for_an_executor_that_is_gone() {
     let one = start().await;
@@ -44,7 +45,7 @@ async fn time_does_not_wait_for_an_executor_that_is_gone() {
     let moving = advance(&one, 60);
     assert_eq!(doomed.deliveries().await[0].id, "x");
     assert!(!moving.is_finished(), "somebody is at work");
-    // What is left of an executor that was killed: nothing on its connection, ever.
+    // A killed executor sends nothing more on its connection.
     drop(doomed);
     assert_eq!(now(within(moving).await.expect("no panic")), 60);
     assert_eq!(get(&one, "x").await.state(), v1::TriggerState::Fired, "its lease has not run out");
@@ -57,13 +58,13 @@ async fn time_does_not_wait_for_an_executor_that_is_gone() {
     assert_eq!(now(within(moving).await.expect("no panic")), 60 + HOUR);
     let found = get(&one, "x").await;
     assert_eq!(found.state(), v1::TriggerState::Completed);
-    // On the way, at its time: after the lease of 30 s and the pause before a second attempt, and not at the end of the hour.
+    // The trigger completed after the 30 s lease and the retry backoff, not at the end of the hour.
     let decided = found.receipt.and_then(|receipt| receipt.decided).expect("a time").seconds;
     let decided = decided - (START_MS / 1_000) as i64;
     assert!((90..150).contains(&decided), "{decided} s after the beginning");
 }
 
-/// An executor that lost its stream alone comes back with its work, and time has waited for it.
+/// An executor that lost only its stream reconnects with its leases, and the clock waits for it.
 #[tokio::test(flavor = "multi_thread")]
 async fn time_waits_for_an_executor_that_comes_back() {
     let one = start().await;
@@ -88,7 +89,7 @@ async fn time_waits_for_an_executor_that_comes_back() {
     assert_eq!((receipt.attempt, receipt.decided), (1, receipt.fired), "no time has passed while it was away");
 }
 
-/// Red when what a poll handed out holds time up for ever, as nobody sees whether somebody is at it.
+/// Fails if a polled delivery blocks the clock forever. The server cannot see whether its worker is still alive.
 #[tokio::test(flavor = "multi_thread")]
 async fn time_waits_for_a_poll_as_long_as_its_lease() {
     let one = start().await;
@@ -189,7 +190,7 @@ async fn a_fired_backlog_goes_to_a_stream_at_the_rate_of_its_topic() {
     assert_backlog_is_paced(&one).await;
 }
 
-/// The worker asks one partition at a time, so it never has a poll open in both.
+/// The worker polls one partition at a time, so it never has a poll open in both.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fired_backlog_goes_to_a_polling_worker_at_the_rate_of_its_topic() {
     let one = backlog_with_a_rate().await;
@@ -198,7 +199,7 @@ async fn a_fired_backlog_goes_to_a_polling_worker_at_the_rate_of_its_topic() {
     assert_backlog_is_paced(&one).await;
 }
 
-/// Red when a client's request ids say the time of its own machine, or an answer does not say the server's.
+/// Fails if the client puts its own machine's time into request ids, or if a response does not carry the server's time.
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_comes_after_time_was_moved_is_not_too_old() {
     let one = start().await;
@@ -216,7 +217,8 @@ async fn whoever_comes_after_time_was_moved_is_not_too_old() {
     one.stop().await;
 }
 
-/// Red when Debounce counts its quiet time from a time that is held: the trigger would fire at once when time jumps.
+/// Fails if `Debounce` counts its quiet period from a held clock. The trigger would then fire immediately when the
+/// clock jumps.
 #[tokio::test(flavor = "multi_thread")]
 async fn debounce_is_refused_while_time_is_held() {
     let one = start().await;
@@ -224,7 +226,7 @@ async fn debounce_is_refused_while_time_is_held() {
     let call = v1::DebounceRequest { id: "x".into(), topic: "t".into(), quiet, ..Default::default() };
     until(async || one.scheduler().debounce(call.clone()).await.ok()).await;
     let proposer = one.server.node().partitions()[0].proposer();
-    // A node that is alone trusts its clock, so each entry ends the hold.
+    // A single node trusts its own clock, so each entry ends the hold.
     let refused = until(async || {
         proposer.set_hold(Some("clocks differ".into()));
         one.scheduler().debounce(call.clone()).await.err()

@@ -1,4 +1,4 @@
-//! Who may call, when there is a file of keys.
+//! Authentication and roles with a keys file.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use crate::support::{after, channel, until, within};
 
 const NODE_SECRET: &str = "of-the-nodes-0123456789abcdef-0123456789";
 
-/// A file with a key for each role, whose secret is the role with an exclamation mark.
+/// Writes a keys file with one key for each role. The secret is the role followed by an exclamation mark.
 pub fn write_keys(path: &Path, roles: &[&str]) {
     let mut text = format!("node_secrets = [\"{NODE_SECRET}\"]\n");
     for role in roles {
@@ -24,7 +24,7 @@ pub fn write_keys(path: &Path, roles: &[&str]) {
     std::fs::write(path, text).expect("written");
 }
 
-/// Sends everything to one node, which passes on what others lead.
+/// Returns a client that sends every call to one node, which forwards calls to other leaders.
 fn client(node: &str, key: Option<&str>) -> Client {
     let builder = Client::builder().endpoints([node]).routing(false);
     let builder = match key {
@@ -42,8 +42,8 @@ fn reason(result: Result<(), Error>) -> Reason {
     result.expect_err("refused").reason().expect("by the server").clone()
 }
 
-/// Red when anything but what describes the server is answered without a key, when a role may do another's work, when nodes cannot
-/// pass calls on to each other, or when a key that was taken out of the file is still good.
+/// Fails if a call without a key gets anything but health checks and API documentation, if a role may make another
+/// role's calls, if nodes cannot forward calls, or if a removed key still works.
 #[tokio::test(flavor = "multi_thread")]
 async fn callers_show_keys_and_may_do_what_their_role_may() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -64,7 +64,7 @@ async fn callers_show_keys_and_may_do_what_their_role_may() {
     let mut health = HealthClient::new(channel(&nodes[0]));
     within(health.check(HealthCheckRequest::default())).await.expect("who watches over the process has no key");
 
-    // Every node takes calls about every partition: two of three are passed on.
+    // Every node accepts calls for every partition, so two of three calls are forwarded.
     let service: Vec<Client> = nodes.iter().map(|node| client(node, Some("service"))).collect();
     for number in 0..18 {
         schedule(&service[number % 3], &format!("order-{number}")).await.expect("scheduled");
@@ -80,7 +80,7 @@ async fn callers_show_keys_and_may_do_what_their_role_may() {
     let stranger = Client::builder().endpoints([&nodes[0]]).api_key("service.service?").connect_lazy().expect("a key");
     assert_eq!(reason(schedule(&stranger, "a").await), Reason::Unauthenticated);
 
-    // Without it a client panics, one that only speaks http:// too. Somebody else may have installed it before.
+    // The client panics without a crypto provider, even for plain HTTP. Another test may have installed one.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let http = reqwest::Client::new();
     let get = |path: &str, role: Option<&str>| {
@@ -114,7 +114,7 @@ async fn callers_show_keys_and_may_do_what_their_role_may() {
         assert_eq!(answer.status().as_u16(), status, "{path} as {role:?}");
     }
 
-    // A file with a mistake changes nothing; the next one without the key does.
+    // An invalid file changes nothing. The next valid file removes the key.
     std::fs::write(&file, "node_secrets = 1").expect("written");
     schedule(&service[0], "order-still").await.expect("the keys of before stay");
     write_keys(&file, &["operator", "executor"]);

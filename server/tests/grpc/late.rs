@@ -1,4 +1,4 @@
-//! Late triggers: what is listed, of whom, and why.
+//! The list of late triggers and their causes.
 
 use std::time::Duration;
 
@@ -7,8 +7,7 @@ use tonic::Code;
 
 use crate::support::{One, after, reason, success, until};
 
-/// Turns red when the list is not of what was late most recently first, when canaries are in it, or when a bound of the request is not
-/// looked at.
+/// Fails if the list is not sorted newest first, includes canaries, or ignores a limit of the request.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_late_is_listed_with_its_cause() {
     let bound = Duration::from_millis(50);
@@ -22,7 +21,7 @@ async fn what_was_late_is_listed_with_its_cause() {
     let scheduled =
         one.scheduler().schedule(after("first", "t", Duration::ZERO)).await.expect("scheduled").into_inner();
     let partition = scheduled.receipt.expect("a receipt").partition;
-    // Nobody is there until it is late by far.
+    // Connect no executor until the trigger is clearly late.
     let due = scheduled.due.expect("due");
     let due_ms = due.seconds * 1_000 + i64::from(due.nanos / 1_000_000);
     until(async || {
@@ -56,13 +55,13 @@ async fn what_was_late_is_listed_with_its_cause() {
     one.stop().await;
 }
 
-/// Red when a plain success is judged by its lease, which the entry's effects have ended by then.
+/// Fails if the lateness of a plain success is computed from its lease, which applying the entry has already ended.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_executor_is_a_cause() {
     let one = One::start_with(|config| (config.partitions, config.late_bound) = (1, Duration::from_millis(200))).await;
     let mut work = one.work("worker", "t").await.remove(0);
     let now_ms = || one.server.node().clock().wall().as_millis();
-    // A busy machine hands some out late, and those have another cause.
+    // A busy machine dispatches some triggers late, and those get another cause. Try up to 20.
     for number in 0..20 {
         let id = format!("slow-{number}");
         one.scheduler().schedule(after(&id, "t", Duration::ZERO)).await.expect("scheduled");

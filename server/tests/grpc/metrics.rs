@@ -1,4 +1,4 @@
-//! What a node tells Prometheus.
+//! The metrics that a node exports to Prometheus.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use proto::v1::topic_service_client::TopicServiceClient;
 
 use crate::support::{One, Work, after, outcome, page, until};
 
-/// A name, and whether a value of it is sensible after what the test did.
+/// A metric name, a label, and a check that the value is plausible after the test's calls.
 type Expected = (&'static str, &'static str, fn(f64) -> bool);
 
 const GAUGES: &[Expected] = &[
@@ -31,9 +31,9 @@ const COUNTERS: &[Expected] = &[
     ("bosingak_late_triggers_total", "cause=\"no_leader\"", |count| count >= 0.0),
 ];
 
-/// Each metric is there once, described, of its type, and says what is so.
+/// Each metric appears once, with help text, the right type and a plausible value.
 ///
-/// Turns red when a gauge of `scrape::page` is left out, or counts canaries.
+/// Fails if `scrape::page` omits a gauge, or if a gauge counts canaries.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_prometheus_is_told_is_described_and_so() {
     let one = One::start_with(|config| {
@@ -58,7 +58,7 @@ async fn what_prometheus_is_told_is_described_and_so() {
     let failure = v1::Failure { error: "no luck".into(), retry_after: None };
     work.report(vec![outcome(dead, v1::delivery_outcome::Outcome::Retry(failure))]).await;
     work.results().await;
-    // It comes back without what it was given: that lease is given up.
+    // The executor reconnects without its remaining delivery, so that lease ends.
     drop(work);
     let mut work = Work::open(one.executor(), "worker", "t", 0, Vec::new()).await;
     let again = work.deliveries().await.remove(0);
@@ -73,7 +73,7 @@ async fn what_prometheus_is_told_is_described_and_so() {
         let metrics = page(one.server.addresses().admin, "/metrics").await;
         for (kind, expected) in kinds {
             for (name, label, is_sensible) in expected {
-                // Some are told by a beat of a second.
+                // Some metrics are updated only once per second.
                 metrics.find(&format!("# TYPE {name} "))?;
                 assert_eq!(metrics.matches(&format!("# TYPE {name} {kind}\n")).count(), 1, "TYPE of {name}");
                 assert_eq!(metrics.matches(&format!("# HELP {name} ")).count(), 1, "HELP of {name}");
@@ -92,7 +92,7 @@ async fn what_prometheus_is_told_is_described_and_so() {
     let metrics = page(one.server.addresses().admin, "/metrics").await;
     let hours = metrics.lines().filter(|line| line.starts_with("bosingak_forecast_triggers{"));
     assert_eq!(hours.count(), 24);
-    // What was tried again after a second is late, for whatever reason.
+    // The trigger that was retried after a second is late. The cause does not matter here.
     let late = metrics.lines().filter(|line| line.starts_with("bosingak_late_triggers_total{"));
     let late = late.filter_map(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok());
     assert!(late.sum::<f64>() >= 1.0, "{metrics}");

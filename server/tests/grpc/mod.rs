@@ -1,4 +1,4 @@
-//! The server in the test's process, over its own gRPC port: one node, three nodes, the whole surface.
+//! The gRPC API of a server that runs in the test's process, on one node and on three.
 
 mod bulk;
 mod canary;

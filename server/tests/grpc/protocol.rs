@@ -1,4 +1,4 @@
-//! What clients in any language expect of gRPC and HTTP/2: health, reflection, cancelled calls, and a node that stops.
+//! Standard gRPC and HTTP/2 behaviour that clients rely on: health checks, reflection, cancelled calls and shutdown.
 
 use prost::Message;
 use proto::admin::v1 as admin;
@@ -85,7 +85,7 @@ async fn error_details_can_be_decoded_through_reflection() {
     assert!(decoded.contains(r#""reason":"INVALID_FIELD""#) && decoded.contains(r#""field":"topic""#), "{decoded}");
 }
 
-/// MEMBERSHIP_BUSY would make clients try again.
+/// The rejection must not be MEMBERSHIP_BUSY, which clients would retry.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_voter_is_refused_for_good() {
     let one = One::start().await;
@@ -94,7 +94,8 @@ async fn the_last_voter_is_refused_for_good() {
     assert_eq!(reason(refused), (Code::InvalidArgument, "INVALID_FIELD".into()));
 }
 
-/// After a stall a node reads at once many calls that their callers have given up. Both of its HTTP/2 ports answer the next call.
+/// After a stall, a node reads many already cancelled calls at once. Both of its HTTP/2 ports must still serve the next
+/// call.
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_that_timed_out_in_a_stall_do_not_cut_their_connection() {
     const HEADERS: u8 = 1;
@@ -123,7 +124,7 @@ async fn calls_that_timed_out_in_a_stall_do_not_cut_their_connection() {
     }
 }
 
-/// Nobody takes the payment, so the call waits for most of its 4 s. The node stops only after it has answered.
+/// No executor handles the payment, so the call waits for most of its 4 s. The node stops only after it has responded.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_has_all_of_the_grace_when_its_node_stops() {
     use crate::world::{NOON_BEFORE, World, wish};
@@ -138,7 +139,7 @@ async fn a_call_has_all_of_the_grace_when_its_node_stops() {
     let get = proto::gift::v1::GetGiftRequest { gift_id: "gift-1".into(), ..Default::default() };
     crate::support::until(async || world.gifts().get_gift(get.clone()).await.ok()).await;
     world.one.stop().await;
-    // A node that has closed its rows says NO_QUORUM. On a slow machine the call itself may time out.
+    // A node that had closed its store would return NO_QUORUM. On a slow machine the call itself may time out.
     if let Err(status) = call.await.unwrap() {
         assert!(status.message().contains("not answered within"), "{status:?}");
     }

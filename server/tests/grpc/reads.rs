@@ -1,4 +1,4 @@
-//! Reads of many triggers, and reads of a node on which nothing happens.
+//! Reads of many triggers, and reads on an idle node.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ async fn a_slow_watcher_misses_nothing_and_a_page_reads_a_bounded_number_of_rows
         ..after(&id.to_string(), "seen", HOUR)
     })
     .await;
-    // With a small window the listing waits for its reader.
+    // With a small flow-control window, the listing has to wait for its reader.
     let address = format!("http://{}", one.server.addresses().client);
     let narrow = Channel::from_shared(address).unwrap().initial_stream_window_size(16_384).connect_lazy();
     let filter = Some(v1::TriggerFilter { topic: "seen".into(), ..Default::default() });
@@ -51,7 +51,7 @@ async fn a_slow_watcher_misses_nothing_and_a_page_reads_a_bounded_number_of_rows
     }
     assert_eq!(request.page_token, "");
 
-    // One trigger is read by its id, however much has happened to others since the cursor.
+    // A watch of one id reads the trigger directly, no matter how many other changes followed the cursor.
     let request = v1::WatchRequest { id: "0".into(), cursor: "0".repeat(40), ..Default::default() };
     let event = within(one.scheduler().watch(request).await.unwrap().into_inner().message()).await.unwrap().unwrap();
     assert_eq!(event.trigger.unwrap().state(), v1::TriggerState::Cancelled);

@@ -1,4 +1,4 @@
-//! One node over its own gRPC port: schedule, fire, deliver, complete, and everything a caller can get wrong.
+//! One node over gRPC: schedule, fire, deliver, complete, and invalid requests.
 
 use std::time::Duration;
 
@@ -188,7 +188,7 @@ async fn a_failing_trigger_is_retried_and_ends_in_the_dead_letters() {
     one.stop().await;
 }
 
-/// Turns red when a dispatcher begins at the watermark its term began with, though entries were applied since.
+/// Fails if a dispatcher starts from the watermark of the beginning of its term, although entries were applied since.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_scheduled_as_a_term_begins_is_delivered() {
     for _ in 0..20 {
@@ -205,7 +205,7 @@ async fn what_is_scheduled_as_a_term_begins_is_delivered() {
     }
 }
 
-/// Turns red when a leader that ended its term is not prepared to be the next one.
+/// Fails if a leader that ended its term cannot lead the next term.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_node_goes_on_in_a_new_term() {
     let one = One::start().await;

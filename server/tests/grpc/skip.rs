@@ -1,4 +1,4 @@
-//! SkipEntry, with the numbers that an operator reads in the alarm.
+//! `SkipEntry`, called with the index and digest that an operator reads in the alarm.
 
 use std::time::Duration;
 

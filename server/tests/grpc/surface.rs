@@ -1,4 +1,4 @@
-//! The calls beside the main road: batches, streams, polling, watching, forecast, health, metrics.
+//! The calls beyond the basic life cycle: batches, streams, polling, watches, the forecast, health and metrics.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,7 +21,7 @@ async fn every_item_of_a_stream_is_answered() {
         within(one.scheduler().schedule_stream(ReceiverStream::new(outgoing))).await.expect("a stream").into_inner();
     tokio::spawn(async move {
         for sequence in 0..500u64 {
-            // Every tenth is wrong, and one has no item at all.
+            // Every tenth item is invalid, and one request has no item.
             let id = if sequence % 10 == 9 { "with space".into() } else { format!("item-{sequence}") };
             let item = (sequence != 0).then(|| after(&id, "t", HOUR));
             items.send(v1::ScheduleStreamRequest { sequence, item }).await.expect("open");
@@ -44,7 +44,7 @@ async fn every_item_of_a_stream_is_answered() {
     one.stop().await;
 }
 
-/// Red when items that are proposed in bulk change places, or get each other's answers.
+/// Fails if items that are proposed together are reordered or get each other's results.
 #[tokio::test(flavor = "multi_thread")]
 async fn items_in_bulk_keep_their_order_across_entries() {
     let one = One::start_with(|config| config.proposer.entry_bytes_max = 1_024).await;
@@ -55,7 +55,7 @@ async fn items_in_bulk_keep_their_order_across_entries() {
         };
         crate::support::schedule(&format!("{{{}}}-{number}", number % 2), "t", when)
     };
-    // The last repeats the first.
+    // The last item is a duplicate of the first.
     let items = (0..200).chain([0]).map(item).collect();
     let results = one.scheduler().batch_schedule(v1::BatchScheduleRequest { items }).await.expect("answered");
     let answer = |item: v1::BatchScheduleResult| match item.result {
@@ -132,7 +132,7 @@ async fn executors_without_streams_poll_and_complete() {
     one.stop().await;
 }
 
-/// Turns red when a service is served and its description is not, or a method is described that nobody answers.
+/// Fails if reflection omits a service, or describes a method that has no handler.
 #[tokio::test(flavor = "multi_thread")]
 async fn reflection_names_every_service_and_every_method_is_answered() {
     use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
@@ -166,7 +166,7 @@ async fn reflection_names_every_service_and_every_method_is_answered() {
         let codec = tonic_prost::ProstCodec::<(), ()>::default();
         let answer = within(client.server_streaming(tonic::Request::new(()), path, codec)).await;
         let said = answer.err().map(|status| status.message().to_owned()).unwrap_or_default();
-        // What tonic answers for those that no service implements.
+        // These are the messages for a method without a handler.
         assert!(!said.contains("Not yet implemented") && !said.contains("no such"), "{}: {said}", method.full_name());
     }
     one.stop().await;
@@ -201,7 +201,8 @@ async fn a_watch_lists_then_tells_changes_and_resumes() {
     states.dedup();
     assert_eq!(states, [v1::TriggerState::Scheduled, v1::TriggerState::Fired]);
 
-    // From where the list ended: the same changes again, what changed while nobody watched, and nothing of the list.
+    // Resuming from the end of the listing gives the same changes again and those made while disconnected, but no
+    // listed trigger.
     drop(events);
     client.schedule(after("unwatched", "seen", HOUR)).await.expect("scheduled");
     let resumed = v1::WatchRequest { cursor: synced.cursor, ..watch.clone() };
@@ -219,7 +220,7 @@ async fn a_watch_lists_then_tells_changes_and_resumes() {
     one.stop().await;
 }
 
-/// Turns red when a watch looks only at what fell due since the last time.
+/// Fails if a watch considers only triggers that became due since its last check.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_tells_what_fires_when_its_topic_is_resumed() {
     let one = One::start().await;
@@ -231,7 +232,7 @@ async fn a_watch_tells_what_fires_when_its_topic_is_resumed() {
     let mut events = within(client.watch(v1::WatchRequest::default())).await.expect("a stream").into_inner();
     let mut next = async || within(events.message()).await.expect("no error").expect("not ended");
     while next().await.kind() != v1::WatchEventKind::Synced {}
-    // Time goes past the due time of what is held.
+    // Another entry moves the watermark past the due time of the held trigger.
     client.schedule(after("{late}-2", "held", Duration::ZERO)).await.expect("scheduled");
     let resume = v1::ResumeTopicRequest { name: "held".into(), ..Default::default() };
     topics.resume_topic(resume).await.expect("resumed");
@@ -246,7 +247,7 @@ async fn a_watch_tells_what_fires_when_its_topic_is_resumed() {
     one.stop().await;
 }
 
-/// Turns red when the session of a poll whose caller hung up stays open.
+/// Fails if the session of a poll stays open after its caller disconnects.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_poll_that_is_given_up_leaves_nothing_behind() {
     let one = One::start().await;
@@ -270,11 +271,11 @@ async fn a_poll_that_is_given_up_leaves_nothing_behind() {
     one.stop().await;
 }
 
-/// Turns red when a poll asks only as many partitions as it takes triggers.
+/// Fails if a poll checks only as many partitions as the number of triggers that it requests.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_poll_for_one_trigger_looks_into_every_partition() {
     let one = One::start().await;
-    // Eight ids, four in each of the two partitions: to ask the right one every time by chance is unlikely.
+    // Use four ids in each of the two partitions, so that the right partition is unlikely to be picked by chance.
     let (mut ids, mut found) = ([Vec::new(), Vec::new()], BTreeSet::new());
     for number in 0.. {
         let id = format!("one-{number}");
@@ -308,7 +309,7 @@ async fn a_poll_for_one_trigger_looks_into_every_partition() {
 async fn a_cursor_that_is_too_old_is_refused() {
     let one = One::start().await;
     let mut client = one.scheduler();
-    // More than is kept, all in one partition.
+    // Make more changes than the feed retains, all in one partition.
     for batch in 0..17 {
         let items = (0..1_000).map(|item| after(&format!("{{same}}-{batch}-{item}"), "seen", HOUR)).collect();
         client.batch_schedule(v1::BatchScheduleRequest { items }).await.expect("scheduled");
@@ -402,7 +403,7 @@ async fn health_is_served_and_metrics_have_no_summaries() {
     one.stop().await;
 }
 
-/// Red when the dispatcher is told an empty list of held leases.
+/// Fails if the dispatcher does not receive the held leases of the hello message.
 #[tokio::test(flavor = "multi_thread")]
 async fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
     let one = One::start().await;
@@ -423,13 +424,13 @@ async fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
     let mut work = Work::open(one.executor(), "worker", "slow", partition, vec![held.clone()]).await;
     assert_eq!(work.welcome.adopted, [held]);
     work.report(vec![success(&delivery)]).await;
-    // `results` would refuse a delivery that came first.
+    // `results` would panic if a redelivery came first.
     assert_eq!(work.results().await[0].verdict(), v1::OutcomeVerdict::Accepted);
     one.stop().await;
 }
 
-/// Turns red when a status does not count what is overdue, what was handed out how late, or what has completed; or when
-/// a second attempt counts as a first.
+/// Fails if the status does not count overdue triggers, dispatch lateness or completions, or if it counts a second
+/// attempt as a first.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_status_tells_how_it_goes() {
     let one = One::start().await;
@@ -444,7 +445,7 @@ async fn a_status_tells_how_it_goes() {
         assert_eq!(lateness.counts.len(), lateness.bounds_ms.len() + 1);
         lateness.counts.iter().sum::<u64>()
     };
-    // Somebody has to want it, or the dispatcher does not look.
+    // The dispatcher reads a topic only if an executor subscribes to it.
     let mut work = Work::open(one.executor(), "worker", "t", partition as u32, Vec::new()).await;
     let delivery = work.deliveries().await.remove(0);
     let overdue = until(async || Some(status().await).filter(|status| status.in_flight == 1)).await;
@@ -466,8 +467,8 @@ async fn a_status_tells_how_it_goes() {
     one.stop().await;
 }
 
-/// Red when one item that cannot be taken costs the others of its message, or the stream: an executor says it all again on the next, and so
-/// for ever.
+/// Fails if one invalid item fails the other items of its message, or ends the stream. The executor would resend the
+/// message on every new stream, forever.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_bad_item_on_a_work_stream_has_its_own_answer() {
     let one = One::start().await;
@@ -499,12 +500,12 @@ async fn one_bad_item_on_a_work_stream_has_its_own_answer() {
             assert_eq!(result.verdict(), v1::OutcomeVerdict::Accepted);
             continue;
         }
-        // Executors of every release take this for an answer that is final.
+        // Executors of every release treat this verdict as final.
         assert_eq!(result.verdict(), v1::OutcomeVerdict::Error);
         let error = result.error.as_ref().expect("why");
         assert_eq!(node::wire::status::reason_in(error).as_deref(), Some("INVALID_FIELD"));
         assert!(error.message.contains("retry.retry_after: expected 0 ms to 86400000 ms"), "{}", error.message);
-        // The lease is still the executor's, who may say something else.
+        // The executor still holds the lease, and may report another outcome.
         let lease = v1::HeldLease {
             namespace: delivery.namespace.clone(),
             id: delivery.id.clone(),

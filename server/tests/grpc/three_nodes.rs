@@ -1,4 +1,4 @@
-//! Three nodes in one process: any node takes any call, leaders move, time can be moved.
+//! Three nodes in one process: forwarding, leader changes and the virtual clock.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl Three {
         ClusterServiceClient::new(self.channels[node].clone())
     }
 
-    /// The place of the node that leads a partition.
+    /// Returns the index of the node that leads a partition.
     async fn leader(&self, partition: u32) -> usize {
         until(async || {
             self.cluster
@@ -67,7 +67,7 @@ impl Three {
     }
 }
 
-/// Repeats a call for as long as it says that it may be repeated, as clients do.
+/// Retries a call while it fails with UNAVAILABLE, as clients do.
 async fn retried<T>(mut call: impl AsyncFnMut() -> Result<T, tonic::Status>) -> T {
     until(async || match call().await {
         Ok(answer) => Some(answer),
@@ -97,7 +97,7 @@ async fn any_node_takes_any_call() {
     }
     assert_eq!(partitions.len(), 3, "twelve ids fall into every partition");
 
-    // A batch over all partitions, from each node; results in order.
+    // Each node accepts a batch that spans all partitions, and returns the results in order.
     for node in 0..3 {
         let items: Vec<_> = (0..20).map(|i| after(&format!("batch-{node}-{i}"), "t", HOUR)).collect();
         let batch = v1::BatchScheduleRequest { items: items.clone() };
@@ -109,7 +109,7 @@ async fn any_node_takes_any_call() {
             }
         }
     }
-    // Every trigger is listed once, whichever node is asked.
+    // Any node lists every trigger once.
     let mut found = Vec::new();
     let mut page_token = String::new();
     loop {
@@ -125,7 +125,7 @@ async fn any_node_takes_any_call() {
     found.sort();
     found.dedup();
     assert_eq!(found.len(), 72);
-    // The forecast knows all of them too, once the asked node's replicas have applied them.
+    // The forecast counts all of them too, once the replicas of the called node have applied them.
     until(async || {
         let request = v1::ForecastRequest {
             step: Some(prost_types::Duration { seconds: 60, nanos: 0 }),
@@ -141,7 +141,7 @@ async fn any_node_takes_any_call() {
     three.cluster.shutdown().await;
 }
 
-/// Red when a node answers only for the partitions that it leads, or with more than clients take who were told nothing: 4 MiB.
+/// Fails if a node serves only the partitions that it leads, or if a response exceeds the default gRPC limit of 4 MiB.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_address_reaches_the_work_of_every_partition() {
     let three = Three::start(false).await;
@@ -165,7 +165,7 @@ async fn one_address_reaches_the_work_of_every_partition() {
         );
     }
 
-    // Listed first, while all of them are there with their payloads.
+    // List the triggers first, while all of them still have their payloads.
     let (mut listed, mut page_token) = (BTreeSet::new(), String::new());
     loop {
         let request = v1::ListRequest { page_token, page_size: 1_000, ..Default::default() };
@@ -253,18 +253,18 @@ async fn a_topic_is_paused_in_every_partition_and_can_still_be_cancelled() {
     three.cluster.shutdown().await;
 }
 
-/// Red when nodes that are started on other ports are looked for, or clients are sent, where they were.
+/// Fails if peers or clients still use the old addresses after the nodes restart on other ports.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_moved_serves_its_data_and_says_where_it_is() {
     let three = Three::start(false).await;
     let mut client = three.scheduler(0);
     retried(async || client.schedule(after("kept", "t", HOUR)).await).await;
     let Three { cluster, dir, channels } = three;
-    // A node that stops waits for its callers.
+    // A stopping node waits for its callers.
     drop((client, channels));
     cluster.shutdown().await;
 
-    // Free ports are others than the last time.
+    // The nodes get different free ports this time.
     let three = Three::open(dir, false).await;
     let endpoints: BTreeSet<String> =
         three.cluster.servers().iter().map(|one| one.addresses().client.to_string()).collect();
@@ -305,7 +305,7 @@ async fn leadership_moves_and_streams_are_told() {
     assert_eq!(go_away.await.leader, endpoint);
     let unknown = admin::TransferLeaderRequest { partition: 0, to: 77 };
     let refused = until(async || match admin.transfer_leader(unknown).await {
-        // The node that is asked may not know the new leader yet.
+        // The called node may not know the new leader yet.
         Err(status) if status.code() == Code::Unavailable => None,
         refused => Some(refused),
     });
@@ -356,7 +356,7 @@ async fn days_pass_on_the_virtual_clock() {
         (Code::InvalidArgument, "INVALID_FIELD".into()),
         "past the last moment that can be written"
     );
-    // Less than the seven days for which what has ended is kept.
+    // This is less than the seven days for which ended triggers are retained.
     let by = prost_types::Duration { seconds: 6 * day.as_secs() as i64, nanos: 0 };
     let advance = admin::AdvanceClockRequest { target: Some(admin::advance_clock_request::Target::By(by)) };
     let answer = within(three.admin(0).advance_clock(advance)).await.expect("advanced").into_inner();
@@ -377,8 +377,8 @@ async fn days_pass_on_the_virtual_clock() {
     assert_eq!(done, expected, "each was delivered once");
 }
 
-/// Red when a node that nobody has heard since it died passes for one that answers, a partition for one that is led though no majority is left,
-/// or a drained node is one in its own status alone.
+/// Fails if a dead node is reported as reachable, if a partition without a majority is reported to have a leader, or if
+/// only the drained node itself knows about its drain.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_says_who_is_gone_and_who_is_drained() {
     let three = Three::start(true).await;
@@ -408,7 +408,7 @@ async fn every_node_says_who_is_gone_and_who_is_drained() {
     three.cluster.shutdown().await;
 }
 
-/// Each call of this worker concerns a single partition, but it serves all of them.
+/// Each call of this worker goes to a single partition, but the worker serves all partitions.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_busy_polling_worker_counts_as_connected_in_every_partition() {
     let three = Three::start(false).await;

@@ -1,5 +1,5 @@
-//! A gift in a real browser, where a node serves it: `tests/browser/gift-mounted.mjs` drives Chromium over loopback. Every page by
-//! itself, with gifts that are made up, is looked at by the tests of the crate `pages`.
+//! A gift page served by a node, in a real browser: `tests/browser/gift-mounted.mjs` drives Chromium over loopback. The
+//! tests of the crate `pages` check each page separately, with sample gifts.
 
 use proto::gift::v1::{self as gift, GiftState};
 use serde_json::json;
@@ -9,7 +9,7 @@ use crate::http::tools::Tools;
 use crate::support::{until, within};
 use crate::world::{World, wish};
 
-/// Turns red when a page that a node serves is not what the browser of a recipient can use, or when a form does not do what it says.
+/// Fails if a recipient's browser cannot use a page that the node serves, or if a form does not work.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_person_with_a_phone_opens_a_gift_accepts_it_and_passes_it_on() {
     let Some(tools) = Tools::find() else { return };
@@ -34,7 +34,7 @@ async fn a_person_with_a_phone_opens_a_gift_accepts_it_and_passes_it_on() {
     let nonce = within(world.gifts().open_gift(opened)).await.expect("opened").into_inner().nonce;
     let accept = gift::AcceptGiftRequest { token: used.clone(), nonce, ..Default::default() };
     let code = within(world.gifts().accept_gift(accept)).await.expect("accepted").into_inner().code;
-    // A code of digits alone is taken from a terminal only.
+    // Only a terminal may redeem a numeric code.
     let shops = "/v1/namespaces/default/shops/jongno";
     assert_eq!(http.put(shops, json!({ "name": "종로점" })).await.status, 200);
     let till = http.post(&format!("{shops}/terminals"), json!({ "id": "till-1" })).await;

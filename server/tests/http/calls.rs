@@ -1,4 +1,4 @@
-//! Every route once, as it is meant: with the answers gRPC gives, in the protocol's own JSON.
+//! Valid requests to the scheduler's HTTP routes. The responses must equal those of gRPC in the protocol's JSON form.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ async fn get(one: &One, id: &str) -> Value {
     proto_json("bosingak.v1.Trigger", &found.trigger.expect("a trigger"))
 }
 
-/// Turns red when a field of a request is not passed on, or one of an answer is called or written otherwise than in the protocol.
+/// Fails if a request field is dropped, or if a response field has another name or format than in the protocol.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_scheduled_over_http_is_the_same_request_over_grpc() {
     let one = One::start_with(|config| config.canary_interval = None).await;
@@ -71,7 +71,7 @@ async fn what_is_scheduled_over_http_is_the_same_request_over_grpc() {
     let repeated = http.post(TRIGGERS, body).await;
     assert_eq!((repeated.status, repeated.header("idempotency-replayed")), (200, "true"));
 
-    // The id has braces and a slash; the answer says where it is.
+    // The id contains braces and a slash, which the Location header must escape.
     let location = answer.header("location");
     assert_eq!(location, "/v1/namespaces/default/triggers/seat-%7Bconcert-7%7D%2FA12");
     let found = http.get(location).await;
@@ -102,18 +102,18 @@ async fn moments_lengths_and_payloads_have_other_forms_too() {
 async fn a_key_makes_a_repeat_the_same_request() {
     let one = One::start_with(|config| config.canary_interval = None).await;
     let http = Http::of(&one).await;
-    // Where something is created it stands for the id.
+    // In a call that creates a trigger, the idempotency key serves as the id.
     let body = || json!({ "topic": "t", "when": { "after": "1h" } });
     let create = async |key: &str| http.send(http.posting(TRIGGERS, body()).header("idempotency-key", key)).await;
     let (first, second, other) = (create("k-1").await, create("\"k-1\"").await, create("k-2").await);
     assert_eq!((first.status, second.status, other.status), (201, 200, 201));
     assert_eq!(first.json["id"], "k-1");
     assert_eq!(first.json["receipt"], second.json["receipt"]);
-    // Without either an id is made, and a repeat is another.
+    // Without a key or an id, the server generates an id, and a retry creates another trigger.
     let (third, fourth) = (http.post(TRIGGERS, body()).await, http.post(TRIGGERS, body()).await);
     assert_ne!(third.json["id"], fourth.json["id"]);
 
-    // Where something is changed it is the request id, also of a repeat over gRPC.
+    // In a call that changes a trigger, the key is the request id. It also matches a retry over gRPC.
     let id = uuid::Uuid::now_v7().to_string();
     let cancel = async || {
         let request = http.posting(&format!("{TRIGGERS}/k-1/cancel"), json!({})).header("idempotency-key", &id);
@@ -129,9 +129,9 @@ async fn a_key_makes_a_repeat_the_same_request() {
     };
     let third = one.scheduler().cancel(request).await.expect("the first answer").into_inner();
     assert_eq!(first.json, proto_json("bosingak.v1.CancelResponse", &third));
-    // Another request comes too late.
+    // A request without that key is too late.
     assert_eq!(http.post(&format!("{TRIGGERS}/k-1/cancel"), json!({})).await.reason(), (409, "ALREADY_ENDED"));
-    // Any key will do.
+    // The key does not have to be a UUIDv7.
     for key in ["550e8400-e29b-41d4-a716-446655440000", "order-2/cancel"] {
         assert_eq!(create(&format!("of-{key}")).await.status, 201);
         let cancel = || http.posting(&format!("{TRIGGERS}/of-{}/cancel", key.replace('/', "%2F")), json!({}));
@@ -286,7 +286,7 @@ async fn the_forecast_and_the_cluster_say_what_grpc_says() {
         step: Some(prost_types::Duration { seconds: 60, nanos: 0 }),
         span: Some(prost_types::Duration { seconds: 7_200, nanos: 0 }),
     };
-    // The grid moves with the clock, and so do the figures of a node.
+    // The forecast's intervals and the node's figures change with time, so retry until both responses match.
     until(async || {
         let ours = http.get("/v1/forecast?topic=t&step=60s&span=2h").await.json;
         let theirs = one.scheduler().forecast(request.clone()).await.expect("answered").into_inner();
@@ -303,7 +303,7 @@ async fn the_forecast_and_the_cluster_say_what_grpc_says() {
     let due = json!({ "id": "late", "topic": "slow", "when": { "after": "0s" } });
     let scheduled = http.post(TRIGGERS, due).await;
     let partition = scheduled.json["receipt"]["partition"].as_u64().expect("a number") as u32;
-    // Nobody asked for it for a while.
+    // Leave the trigger without an executor until it is late.
     let status = async || one.admin().status(admin::StatusRequest {}).await.expect("answered").into_inner();
     until(async || (status().await.partitions[partition as usize].fired == 1).then_some(())).await;
     let since = std::time::Instant::now();

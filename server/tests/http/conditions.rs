@@ -18,7 +18,7 @@ fn trace(number: u8) -> String {
     format!("00-{number:032x}-{number:016x}-01")
 }
 
-/// Posts with headers, again for as long as the answer says that it may be repeated.
+/// Posts with extra headers, and retries while the status is 503.
 async fn post(node: &Http, path: &str, headers: &[(&str, &str)], body: Value) -> Answer {
     until(async || {
         let request = node.posting(path, body.clone());
@@ -44,7 +44,7 @@ async fn conditions_and_traces_through_any_node() {
     within(cluster.ready()).await;
     let addresses: Vec<String> = cluster.servers().iter().map(|one| one.addresses().client.to_string()).collect();
     let client = Client::connect(&format!("http://{}", addresses[0])).await.expect("connects");
-    // Two of the three pass each call on.
+    // Two of the three nodes forward each call.
     for (number, address) in addresses.iter().enumerate() {
         let node = Http::at(address).await;
         keep_and_replace(&node, &client, &format!("k-{number}")).await;
@@ -64,7 +64,7 @@ async fn keep_and_replace(node: &Http, client: &Client, id: &str) {
     assert_eq!((first.status, kept.status, &kept.json["existed"]), (201, 200, &json!(true)));
     assert_eq!(kept.json["generation"], first.json["generation"]);
     assert_eq!(get(client, id).await.traceparent, trace(1));
-    // The rule is no content.
+    // `ifExists` is not part of the content that identifies a duplicate.
     assert_eq!(post(node, TRIGGERS, &[], body("same", "a")).await.json["replayed"], true);
 
     let one = post(node, TRIGGERS, &[("idempotency-key", "r1")], body("replace", "one")).await;
@@ -108,7 +108,7 @@ async fn debounce(node: &Http, client: &Client, id: &str) {
     let trigger = get(client, first.json["triggerId"].as_str().expect("an id")).await;
     assert_eq!((trigger.payload, trigger.traceparent), ("b".into(), trace(4)));
     assert_eq!((trigger.labels["debounce"].as_str(), trigger.shard_key.as_str()), (id, id));
-    // Its id is reserved, and callers may cancel it. That ends the round.
+    // The trigger has a reserved id, but callers may cancel it. That ends the debounce round.
     client.cancel(v1::CancelRequest { id: trigger.id, ..Default::default() }).await.expect("cancelled");
     assert_eq!(post(node, &path, &[], body("c")).await.json["calls"], 1);
 }

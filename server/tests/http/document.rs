@@ -1,4 +1,4 @@
-//! The OpenAPI document says all there is, and its browser needs nobody else.
+//! The OpenAPI document is complete, and its Swagger UI loads nothing from other servers.
 
 use reqwest::Method;
 use serde_json::Value;
@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::http::support::Http;
 use crate::support::{One, within};
 
-/// Every call there is, as documented; whoever adds one adds it here.
+/// Every documented HTTP call. Add each new call to this list.
 const CALLS: &[&str] = &[
     "DELETE /v1/namespaces/{namespace}/series/{id}",
     "GET /problems",
@@ -145,7 +145,7 @@ async fn every_route_is_documented() {
             assert!(operations.insert(name), "{operation}");
             assert!(operation["tags"].as_array().is_some_and(|tags| tags.len() == 1), "{operation}");
             assert!(operation["summary"].as_str().is_some_and(|text| !text.is_empty()), "{operation}");
-            // Every name in the path is a parameter.
+            // Every placeholder in the path is a documented parameter.
             let names = path.split(['{', '}']).skip(1).step_by(2);
             let parameters = operation["parameters"].as_array().cloned().unwrap_or_default();
             for name in names {
@@ -160,7 +160,7 @@ async fn every_route_is_documented() {
             let is_read = response.status() == 400 && response.text().await.expect("whole").contains("Request-Timeout");
             let is_documented = parameters.iter().any(|one| one["name"] == "Request-Timeout" && one["in"] == "header");
             assert_eq!(is_documented, is_read, "{method} {path}");
-            // And the route is there: it refuses for a reason of its own, or answers.
+            // The route exists: the call succeeds or is rejected by its handler.
             let concrete = path.replace(['{', '}'], "");
             let request =
                 http.request(Method::from_bytes(method.to_uppercase().as_bytes()).expect("a method"), &concrete);
@@ -178,7 +178,7 @@ async fn every_route_is_documented() {
     }
     found.sort();
     assert_eq!(found, CALLS);
-    // Everything that is referred to is there.
+    // Every `$ref` resolves.
     for reference in references(&http.document) {
         let pointer = reference.strip_prefix('#').expect("within the document");
         assert!(http.document.pointer(pointer).is_some(), "{reference}");
@@ -200,7 +200,7 @@ fn references(value: &Value) -> Vec<String> {
     }
 }
 
-/// The closed list of reasons is what gRPC has.
+/// `/problems` lists exactly the error reasons of gRPC.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_reasons_are_listed() {
     let one = One::start_with(|config| config.canary_interval = None).await;

@@ -41,7 +41,7 @@ async fn an_operation_needs_credentials_exactly_if_the_document_requires_them() 
         let is_optional = security.is_empty() || security.contains(&json!({}));
         assert_eq!(security.contains(&json!({ "bearer": [] })), path.starts_with("/v1/"), "{verb} {path}");
         let takes_line_token = security.contains(&json!({ "lineToken": [] }));
-        // The check of credentials asks for a bearer token. A handler that rejects a line token does not.
+        // The authentication layer sends `www-authenticate`. A handler that rejects a line token does not.
         for (line_token, passes) in [("", is_optional), ("t", is_optional || takes_line_token)] {
             let request = http.request(verb.clone(), &path.replace(['{', '}'], "")).header("line-token", line_token);
             let response = within(with_json(request, json!({})).send()).await.expect("a response");
@@ -119,7 +119,7 @@ const NEED_A_RECORD: &[&str] = &[
     "POST work/extend /leases/0/generation",
 ];
 
-/// Adds the JSON pointer of the parent and the name of each field of `value` that `schema` requires.
+/// Collects each field of `value` that `schema` requires, as the JSON pointer of its parent and its name.
 fn find_required(document: &Value, schema: &Value, value: &Value, at: &str, found: &mut BTreeSet<(String, String)>) {
     if let Some(reference) = schema["$ref"].as_str() {
         find_required(document, document.pointer(&reference[1..]).expect("a schema"), value, at, found);

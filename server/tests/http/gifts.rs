@@ -1,4 +1,4 @@
-//! Gifts over HTTP: the whole way of one, what senders change, and every refusal with its reason.
+//! Gifts over HTTP: the life cycle, changes by the sender, and each rejection with its reason.
 
 use proto::gift::v1::GiftState;
 use proto::payment::v1::payment_outcome::Kind;
@@ -14,7 +14,7 @@ const LINKS: &str = "/v1/namespaces/default/links";
 const REDEEM: &str = "/v1/namespaces/default/redeem";
 const HALF_A_DAY: i64 = 43_200;
 
-/// A coffee for the 14th of February, at the recipient's midnight.
+/// Returns a request for a coffee that is sent on 14 February, at the recipient's midnight.
 pub fn gift(id: &str) -> Value {
     json!({
         "id": id, "productId": "coffee",
@@ -25,7 +25,7 @@ pub fn gift(id: &str) -> Value {
     })
 }
 
-/// With one field set.
+/// Returns `body` with the field at `pointer` set to `value`.
 pub fn with(mut body: Value, pointer: &str, value: Value) -> Value {
     let (parent, name) = pointer.rsplit_once('/').expect("a pointer");
     body.pointer_mut(parent).expect(parent)[name] = value;
@@ -40,7 +40,8 @@ async fn over_grpc(world: &World, id: &str) -> Value {
     proto_json("bosingak.gift.v1.Gift", &world.get(id).await)
 }
 
-/// Turns red when a field of a gift is called or written otherwise than in the protocol, or a secret is told to who must not know.
+/// Fails if a gift field has another name or format than in the protocol, or if a response reveals a secret to the
+/// wrong party.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gift_goes_all_the_way_over_http() {
     let world = World::start().await;
@@ -117,13 +118,13 @@ async fn a_gift_goes_all_the_way_over_http() {
 async fn a_sender_lists_changes_and_takes_back() {
     let world = World::start().await;
     let http = Http::of(&world.one).await;
-    // The key stands for the id.
+    // The idempotency key serves as the id.
     let mut keyed = gift("");
     keyed["payment"]["paymentKey"] = json!("key-of-g-2");
     let reserving = http.posting(GIFTS, keyed).header("idempotency-key", "g-2");
     let reserved = http.send(reserving).await;
     assert_eq!((reserved.status, &reserved.json["gift"]["id"]), (201, &json!("g-2")), "{reserved:?}");
-    // Nine in the morning, where the friend is.
+    // Send at 09:00 in the recipient's time zone.
     let mut abroad = gift("g-3");
     abroad["recipient"]["timeZone"] = json!("America/New_York");
     abroad["send"] = json!({ "date": "2027-02-14", "time": "09:00" });
@@ -170,14 +171,14 @@ async fn a_sender_lists_changes_and_takes_back() {
     assert_eq!(http.send(cancel()).await.json["replayed"], true);
     world.until_state("g-2", GiftState::Refunded).await;
 
-    // Half an hour before it is sent it is too late to change it, and not to take it back.
+    // Half an hour before sending, the gift can no longer be edited but can still be cancelled.
     world.advance(HALF_A_DAY + 23 * 3_600 - 1_800).await;
     let late = http.patch(&format!("{GIFTS}/g-3"), json!({ "message": "x" })).await;
     assert_eq!(late.reason(), (409, "TOO_LATE"));
     assert_eq!(http.post(&format!("{GIFTS}/g-3/cancel"), json!({})).await.status, 200);
 }
 
-/// Turns red when a payment's fate is told otherwise than over gRPC.
+/// Fails if a payment result is reported differently than over gRPC.
 #[tokio::test(flavor = "multi_thread")]
 async fn payments_that_do_not_come_through() {
     let world = World::start().await;
@@ -215,7 +216,7 @@ async fn what_cannot_be_is_refused_by_field() {
         ("/send", json!({ "date": "2027-02-14", "time": "9 o'clock" }), "send.time"),
         ("/send", json!({ "local": { "dateTime": "2027-02-30" } }), "send.local.dateTime"),
         ("/send", json!({ "date": "2027-02-14", "at": "2027-02-14T00:00:00Z" }), "send"),
-        // Five minutes ahead, and more than a year.
+        // Only five minutes ahead, and more than a year ahead.
         ("/send", json!({ "date": "2027-02-13", "time": "12:05" }), "send"),
         ("/send", json!({ "at": "2028-02-16T00:00:00Z" }), "send"),
         ("/payment/paymentKey", json!(""), "payment.paymentKey"),
@@ -275,7 +276,7 @@ async fn a_node_without_a_key_has_no_gifts() {
     one.stop().await;
 }
 
-/// Events of a gift, read as a browser would: name, id and data.
+/// Reads the next server-sent event as a browser does, and returns its name, id and data.
 async fn next(response: &mut reqwest::Response, text: &mut String) -> Option<(String, String, Value)> {
     loop {
         if let Some((block, rest)) = text.clone().split_once("\n\n") {
@@ -290,7 +291,8 @@ async fn next(response: &mut reqwest::Response, text: &mut String) -> Option<(St
     }
 }
 
-/// Turns red when a change is not told, the id is not the version, or a browser that comes back is told the same again.
+/// Fails if a change is missing, the event id is not the version, or a browser that reconnects gets the same event
+/// again.
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_watches_sees_the_whole_way() {
     let world = World::start().await;
@@ -316,7 +318,7 @@ async fn whoever_watches_sees_the_whole_way() {
     assert_eq!(data, over_grpc(&world, "g-6").await);
     drop(watched);
 
-    // Back again: nothing is told until something has changed.
+    // After a reconnect, no event comes until something changes.
     let (mut watched, mut text) = (open(&id).await, String::new());
     assert_eq!(http.post(&format!("{GIFTS}/g-6/cancel"), json!({})).await.status, 200);
     let (mut seen, mut last) = (Vec::new(), id);
@@ -327,7 +329,7 @@ async fn whoever_watches_sees_the_whole_way() {
     }
     assert!(!seen.contains(&"GIFT_STATE_RESERVED".to_owned()), "{seen:?}");
     assert_eq!(seen.last().map(String::as_str), Some("GIFT_STATE_REFUNDED"), "the stream ends with the gift: {seen:?}");
-    // A browser is told that it need not come back.
+    // Status 204 stops a browser from reconnecting.
     assert_eq!(open(&last).await.status(), 204);
     assert_eq!(open("").await.status(), 200);
 }

@@ -1,4 +1,4 @@
-//! Input as people type, copy and save it. Each row is a request that differs in one field, and what comes of it.
+//! Input as people type, copy and save it. Each table row is a request that differs in one field, with its result.
 
 use proto::gift::v1::GiftState;
 use proto::product::v1::{GetProductRequest, PutProductRequest};
@@ -21,12 +21,12 @@ async fn start() -> (World, Http) {
     (world, http)
 }
 
-/// As a Mac writes it.
+/// Returns the text in decomposed form (NFD), as macOS writes it.
 fn nfd(text: &str) -> String {
     text.nfd().collect()
 }
 
-/// The first field that is refused, and why.
+/// Returns the status, the first rejected field and the expected value, as one text.
 fn refusal(answer: &Answer) -> String {
     let part = |name: &str| answer.json["errors"][0][name].as_str().unwrap_or_default();
     format!("{} {}: {}", answer.status, part("field"), part("expected"))
@@ -106,7 +106,7 @@ async fn a_day_is_that_of_the_recipient() {
         ("Asia/Seoul", json!({ "local": { "dateTime": "2027-02-13 12:30" } }), "2027-02-13T03:30:00Z"),
         ("America/Santiago", json!({ "date": "2027-09-05" }), "2027-09-05T04:00:00Z"),
         ("Africa/Cairo", json!({ "date": "2027-04-30" }), "2027-04-29T22:00:00Z"),
-        // It has had no winter time since 2026, which older zone data does not know.
+        // Vancouver has not changed its clocks in winter since 2026. Older zone data lacks this change.
         ("America/Vancouver", json!({ "date": "2027-02-15", "time": "09:00" }), "2027-02-15T16:00:00Z"),
     ];
     for (number, (zone, send, at)) in rows.into_iter().enumerate() {
@@ -114,13 +114,13 @@ async fn a_day_is_that_of_the_recipient() {
         let answer = http.post(GIFTS, body).await;
         assert_eq!(answer.json["gift"]["sendAt"], at, "{zone}: {}", refusal(&answer));
     }
-    // A day moves with its recipient. A moment does not.
+    // A local date follows the recipient's time zone. A timestamp does not.
     for (id, at) in [("gift-0", "2027-03-03T05:00:00Z"), ("gift-1", "2027-03-02T15:00:00Z")] {
         let moved =
             http.patch(&format!("{GIFTS}/{id}"), json!({ "recipient": { "timeZone": "America/New_York" } })).await;
         assert_eq!(moved.json["gift"]["sendAt"], at);
     }
-    // Whichever comes first, neither undoes the other.
+    // Two concurrent edits do not undo each other, in either order.
     let path = format!("{GIFTS}/gift-0");
     for (day, zone, at) in [("10", "UTC", "10T00"), ("11", "Asia/Seoul", "10T15"), ("12", "UTC", "12T00")] {
         tokio::join!(
@@ -132,7 +132,7 @@ async fn a_day_is_that_of_the_recipient() {
     assert_eq!(http.post(&format!("{path}/cancel"), json!({ "senderId": null })).await.status, 200);
     let late = http.patch(&format!("{GIFTS}/gift-2"), json!({ "message": "" })).await.json.to_string();
     assert!(late.contains("can only be changed until an hour before it is sent"), "{late}");
-    // The plus of an offset arrives as a blank.
+    // The plus sign of an offset arrives as a space.
     let day = http
         .get(&format!("{ROOT}/gift-search?sendFrom=2027-03-03T00:00:00+09:00&sendTo=2027-03-03T14:00:00+09:00"))
         .await;
@@ -147,7 +147,7 @@ pub fn ids(list: &Value) -> Vec<&str> {
     list.as_array().unwrap().iter().map(|one| one["id"].as_str().unwrap()).collect()
 }
 
-/// The client takes messages of 4 MiB, as those of most languages do.
+/// The client accepts messages of up to 4 MiB, like the gRPC clients of most languages.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_page_of_the_largest_gifts_fits_a_client() {
     use futures::StreamExt;
@@ -195,7 +195,7 @@ async fn a_repeat_may_be_written_another_way() {
             status
         );
     }
-    // Over gRPC the namespace is left out.
+    // The gRPC request leaves out the namespace.
     let first = world.one.scheduler().schedule(after("a", "t", std::time::Duration::from_secs(3_600))).await.unwrap();
     let generation = json!(first.into_inner().generation.to_string());
     for (priority, expected) in
@@ -368,7 +368,7 @@ async fn links_forms_and_codes_are_read_as_they_were_copied() {
         let body = json!({ "code": typed, "shop": nfd("인사점"), "terminal": null, "requestId": "till-1" });
         let used = http.post(&format!("{ROOT}/redeem"), body).await;
         assert_eq!(used.json["gift"]["state"], "GIFT_STATE_USED", "{typed:?}: {}", refusal(&used));
-        // Vouchers read it the same way, and none has it.
+        // Voucher calls parse the code the same way, and find no voucher with it.
         assert_eq!(http.post(&format!("{ROOT}/vouchers/get"), json!({ "code": typed })).await.status, 404);
     }
     let short = refusal(&http.post(&format!("{ROOT}/redeem"), json!({ "code": "423JR1YX0TDW4ES", "shop": "a" })).await);

@@ -1,4 +1,5 @@
-//! How the kept business came to be: gifts in every state, and triggers, topics, payments, news, shops and terminals beside them.
+//! Creates the data of the golden file `business.1.txt`: gifts in every state, and triggers, topics, payments,
+//! notifications, shops and terminals.
 
 use node::config::Config;
 use proto::gift::v1 as gift;
@@ -14,15 +15,15 @@ use crate::world::{NOON_BEFORE, World, any, on, party, wish};
 
 const DEFAULT: &str = "/v1/namespaces/default";
 const DAY: i64 = 86_400;
-/// 2027-03-18T00:30:00+09:00, when it was left.
+/// 2027-03-18T00:30:00+09:00, when the recording ended.
 pub const END: u64 = NOON_BEFORE + 1_000 * (32 * DAY as u64 + 45_000);
 
-/// Of the server.
+/// Applies the server settings of the recording.
 pub fn settings(config: &mut Config) {
     config.canary_interval = None;
 }
 
-/// A directory with all of it.
+/// Runs the whole scenario and returns the server's directory.
 pub async fn lived() -> tempfile::TempDir {
     let world = World::open(tempfile::tempdir().expect("a directory"), NOON_BEFORE, settings).await;
     let http = Http::of(&world.one).await;
@@ -58,14 +59,14 @@ pub async fn lived() -> tempfile::TempDir {
 
     reserve(&world, "pending", "2027-04-01").await;
     reserve(&world, "sending", "2027-03-18T00:30").await;
-    // Time does not come to rest, for somebody is at work.
+    // The call that advances the clock never returns, because an executor keeps working on the gift.
     let advancing = async { world.advance(1_800).await };
     let sending = world.until_state("sending", GiftState::Sending);
     tokio::select! { _ = sending => {}, _ = advancing => panic!("nobody sends") }
     world.one.stop().await
 }
 
-/// What is sold, and where it is used.
+/// Creates the products, the shop and its terminals.
 async fn goods(world: &World, http: &Http) {
     world.put_product("coffee", 4_500).await;
     let tea = json!({ "name": "녹차", "brand": "별다방", "priceWon": 4_500, "onSale": true, "codeForm": "digits" });
@@ -77,7 +78,7 @@ async fn goods(world: &World, http: &Http) {
     post(http, &format!("{DEFAULT}/shops/jongno/terminals/till-2/revoke"), json!({})).await;
 }
 
-/// What goes wrong.
+/// Scripts the failures of the executors.
 fn say(world: &World) {
     let mut script = world.script.lock().expect("not poisoned");
     for id in ["expired", "cancelled"] {
@@ -103,7 +104,7 @@ async fn post(http: &Http, path: &str, body: Value) -> Value {
     answer.json
 }
 
-/// What recipients do.
+/// Accepts a gift as its recipient, and then redeems or transfers it if its id asks for that.
 async fn receive(world: &World, http: &Http, id: &str) {
     let token = world.token(id);
     let link = |verb: &str| format!("{DEFAULT}/links/{verb}");
@@ -122,7 +123,7 @@ async fn receive(world: &World, http: &Http, id: &str) {
     }
 }
 
-/// Triggers in every state, and topics that hold some back.
+/// Creates triggers in every state, and topics that hold some of them back.
 async fn triggers(http: &Http) {
     for (topic, limits) in [("slow", json!({ "ratePerSecond": 1 })), ("mail", json!({ "retention": "30d" }))] {
         let set = http.patch(&format!("{DEFAULT}/topics/{topic}"), json!({ "limits": limits })).await;
@@ -151,7 +152,7 @@ async fn triggers(http: &Http) {
     post(http, &format!("{TRIGGERS}/moved/reschedule"), json!({ "when": { "after": "30d" } })).await;
 }
 
-/// An executor that does what payloads say.
+/// Runs an executor that reports the outcome that each payload names.
 async fn obey(mut work: Work) {
     while let Ok(Some(answer)) = work.answers.message().await {
         let Some(v1::work_response::Message::Deliveries(found)) = answer.message else { continue };

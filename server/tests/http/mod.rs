@@ -1,4 +1,4 @@
-//! HTTP/JSON over the client port of a server in the test's process. Every answer is checked against the OpenAPI document.
+//! HTTP/JSON on the client port of a server in the test's process. Responses are checked against the OpenAPI document.
 
 mod browser;
 mod calls;

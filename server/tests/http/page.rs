@@ -1,4 +1,5 @@
-//! The examples of docs/reference/http.md and docs/guides/sales-http.md, run in their order by a small imitation of curl.
+//! The examples of docs/reference/http.md and docs/guides/sales-http.md, run in their order by a small imitation of
+//! curl.
 
 use reqwest::Method;
 use serde_json::Value;
@@ -11,7 +12,7 @@ const PAGE: &str = include_str!("../../../docs/reference/http.md");
 const SALES: &str = include_str!("../../../docs/guides/sales-http.md");
 const ADDRESS: &str = "localhost:7300";
 
-/// A command and what the page says it answers.
+/// A command, and the response that the page shows for it.
 struct Example {
     words: Vec<String>,
     answer: String,
@@ -34,7 +35,7 @@ fn examples(page: &str) -> Vec<Example> {
     found
 }
 
-/// As a shell takes a line apart, as far as the page needs it: spaces and single quotes.
+/// Splits a line into words as a shell does. Supports only spaces and single quotes.
 fn words(line: &str) -> Vec<String> {
     let (mut words, mut quoted) = (vec![String::new()], false);
     for c in line.chars() {
@@ -78,7 +79,7 @@ fn request(http: &Http, words: &[String]) -> reqwest::RequestBuilder {
     request
 }
 
-/// Everything that is shown is so; … is anything, and what is not shown may be there.
+/// Returns whether `found` has everything in `shown`. `…` matches any value, and additional fields are allowed.
 fn matches(shown: &Value, found: &Value) -> bool {
     match (shown, found) {
         (Value::String(shown), _) if shown == "…" => !found.is_null(),
@@ -92,10 +93,10 @@ fn matches(shown: &Value, found: &Value) -> bool {
     }
 }
 
-/// Turns red when an example of the page is wrong, or its answer another one.
+/// Fails if an example of the page is invalid or gets another response.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_examples_of_the_page_are_so() {
-    // With executors that capture payments, half a day before the 14th of February 2027.
+    // Executors capture payments, and the clock stands half a day before 14 February 2027.
     let world = World::start().await;
     let http = Http::of(&world.one).await;
     let examples = examples(PAGE);
@@ -139,12 +140,12 @@ async fn the_examples_of_sales_work() {
     }
 }
 
-/// A stream, line by line; a line ends where the page has ….
+/// Compares an event stream with the page, line by line. Text after `…` in a line is ignored.
 async fn stream(request: reqwest::RequestBuilder, answer: &str) {
     let mut response = within(request.send()).await.expect("answered");
     let lines: Vec<&str> = answer.trim_end().lines().collect();
     let mut text = String::new();
-    // Whole lines, the last one too.
+    // Read until the last expected line is complete.
     while text.lines().count() <= lines.len() {
         let chunk = within(response.chunk()).await.expect("no error").expect("goes on");
         text.push_str(std::str::from_utf8(&chunk).expect("UTF-8"));
@@ -157,7 +158,7 @@ async fn stream(request: reqwest::RequestBuilder, answer: &str) {
     }
 }
 
-/// The table of calls names every one of the document.
+/// The page's table of calls names every path of the OpenAPI document.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_names_every_call() {
     let one = One::start_with(|config| config.canary_interval = None).await;

@@ -1,5 +1,5 @@
-//! The recipient's page where it is mounted: what it shows, what a form does, and that looking does nothing. In a browser:
-//! `browser.rs`.
+//! The recipient's page as a node serves it: its content, its forms, and that viewing it changes nothing. `browser.rs`
+//! tests it in a real browser.
 
 use std::num::NonZeroU32;
 
@@ -12,13 +12,12 @@ use crate::world::{World, on, wish};
 
 const FORM: &str = "application/x-www-form-urlencoded";
 
-/// A person with a browser that follows no redirect by itself.
+/// An HTTP client that acts as the recipient's browser. It does not follow redirects automatically.
 struct Person {
     client: reqwest::Client,
     base: String,
 }
 
-/// A page.
 #[derive(Debug)]
 struct Page {
     status: u16,
@@ -31,7 +30,7 @@ impl Page {
         self.headers.get(name).map_or("", |value| value.to_str().expect("text"))
     }
 
-    /// Of the first form.
+    /// Returns the nonce of the first form.
     fn nonce(&self) -> String {
         let rest = self.body.split_once("name=\"nonce\" value=\"").expect("a form").1;
         rest.split_once('"').expect("its end").0.to_owned()
@@ -44,7 +43,7 @@ impl Page {
 
 impl Person {
     async fn of(one: &One) -> Person {
-        // For the provider of ciphers, which any client needs.
+        // `Http::of` also installs the crypto provider that every client needs.
         let Http { base, .. } = Http::of(one).await;
         let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build().expect("a client");
         Person { client, base }
@@ -71,13 +70,13 @@ impl Person {
     }
 
     async fn post(&self, path: &str, form: &[(&str, &str)]) -> Page {
-        // As a browser sends it from a page without a referrer.
+        // A browser sends `Origin: null` from a page with `Referrer-Policy: no-referrer`.
         let body = form.iter().map(|(name, value)| format!("{name}={}", escaped(value))).collect::<Vec<_>>().join("&");
         let request = self.client.post(format!("{}/g/{path}", self.base)).header("content-type", FORM).body(body);
         self.send(request.header("origin", "null")).await
     }
 
-    /// As a browser does after a POST.
+    /// Follows a 303 redirect, as a browser does after a POST.
     async fn follow(&self, page: Page) -> Page {
         assert_eq!(page.status, 303, "{page:?}");
         let location = page.header("location").trim_start_matches("../").to_owned();
@@ -96,7 +95,7 @@ async fn sent(world: &World, id: &str) -> String {
     world.token(id)
 }
 
-/// Turns red when a GET or HEAD changes something, when a form does without its nonce, or when a page tells what it must not.
+/// Fails if a GET or HEAD changes the gift, a form works without its nonce, or a page reveals private data.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gift_is_opened_accepted_passed_on_and_used() {
     let world = World::start().await;
@@ -104,7 +103,7 @@ async fn a_gift_is_opened_accepted_passed_on_and_used() {
     let old = sent(&world, "g-1").await;
     let version = world.get("g-1").await.version;
 
-    // Messengers look at it, in every way and more than once.
+    // Messaging apps fetch link previews, with both methods and more than once.
     for path in [old.clone(), format!("{old}/transfer"), format!("{old}/accept"), format!("{old}/transfer/confirm")] {
         for method in [Method::GET, Method::HEAD] {
             let page = person.send(person.client.request(method.clone(), format!("{}/g/{path}", person.base))).await;
@@ -129,7 +128,7 @@ async fn a_gift_is_opened_accepted_passed_on_and_used() {
     let request = person.client.get(format!("{}/g/{old}", person.base)).header("accept-language", "en-GB,ko;q=0.5");
     assert!(person.send(request).await.shows("<html lang=\"en\">"));
 
-    // No form of ours, and one that is too old.
+    // Invalid forms, and a form with a stale nonce.
     assert_eq!(person.post(&format!("{old}/accept"), &[]).await.status, 400);
     let stale = person.post(&format!("{old}/accept"), &[("nonce", "made up")]).await;
     assert_eq!((stale.status, stale.shows("role=\"alert\"")), (200, true), "{stale:?}");
@@ -144,10 +143,10 @@ async fn a_gift_is_opened_accepted_passed_on_and_used() {
     let shown = person.follow(accepted).await;
     assert!(shown.shows("class=\"code\"") && shown.shows("<svg class=\"qr\""), "{shown:?}");
     assert_eq!(world.get("g-1").await.state(), GiftState::Accepted);
-    // The other page that was open: pressed again, it shows the same.
+    // Accepting again from another open tab leads to the same page.
     assert_eq!(person.post(&format!("{old}/accept"), &[("nonce", &arrived.nonce())]).await.status, 303);
 
-    // Passed on, with some mistakes.
+    // Transfer the gift, with some input mistakes first.
     let form = person.get(&format!("{old}/transfer?lang=en")).await;
     let nonce = form.nonce();
     let typed = |name, contact| [("nonce", nonce.as_str()), ("name", name), ("contact", contact)];
@@ -171,7 +170,7 @@ async fn a_gift_is_opened_accepted_passed_on_and_used() {
     let gone = person.follow(passed_on).await;
     assert_eq!((gone.status, gone.shows("You gave this gift to someone else")), (410, true), "{gone:?}");
     assert!(!gone.shows("아메리카노") && !gone.shows("김보신"), "it tells nothing of the gift: {gone:?}");
-    // Pressed twice; and a page of before.
+    // A double submit, and forms from before the transfer.
     assert_eq!(person.post(&path, &typed("박광화", "010-5555-6666")).await.status, 303);
     assert_eq!(person.post(&format!("{old}/accept"), &[("nonce", &arrived.nonce())]).await.status, 303);
     assert_eq!(person.get(&format!("{old}/transfer")).await.status, 303);
@@ -224,7 +223,7 @@ async fn what_is_no_link_is_not_found() {
     }
     assert_eq!(person.post("x/accept", &[("nonce", "n")]).await.status, 404);
     assert_eq!(person.post("x/transfer", &[("nonce", "n"), ("name", "n"), ("contact", "c")]).await.status, 404);
-    // A gift that is not sent yet has no link; the request says nothing of others.
+    // A gift that has not been sent has no link yet. The response reveals nothing about other gifts.
     let far = proto::gift::v1::ReserveRequest { send: Some(on("2027-03-14")), ..wish("g-3") };
     within(world.gifts().reserve(far)).await.expect("reserved");
     let one = One::start_with(|config| config.canary_interval = None).await;
@@ -233,7 +232,8 @@ async fn what_is_no_link_is_not_found() {
     one.stop().await;
 }
 
-/// Turns red when there is no limit, when it is for all together, or when what a stranger says of himself is believed.
+/// Fails if there is no rate limit, if all clients share one limit, or if `X-Forwarded-For` is trusted from an unknown
+/// peer.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_client_cannot_ask_without_end() {
     let start = async |trusted: Option<&str>| {
@@ -253,7 +253,7 @@ async fn one_client_cannot_ask_without_end() {
     };
     let (one, person) = start(None).await;
     let mut limited = None;
-    // Ten at once, and as many more as this takes seconds.
+    // The limit allows a burst of ten, plus one request per second.
     for number in 0..100_000 {
         let page = ask(&person, &format!("198.51.100.{}", number % 250)).await;
         if page.status == 429 {
@@ -264,7 +264,7 @@ async fn one_client_cannot_ask_without_end() {
     }
     let limited = limited.expect("a limit");
     assert_eq!((limited.header("retry-after"), limited.shows("One moment, please")), ("1", true), "{limited:?}");
-    // What is no page has its own limits.
+    // API calls have separate limits.
     let response = within(person.client.get(format!("{}/v1/cluster", person.base)).send()).await.expect("answered");
     assert_eq!(response.status(), StatusCode::OK);
     one.stop().await;

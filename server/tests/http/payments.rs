@@ -1,4 +1,4 @@
-//! Payments and the reconciliation over HTTP: with the answers gRPC gives.
+//! Payments and reconciliation over HTTP give the same responses as over gRPC.
 
 use proto::payment::v1 as payment;
 use proto::payment::v1::payment_service_client::PaymentServiceClient;
@@ -27,7 +27,7 @@ async fn a_payment_is_read_and_the_money_reconciles() {
     );
     assert_eq!(http.get(&format!("{DEFAULT}/payments/nobody")).await.reason(), (404, "NOT_FOUND"));
 
-    // A partition where nothing happens comes to know the time with its next canary.
+    // An idle partition advances its watermark only with its next canary.
     let now = world.advance(0).await;
     let report = until(async || {
         world.advance(10).await;
@@ -39,7 +39,7 @@ async fn a_payment_is_read_and_the_money_reconciles() {
     let as_of = report.json["asOf"].as_str().expect("a moment").to_owned();
     let moment: jiff::Timestamp = as_of.parse().expect("a moment");
     assert!(moment.as_second() >= now, "{as_of}");
-    // The same moment, the same report, from both.
+    // For the same timestamp, both protocols return the same report.
     let nanos = moment.subsec_nanosecond();
     let as_of_proto = Some(prost_types::Timestamp { seconds: moment.as_second(), nanos });
     let request = payment::ReconcileRequest { as_of: as_of_proto, ..Default::default() };
@@ -54,7 +54,7 @@ async fn a_payment_is_read_and_the_money_reconciles() {
     }
 }
 
-/// Red when an operator's decision means something else than over gRPC, or a repeat is refused.
+/// Fails if an operator's decision has another effect than over gRPC, or if a retry is rejected.
 #[tokio::test(flavor = "multi_thread")]
 async fn operators_settle_what_waits_for_them() {
     let world = World::start().await;

@@ -1,4 +1,4 @@
-//! One port for both protocols: neither gets in the other's way, and neither answers for the other.
+//! gRPC and HTTP/JSON share one port. Neither blocks the other or responds to the other's requests.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ async fn both_protocols_are_spoken_at_once() {
     one.stop().await;
 }
 
-/// Turns red when the routes over HTTP are merged without a fallback of their own: gRPC's answers 200 with nothing.
+/// Fails if the HTTP routes are merged without their own fallback. The gRPC fallback would respond with an empty 200.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_neither_is_told_in_the_callers_own_protocol() {
     let one = One::start_with(|config| config.canary_interval = None).await;
@@ -48,7 +48,7 @@ async fn what_is_neither_is_told_in_the_callers_own_protocol() {
     assert_eq!(response.headers()["grpc-status"], "12");
     assert_eq!(http.get("/bosingak.v9.Nobody/Nothing").await.reason(), (404, "NO_SUCH_CALL"));
 
-    // A whole client of gRPC is told the reason too.
+    // A real gRPC client gets the reason too.
     let mut client = tonic::client::Grpc::new(one.channel.clone());
     client.ready().await.expect("ready");
     let codec = tonic_prost::ProstCodec::<v1::GetRequest, v1::GetResponse>::default();
@@ -95,12 +95,12 @@ async fn a_request_id_is_echoed_and_a_call_is_counted_under_its_name() {
     one.stop().await;
 }
 
-/// A call has the time its caller gives it.
+/// A call ends at the deadline that its caller sets.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deadline_is_kept() {
     let one = One::start_with(|config| {
         config.canary_interval = None;
-        // No write is durable within the time given.
+        // No write becomes durable within the short timeout.
         config.sync_delay = Duration::from_millis(200);
     })
     .await;
@@ -110,7 +110,7 @@ async fn a_deadline_is_kept() {
     assert_eq!(refused.reason(), (503, "OUTCOME_UNKNOWN"));
     assert_eq!(refused.header("retry-after"), "1");
     assert!(refused.json["detail"].as_str().expect("text").contains("not answered within 5ms"), "{refused:?}");
-    // It may have had its effect, and the repeat is the same request.
+    // The first call may have taken effect. The retry is recognized as the same request.
     let repeated = http.send(schedule("x", "10s")).await;
     assert!([200, 201].contains(&repeated.status), "{repeated:?}");
     one.stop().await;

@@ -1,4 +1,4 @@
-//! Products over HTTP: with the answers gRPC gives, and its refusals.
+//! Products over HTTP give the same responses and rejections as over gRPC.
 
 use proto::product::v1 as product;
 use proto::product::v1::product_service_client::ProductServiceClient;
@@ -16,7 +16,7 @@ fn coffee() -> Value {
     })
 }
 
-/// Turns red when a field is not passed on, or called otherwise than in the protocol.
+/// Fails if a field is dropped or has another name than in the protocol.
 #[tokio::test(flavor = "multi_thread")]
 async fn products_are_put_read_and_listed() {
     let one = One::start_with(|config| config.canary_interval = None).await;
@@ -42,7 +42,7 @@ async fn products_are_put_read_and_listed() {
     assert_eq!(same, expected);
     assert_eq!(put.json, proto_json("bosingak.product.v1.Product", &same));
     assert_eq!(http.get(&format!("{PRODUCTS}/coffee")).await.json, put.json);
-    // The same again changes nothing.
+    // The same request again changes nothing.
     assert_eq!(http.put(&format!("{PRODUCTS}/coffee"), coffee()).await.json["version"], "1");
 
     let tea = json!({ "name": "녹차", "brand": "별다방", "priceWon": "5000" });
@@ -80,7 +80,7 @@ async fn what_is_no_product_is_refused_by_field() {
         ("coffee", with("remindHour", json!(24)), "remindHour"),
         ("coffee", with("codeForm", json!("runes")), "codeForm"),
         ("coffee", with("color", json!("brown")), "color"),
-        // What no page could show.
+        // The gift page could not show these images.
         ("coffee", with("imageUrl", json!("https://img.example; script-src *")), "imageUrl"),
         ("coffee", with("imageUrl", json!("http://img.example/a.jpg")), "imageUrl"),
         ("a%20b", coffee(), "id"),

@@ -1,4 +1,4 @@
-//! Whatever is wrong is refused with what was expected, and for the reason gRPC gives.
+//! An invalid HTTP request is rejected with the expected value, and with the same reason as over gRPC.
 
 use proto::v1;
 use proto::v1::topic_service_client::TopicServiceClient;
@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use crate::http::support::{Http, TRIGGERS, in_an_hour, with_json};
 use crate::support::{One, after, reason};
 
-/// The same mistake over both: what is sent here and there, and what field is to blame over HTTP.
+/// Sends the same mistake over both protocols. Each case has both requests, and the HTTP status and fields to expect.
 ///
-/// Turns red when `status::http_status` or `Problem::from` takes a code or a detail for another.
+/// Fails if `status::http_status` or `Problem::from` maps a code or a detail wrongly.
 #[tokio::test(flavor = "multi_thread")]
 async fn both_say_the_same_reason_for_the_same_mistake() {
     let one = One::start_with(|config| config.canary_interval = None).await;
@@ -74,7 +74,7 @@ async fn both_say_the_same_reason_for_the_same_mistake() {
         let (_, theirs) = reason(grpc.schedule(request).await);
         assert_eq!(ours.reason(), (status, theirs.as_str()), "{body}: {ours:?}");
         assert_eq!(ours.fields(), fields, "{body}");
-        // In words too the fields are called as in JSON.
+        // The message text also uses the JSON names of the fields.
         let detail = ours.json["detail"].as_str().expect("text");
         assert!(!detail.contains("time_zone") && !detail.contains("max_attempts"), "{detail}");
     }
@@ -143,14 +143,14 @@ async fn what_is_too_late_comes_with_the_receipt() {
     assert_eq!(late.reason(), (409, "ALREADY_FIRED"));
     assert_eq!(late.json["receipt"]["generation"], scheduled.json["generation"]);
     assert_eq!(late.json["receipt"]["outcome"], "OUTCOME_FIRED");
-    // Its type says where to read on.
+    // The `type` of the error links to its description.
     let kind = late.json["type"].as_str().expect("text").to_owned();
     let described = http.get(&kind).await;
     assert_eq!((described.status, &described.json["meaning"]), (200, &late.json["title"]));
     one.stop().await;
 }
 
-/// What is no request of ours at all.
+/// Requests that cannot be parsed.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_read_is_refused_with_the_path_of_the_field() {
     let one = One::start_with(|config| config.canary_interval = None).await;
@@ -194,7 +194,7 @@ async fn what_cannot_be_read_is_refused_with_the_path_of_the_field() {
     let big = format!(r#"{{"payloadText":"{}"}}"#, "x".repeat(rpc::http::BODY_BYTES_MAX));
     let refused = post(&big).await;
     assert_eq!((refused.reason(), refused.fields()), ((413, "INVALID_FIELD"), vec!["body"]));
-    // Every character escaped, the largest payload still fits.
+    // The largest payload fits even if every character is escaped.
     let fits = format!(
         r#"{{"id":"fits","topic":"t","when":{{"after":"1h"}},"payloadText":"{}"}}"#,
         r"\u0001".repeat(64 << 10)
@@ -221,7 +221,7 @@ async fn what_cannot_be_read_is_refused_with_the_path_of_the_field() {
         http.request(Method::POST, TRIGGERS).header("content-type", "application/x-www-form-urlencoded").body("a=b");
     let refused = http.send(form).await;
     assert_eq!((refused.reason(), refused.fields()), ((415, "INVALID_FIELD"), vec!["Content-Type"]));
-    // Not even without a body: a form of another site could send that.
+    // A request without a body needs the content type too, because a cross-site form could send it otherwise.
     let pause = "/v1/namespaces/default/topics/t/pause";
     assert_eq!(http.send(http.request(Method::POST, pause)).await.reason(), (415, "INVALID_FIELD"));
     let empty = http.request(Method::POST, pause).header("content-type", "application/json; charset=utf-8");

@@ -1,7 +1,9 @@
-//! A business as a released build left it behind: today's server opens its directory, says what that build said, and goes on with it.
+//! Compatibility with the first release: the current server opens that release's data directory, gives the same
+//! responses, and continues its work.
 //!
-//! `../golden/business.1.txt` holds the directory, with gifts and triggers in every state (`life.rs`), `exchanges.1.txt` what was asked
-//! of the server that opened it, each with its answer. `GOLDEN=write cargo test … released` writes what is missing.
+//! `../golden/business.1.txt` holds the directory, with gifts and triggers in every state (see `life.rs`).
+//! `exchanges.1.txt` holds the requests to the server that opened it, each with its response. `GOLDEN=write cargo test
+//! … released` writes what is missing.
 
 mod release_2;
 
@@ -25,16 +27,16 @@ use crate::http::life;
 use crate::http::support::{Http, within};
 use crate::world::World;
 
-/// Fields whose value does not count.
+/// Fields whose values are not compared.
 #[rustfmt::skip]
 const ANY: &[&str] = &[
-    // Drawn, or of this process.
+    // Random, or specific to this process.
     "requestId", "nonce", "code", "link", "nextPageToken", "cursor", "secret", "endpoint", "peerEndpoint",
-    // Which entry it was depends on what came together into one.
+    // Derived from a log index, which depends on how commands were batched.
     "generation", "logIndex", "version", "firedIndex", "appliedIndex", "committedIndex", "lastLogIndex", "snapshotIndex", "purgedIndex",
-    // Sentences.
+    // Free text.
     "detail", "title", "expected", "meaning", "what",
-    // Of the build, and of the machine.
+    // Specific to the build or the machine.
     "featureLevel", "tzdbVersion", "term", "watermark", "oldestOverdue",
 ];
 
@@ -42,7 +44,7 @@ fn kept(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
 }
 
-/// Red when a program that was written against the released build is answered less, or otherwise.
+/// Fails if a program that was written for the first release gets fewer fields or different values.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_business_of_the_first_release_goes_on() {
     let directory = kept("business.1.txt");
@@ -67,7 +69,8 @@ async fn a_business_of_the_first_release_goes_on() {
     assert!(report.is_fine(), "{}", report.text());
 }
 
-/// The released build called the fields of a shop as if the request were the body, and not the shop.
+/// Adds the prefix `shop.` to a rejected field. The first release named shop fields as if the body were the whole
+/// request.
 fn as_released(request: &str, mut answer: Value) -> Value {
     if request.starts_with("PUT /v1/namespaces/default/shops/")
         && let Some(field) = answer.pointer_mut("/body/errors/0/field")
@@ -80,13 +83,14 @@ fn as_released(request: &str, mut answer: Value) -> Value {
 struct Caller {
     world: World,
     http: Http,
-    /// The newest value of every field that was answered. `$name` stands for it in a request; `$token` for the end of the newest link.
+    /// The newest value of every response field. In a request, `$name` stands for that value, and `$token` for the end
+    /// of the newest link.
     said: BTreeMap<String, String>,
 }
 
 impl Caller {
-    /// One line: `VERB PATH [key=KEY | session=TOKEN] [BODY]` over HTTP, `SERVICE/METHOD BODY` over gRPC, `work` to
-    /// start executors, `pass SECONDS`.
+    /// Runs one line: `VERB PATH [key=KEY | session=TOKEN] [BODY]` over HTTP, `SERVICE/METHOD BODY` over gRPC, `work`
+    /// to start the executors, or `pass SECONDS` to advance the clock.
     async fn ask(&mut self, request: &str) -> Value {
         let request = self
             .said
@@ -125,7 +129,8 @@ impl Caller {
         }
     }
 
-    /// The status and the body; of another body than JSON its type.
+    /// Returns the status and the body. A body that is neither JSON nor an event stream is replaced by its content
+    /// type.
     async fn over_http(&self, verb: &str, rest: &str) -> Value {
         let (path, rest) = rest.split_once(' ').unwrap_or((rest, ""));
         let (key, rest) = option("key=", rest);
@@ -149,7 +154,7 @@ impl Caller {
             }
             "text/event-stream" => {
                 let mut text = String::new();
-                // To the end, or until everything is told that there is.
+                // Read until the stream ends or its initial listing is complete.
                 while !text.contains("event: synced") || !text.ends_with("\n\n") {
                     let Some(chunk) = within(response.chunk()).await.expect("no error") else { break };
                     text += std::str::from_utf8(&chunk).expect("UTF-8");
@@ -162,7 +167,8 @@ impl Caller {
         json!({ "status": status, "body": body })
     }
 
-    /// The answer, or the code and reason of the refusal. A number that is 0 is there: whether a log was cut already, say, is not what counts.
+    /// Returns the response, or the code and reason of the rejection. Fields with the value 0 are included, so that
+    /// their presence does not depend on details such as whether the log was already purged.
     async fn over_grpc(&self, path: &str, body: &str) -> Value {
         let (service, method) = path.split_once('/').expect("a method");
         let pool = DescriptorPool::decode(proto::DESCRIPTORS).expect("made by the build");
@@ -196,7 +202,7 @@ fn option<'a>(prefix: &str, line: &'a str) -> (&'a str, &'a str) {
     }
 }
 
-/// Messages of a method that is known by its description.
+/// A codec for the messages of a method that is known only by its descriptor.
 #[derive(Clone)]
 struct Dynamic(MethodDescriptor);
 

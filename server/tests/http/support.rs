@@ -1,21 +1,21 @@
-//! A caller over HTTP/1.1 that believes nothing it is told which the document does not say.
+//! An HTTP/1.1 client that validates every response against the OpenAPI document.
 
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-// What is shared with the tests of gifts over gRPC asks for it here.
+// Re-exported for the code that is shared with the gRPC tests of gifts.
 pub use crate::support::*;
 
-/// A caller of one node.
+/// An HTTP client for one node.
 pub struct Http {
     pub base: String,
     pub client: reqwest::Client,
     pub document: Value,
 }
 
-/// An answer with a body in JSON.
+/// A response with a JSON body.
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,
@@ -28,7 +28,7 @@ impl Answer {
         self.headers.get(name).map_or("", |value| value.to_str().expect("text"))
     }
 
-    /// Status and reason of a problem.
+    /// Returns the status and the reason of an error response.
     pub fn reason(&self) -> (u16, &str) {
         assert_eq!(self.header("content-type"), "application/problem+json", "{self:?}");
         assert_eq!(self.json["status"], self.status, "{self:?}");
@@ -36,7 +36,7 @@ impl Answer {
         (self.status, self.json["reason"].as_str().expect("a reason"))
     }
 
-    /// Fields a problem is about.
+    /// Returns the fields that an error response names.
     pub fn fields(&self) -> Vec<&str> {
         self.json["errors"].as_array().expect("a list").iter().map(|one| one["field"].as_str().expect("text")).collect()
     }
@@ -48,7 +48,7 @@ impl Http {
     }
 
     pub async fn at(address: &str) -> Http {
-        // Without it a client panics, one that only speaks http:// too. Somebody else may have installed it before.
+        // The client panics without a crypto provider, even for plain HTTP. Another test may have installed one.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let (base, client) = (format!("http://{address}"), reqwest::Client::new());
         let document = within(client.get(format!("{base}/openapi.json")).send()).await.expect("answered");
@@ -60,7 +60,7 @@ impl Http {
         self.client.request(method, format!("{}{path}", self.base))
     }
 
-    /// Sends, and checks the answer against the document.
+    /// Sends a request and checks the response against the OpenAPI document.
     pub async fn send(&self, request: reqwest::RequestBuilder) -> Answer {
         let request = request.build().expect("a request");
         let (method, path) = (request.method().clone(), request.url().path().to_owned());
@@ -95,7 +95,7 @@ impl Http {
         self.send(with_json(self.request(Method::PATCH, path), body)).await
     }
 
-    /// The answer is one the document says there is, of the shape it says.
+    /// Asserts that the document lists this response, and that the body matches its schema.
     fn check(&self, method: &Method, path: &str, answer: &Answer) {
         let operation = self.operation(method, path);
         let schema = match operation {
@@ -112,7 +112,7 @@ impl Http {
         self.check_schema(schema, &answer.json, &format!("{method} {path}"));
     }
 
-    /// A value is what a schema of the document says.
+    /// Asserts that a value matches a schema of the document.
     pub fn check_schema(&self, mut schema: Value, value: &Value, what: &str) {
         schema["components"] = self.document["components"].clone();
         let validator = jsonschema::draft202012::new(&schema).expect("a schema");
@@ -120,7 +120,7 @@ impl Http {
         assert!(errors.is_empty(), "{what}: {errors:#?} in {value:#}");
     }
 
-    /// What the document says about a path.
+    /// Returns the document's operation for a method and a concrete path.
     pub fn operation(&self, method: &Method, path: &str) -> Option<&Value> {
         let paths = self.document["paths"].as_object().expect("paths");
         let matches = |template: &str| {
@@ -137,7 +137,8 @@ pub fn with_json(request: reqwest::RequestBuilder, body: Value) -> reqwest::Requ
     request.header("content-type", "application/json").body(body.to_string())
 }
 
-/// A message as the command line prints it: by the protocol's own descriptors, payloads also as text, money as numbers.
+/// Converts a message to JSON as the CLI prints it: by the protocol's descriptors, with payloads also as text and
+/// amounts as numbers.
 pub fn proto_json(name: &str, message: &impl Message) -> Value {
     let pool = DescriptorPool::decode(proto::DESCRIPTORS).expect("made by the build");
     let descriptor = pool.get_message_by_name(name).expect(name);
@@ -148,7 +149,7 @@ pub fn proto_json(name: &str, message: &impl Message) -> Value {
     value
 }
 
-/// Where our JSON says more than ProtoJSON, or another thing: payloads also as text, money as numbers.
+/// Applies Bosingak's differences from ProtoJSON: payloads also appear as text, and amounts are numbers.
 fn adapt(value: &mut Value) {
     use base64::Engine as _;
     match value {
@@ -169,7 +170,7 @@ fn adapt(value: &mut Value) {
     }
 }
 
-/// What is sent to schedule something an hour ahead.
+/// Returns a request that schedules a trigger one hour from now.
 pub fn in_an_hour(id: &str) -> Value {
     json!({ "id": id, "topic": "t", "when": { "after": "1h" }, "payloadText": "hello" })
 }

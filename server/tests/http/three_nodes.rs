@@ -1,4 +1,4 @@
-//! Any node takes any call over HTTP too.
+//! Every node accepts every HTTP call.
 
 use node::config::{Origin, Values};
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::http::inputs::ids;
 use crate::http::support::{Answer, Http, TRIGGERS, in_an_hour};
 use crate::support::{until, within};
 
-/// As clients do: again for as long as the answer says that it may be repeated.
+/// Retries a call while its status is 503, as clients do.
 async fn retried(mut call: impl AsyncFnMut() -> Answer) -> Answer {
     until(async || {
         let answer = call().await;
@@ -18,7 +18,7 @@ async fn retried(mut call: impl AsyncFnMut() -> Answer) -> Answer {
     .await
 }
 
-/// Turns red when a handler answers without the function that passes calls on to leaders.
+/// Fails if a handler bypasses the forwarding of calls to leaders.
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_are_passed_on_to_leaders_and_so_are_refusals() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -41,7 +41,7 @@ async fn calls_are_passed_on_to_leaders_and_so_are_refusals() {
         partitions.insert(made.json["receipt"]["partition"].as_u64());
         let found = retried(async || second.get(&path).await).await;
         assert_eq!(found.json["generation"], made.json["generation"]);
-        // Another node's refusal, with its details.
+        // A rejection from another node keeps its details.
         let body = json!({ "expectedGeneration": 1 });
         let refused = retried(async || second.post(&format!("{path}/cancel"), body.clone()).await).await;
         assert_eq!(refused.reason(), (409, "VERSION_MISMATCH"));
@@ -77,7 +77,7 @@ async fn pages_are_filled_over_partitions(nodes: &[Http]) {
             assert_eq!((ids(&page["triggers"]).len(), page["nextPageToken"] == ""), (count, is_last), "{list}");
         }
     }
-    // Rows that change while they are listed shift no page.
+    // Changing rows during a listing does not shift the pages.
     let (mut cancelled, mut token) = (0, String::new());
     for _ in 0..3 {
         let path = format!("{TRIGGERS}?state=scheduled&pageSize=5&pageToken={token}");
@@ -91,7 +91,7 @@ async fn pages_are_filled_over_partitions(nodes: &[Http]) {
     assert_eq!((cancelled, token.as_str()), (12, ""));
 }
 
-/// The leader of the gift asks that of the product, although the call was passed on once already.
+/// The gift's leader must call the product's leader, although the request has already been forwarded once.
 async fn a_product_is_looked_for_at_its_leader(nodes: &[Http]) {
     let product = json!({ "name": "차", "brand": "별", "priceWon": 4_500, "onSale": false });
     retried(async || nodes[0].put("/v1/namespaces/default/products/tea", product.clone()).await).await;

@@ -1,4 +1,4 @@
-//! Watching over server-sent events: what is there, what changes, and going on after a broken connection.
+//! Watches over server-sent events: the initial listing, changes, and resuming after a broken connection.
 
 use std::time::Duration;
 
@@ -18,7 +18,6 @@ struct Events {
     comments: usize,
 }
 
-/// One of them.
 #[derive(Debug)]
 struct Event {
     name: String,
@@ -40,7 +39,7 @@ impl Events {
         Events { response, text: String::new(), comments: 0 }
     }
 
-    /// The next block; `None` at the end.
+    /// Returns the next block of lines, or `None` at the end of the stream.
     async fn block(&mut self) -> Option<String> {
         loop {
             if let Some((block, rest)) = self.text.split_once("\n\n") {
@@ -80,7 +79,7 @@ impl Events {
     }
 }
 
-/// Turns red when the id of an event is not the cursor after it, or Last-Event-ID is not looked at.
+/// Fails if an event's id is not the cursor after it, or if `Last-Event-ID` is ignored.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_goes_on_where_it_was() {
     let one = One::start_with(|config| {
@@ -101,7 +100,7 @@ async fn a_watch_goes_on_where_it_was() {
     assert_eq!(first.data["trigger"], proto_json("bosingak.v1.Trigger", &found));
     drop(events);
 
-    // What happened meanwhile is told, and not what was there before.
+    // A resumed watch sends the changes since the cursor, and not the initial listing.
     assert_eq!(http.post(TRIGGERS, in_an_hour("c")).await.status, 201);
     one.scheduler().schedule(after("other", "u", Duration::from_secs(3_600))).await.expect("scheduled");
     let mut events = Events::open(&http, "topic=t", &synced.id).await;
@@ -111,7 +110,7 @@ async fn a_watch_goes_on_where_it_was() {
     let changed = events.expect(&http, "changed", Some("a")).await;
     assert_eq!(changed.data["trigger"]["state"], "TRIGGER_STATE_CANCELLED");
 
-    // The same cursor in the query, of one trigger and by state.
+    // The cursor also works in the query, here with filters for id and state.
     let mut events = Events::open(&http, &format!("id=a&state=cancelled&cursor={}", synced.id), "").await;
     events.expect(&http, "changed", Some("a")).await;
     one.stop().await;
@@ -142,7 +141,7 @@ async fn a_quiet_stream_says_that_it_is_there_and_why_it_ends() {
 async fn a_cursor_that_is_too_old_lists_anew_and_a_wrong_one_is_refused() {
     let one = One::start_with(|config| config.canary_interval = None).await;
     let http = Http::of(&one).await;
-    // More than is kept, all in one partition.
+    // Make more changes than the feed retains, all in one partition.
     for batch in 0..17 {
         let hour = Duration::from_secs(3_600);
         let items = (0..1_000).map(|item| after(&format!("{{same}}-{batch}-{item}"), "seen", hour)).collect();
@@ -162,12 +161,12 @@ async fn a_cursor_that_is_too_old_lists_anew_and_a_wrong_one_is_refused() {
     one.stop().await;
 }
 
-/// Turns red when the place of a watch is not given back.
+/// Fails if a closed watch still counts against the limit.
 #[tokio::test(flavor = "multi_thread")]
 async fn watches_are_bounded_and_leave_nothing_behind() {
     let one = One::start_with(|config| config.canary_interval = None).await;
     let http = Http::of(&one).await;
-    // Streams of one connection of HTTP/2, as many connections of HTTP/1.1 would be more than a process may have.
+    // Use streams of one HTTP/2 connection. That many HTTP/1.1 connections would exceed the limit on open files.
     let mut open = Vec::new();
     for _ in 0..rpc::http::WATCHES_MAX {
         let mut channel = one.channel.clone();

@@ -1,4 +1,4 @@
-//! Quotas and sealing hold for the other calls that create triggers.
+//! Quotas and payload encryption also apply to replacements, transactions, debouncing and series.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ fn reason<T: std::fmt::Debug>(result: Result<T, client::Error>) -> String {
     result.unwrap_err().reason().unwrap().to_string()
 }
 
-/// Leaves room for so many more triggers.
+/// Sets the quota so that `count` more triggers fit.
 async fn leave_room(site: &Site, count: u64) {
     let pending = update(&site.one.channel, Default::default()).await.pending;
     update(&site.one.channel, pending_max(pending + count)).await;
@@ -56,7 +56,7 @@ async fn replacements_transactions_and_debounced_calls() {
         payload: payload.to_owned().into(),
         ..Default::default()
     };
-    // Requests from before the sealing are still known as repeats.
+    // Requests from before encryption was turned on are still recognized as duplicates.
     for replayed in [false, true] {
         site.seal(replayed).await;
         assert_eq!(client.send(replace("r", "first", PHONE)).await.unwrap().replayed, replayed);
@@ -124,7 +124,7 @@ async fn series_and_their_backfills() {
     assert_eq!(client.send(backfill("new", "one")).await.unwrap().existed, 3);
     assert!(client.send(put("new", HOUR)).await.unwrap().replayed);
 
-    // Putting a series again seals it, and its occurrences run beyond the quota.
+    // Putting a series again encrypts its payload. Its occurrences run even when the quota is full.
     client.send(put("old", Duration::from_secs(1))).await.unwrap();
     let mut work = Work::open(site.one.executor(), "e", "old", 0, Vec::new()).await;
     let delivery = loop {

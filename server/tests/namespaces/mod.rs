@@ -1,4 +1,4 @@
-//! Quotas and sealed payloads.
+//! Namespace quotas, encrypted (sealed) payloads and reserved topics.
 
 mod calls;
 mod purchases;
@@ -16,7 +16,7 @@ use crate::support::within;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// Changes a namespace, by default `default`.
+/// Updates a namespace. A request without a name updates `default`.
 async fn update(channel: &Channel, request: v1::UpdateNamespaceRequest) -> v1::Namespace {
     let mut client = NamespaceServiceClient::new(channel.clone());
     within(client.update_namespace(request)).await.unwrap().into_inner().namespace.unwrap()

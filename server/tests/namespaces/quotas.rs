@@ -25,7 +25,7 @@ fn four_quiet_partitions(config: &mut Config) {
     config.canary_interval = None;
 }
 
-/// The quota that a call was refused for, its use and its limit.
+/// Returns the exceeded quota, its usage and its limit from a rejection.
 fn exceeded<T: std::fmt::Debug>(result: Result<T, Status>) -> String {
     let status = result.expect_err("refused");
     let info = status.get_details_error_info().unwrap();
@@ -68,7 +68,7 @@ async fn quota_to_the_last() {
     one.scheduler().cancel(v1::CancelRequest { id: request(1).id, ..Default::default() }).await.unwrap();
     schedule(&one, request(101)).await.unwrap();
 
-    // Repeats in a batch take no room from its new items.
+    // Duplicates in a batch do not use the quota that its new items need.
     assert!(update(&one.channel, pending_max(150)).await.pause.is_some());
     let new = (0..80).map(|number| after(&format!("batch-{number}"), "t", HOUR));
     let batch = v1::BatchScheduleRequest { items: (2..=101).map(request).chain(new).collect() };
@@ -111,7 +111,7 @@ async fn work_is_pending_until_it_ends_or_is_given_up() {
     one.stop().await;
 }
 
-/// Red when nodes do not tell each other what they admitted.
+/// Fails if nodes do not share how many triggers they have admitted.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_rate_is_one_for_all_leaders() {
     let dir = tempfile::tempdir().unwrap();
@@ -131,7 +131,7 @@ async fn the_rate_is_one_for_all_leaders() {
     for number in 0..5 {
         schedule(format!("{{tag}}-{number}")).await.unwrap();
     }
-    // Five in four seconds are rounded up to 2, fewer to 1.
+    // Five triggers in four seconds round up to 2 per second. Fewer would round to 1.
     until(async || nodes().all(|node| node.quotas().schedules_per_second("default") == 2).then_some(())).await;
     for number in 0..12 {
         let refused = schedule(format!("anywhere-{number}")).await;

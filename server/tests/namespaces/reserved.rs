@@ -79,7 +79,7 @@ async fn no_call_puts_work_on_a_topic_that_gifts_use() {
     let result = answers.next().await.unwrap().unwrap().result.unwrap();
     assert!(matches!(result, v1::schedule_stream_response::Result::Error(it) if it.message.starts_with("item.topic")));
 
-    // Work from the time when the topic was free can still be repeated, paused and cancelled.
+    // Work that was created before the topic was reserved can still be sent again, paused and cancelled.
     assert_eq!(http.post(TRIGGERS, trigger("old", "notify.sms")).await.json["replayed"], true);
     for path in ["triggers/old/cancel", "series/old/pause"] {
         assert_eq!(http.post(&format!("{BASE}/{path}"), json!({})).await.status, 200, "{path}");

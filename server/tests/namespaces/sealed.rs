@@ -1,4 +1,4 @@
-//! Sealed payloads on one node: callers and executors see them plain for as long as the key is there.
+//! Encrypted (sealed) payloads on one node. Callers and executors see plain text as long as the key exists.
 
 use std::os::unix::fs::OpenOptionsExt;
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl Site {
         Site { one: one.await, keys }
     }
 
-    /// Writes a key of 64 such digits, as an editor on Windows would.
+    /// Writes a key that repeats `digit` 64 times, with a byte order mark and CRLF as a Windows editor would.
     pub(super) fn write_key(&self, digit: &str) {
         let path = self.keys.path().join("default.key");
         std::fs::OpenOptions::new().create(true).append(true).mode(0o600).open(&path).unwrap();
@@ -58,7 +58,7 @@ impl Site {
         self.one.scheduler().get(request).await.unwrap().into_inner().trigger.unwrap()
     }
 
-    /// The payload in the row of a trigger.
+    /// Returns a trigger's payload as it is stored in its row.
     pub(super) fn stored(&self, id: &str) -> Bytes {
         let view = self.one.server.node().partitions()[0].read_local(|rows| read::get(rows, "default", id));
         view.unwrap().expect(id).content.unwrap().payload
@@ -123,7 +123,7 @@ async fn work_without_its_key_waits_among_the_dead_letters() {
     let site = Site::start().await;
     site.write_key("a");
     site.seal(true).await;
-    // More than the executor has credit for.
+    // Schedule more triggers than the executor has credit for.
     let item =
         |number| v1::ScheduleRequest { payload: PHONE.into(), ..after(&format!("w-{number}"), "t", Duration::ZERO) };
     let items = (0..150).map(item).collect();
@@ -157,7 +157,7 @@ async fn work_without_its_key_waits_among_the_dead_letters() {
         node::health::warnings::of(site.one.server.node(), Vec::new()).iter().all(|text| !text.contains("default.key"))
     );
 
-    // After a key is destroyed the namespace can go on with a new one.
+    // After a key is destroyed, the namespace can continue with a new one.
     site.write_key("b");
     site.seal(true).await;
     site.schedule("new", PHONE).await.unwrap();
@@ -165,7 +165,7 @@ async fn work_without_its_key_waits_among_the_dead_letters() {
     site.one.stop().await;
 }
 
-/// Red when the stored form of a sealed payload, a key's hash or a keyed fingerprint changes.
+/// Fails if the stored form of an encrypted payload, a key hash or a keyed fingerprint changes.
 #[test]
 fn what_was_sealed_stays_readable_in_its_namespace() {
     let keys = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! A coupon campaign on three nodes and at once, and its ends in time.
+//! A coupon campaign: concurrent requests on three nodes, and the expiry of its vouchers.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,8 @@ use super::{Three, client, open, order, refused, start};
 use crate::http::support::Http;
 use crate::support::{One, until, within};
 
-/// Red when one order takes two units, one voucher is used twice, or an answer to a repeat differs, whichever nodes are asked.
+/// Fails if one order takes two units, a voucher is used twice, or a duplicate request gets another response on any
+/// node.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_asked_at_once_at_three_nodes_happens_once() {
     let three = Three::selling(open(10)).await;
@@ -48,7 +49,8 @@ async fn what_is_asked_at_once_at_three_nodes_happens_once() {
     assert!(late.into_iter().all(|(_, answer)| refused(answer) == "WRONG_STATE"));
     assert!(at(0).send(using(used[0].0)).await.expect("known").replayed);
 
-    // The leader tells once a second what it answered without the log: 49 repeats and 33 refusals.
+    // Once per second the leader records the requests that it answered without the log: 49 duplicates and 33
+    // rejections.
     let results = until(async || {
         let request = v1::GetSaleRequest { sale_id: "spring".into(), ..Default::default() };
         let sale = at(0).send(request).await.ok()?.sale?;
@@ -63,7 +65,7 @@ async fn what_is_asked_at_once_at_three_nodes_happens_once() {
     within(three.cluster.shutdown()).await;
 }
 
-/// Red when the end of a voucher costs a trigger or an entry of the log, or comes a millisecond early or late.
+/// Fails if a voucher's expiry needs a trigger or a log entry, or comes a millisecond early or late.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_vouchers_end_together_without_a_word() {
     const NOW: u64 = 1_800_000_000_000;

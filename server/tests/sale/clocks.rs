@@ -30,7 +30,7 @@ async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
             ("listen.admin", "127.0.0.1:0"),
             ("cluster.partitions", "1"),
             ("storage.free_space_min", "0B"),
-            // A busy machine must cause no election.
+            // A busy machine must not cause an election.
             ("raft.election_min", "4s"),
             ("raft.election_max", "5s"),
         ] {

@@ -1,4 +1,4 @@
-//! Seats and wallets through three nodes at once, and the trial page.
+//! Concurrent seat orders and wallet payments on three nodes, and the trial page.
 
 use futures::future::{join_all, try_join_all};
 use proto::sale::v1;
@@ -10,7 +10,7 @@ use super::{SALES, Three, open, order, refused};
 use crate::http::tools::Tools;
 use crate::support::{until, within};
 
-/// Red when a seat gets two owners, or the plan of a big hall is large, stale for good, or sent again unchanged.
+/// Fails if a seat gets two owners, or if the seat map of a big hall is too large, stays stale, or is resent unchanged.
 #[tokio::test(flavor = "multi_thread")]
 async fn fifty_users_want_one_seat_of_a_big_hall() {
     let mut sale = open(0);
@@ -38,7 +38,7 @@ async fn fifty_users_want_one_seat_of_a_big_hall() {
     within(three.cluster.shutdown()).await;
 }
 
-/// Red when a wallet is overdrawn, or a step does not reach a partition that another node leads.
+/// Fails if a wallet is overdrawn, or if a cross-partition step does not reach a partition that another node leads.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wallet_pays_for_fifty_of_a_hundred_orders_and_gets_a_refund() {
     let mut sale = open(100);
@@ -90,7 +90,7 @@ async fn a_wallet_pays_for_fifty_of_a_hundred_orders_and_gets_a_refund() {
     within(three.cluster.shutdown()).await;
 }
 
-/// Red when a user with a phone cannot get from the line to a ticket, in either language.
+/// Fails if a user with a phone cannot get from the line to a ticket, in either language.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_trial_page_sells_a_ticket_in_a_browser() {
     let Some(tools) = Tools::find() else { return };

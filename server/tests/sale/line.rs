@@ -19,7 +19,7 @@ use crate::world::{NOON_BEFORE, World};
 
 const SITE: &str = "https://tickets.example";
 
-/// Red when a second tab gets a second place, or polls, repeats or refusals are written to the log.
+/// Fails if a second tab gets a second place in the line, or if polls, duplicates or rejections are written to the log.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_has_one_place_and_polls_write_nothing() {
     let mut sale = open(10);
@@ -38,7 +38,7 @@ async fn a_user_has_one_place_and_polls_write_nothing() {
     let joining = futures::stream::iter(0..1_000).map(async |user| join(user, user).await.expect("joined"));
     let joined: Vec<_> = joining.buffered(64).collect().await;
 
-    // Every entry with a command moves the watermark. The blank one of a new leader does not.
+    // Every entry with a command moves the watermark. The blank entry of a new leader does not.
     let written = || {
         let replicas =
             three.cluster.servers().iter().map(|one| one.node().partition_of("default", "spring").feed().watermark());
@@ -67,7 +67,7 @@ async fn a_user_has_one_place_and_polls_write_nothing() {
     within(three.cluster.shutdown()).await;
 }
 
-/// A node that asks for keys, with two sales that let one user in at a time.
+/// A node that requires API keys, with two sales that admit one user at a time.
 struct Shop {
     world: World,
     http: Http,
@@ -112,7 +112,7 @@ impl Shop {
     }
 }
 
-/// Red when a token opens more than its own place, or a page of another site can read an answer.
+/// Fails if a token gives access to more than its own place, or if a page of another origin can read a response.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_is_good_for_its_own_place_only() {
     let shop = Shop::open().await;
@@ -172,7 +172,7 @@ fn socket_url(shop: &Shop, token: &str) -> String {
     format!("{}{SALES}/spring/line/socket?token={token}", shop.http.base.replace("http", "ws"))
 }
 
-/// Red when one of the two streams misses a state, or does not end with the place.
+/// Fails if the event stream or the WebSocket misses a state, or stays open after the place has expired.
 #[tokio::test(flavor = "multi_thread")]
 async fn events_and_a_socket_tell_the_same() {
     let shop = Shop::open().await;

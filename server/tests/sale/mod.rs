@@ -1,4 +1,4 @@
-//! Sales as businesses see them: over HTTP and with the Rust client.
+//! Sales from a caller's view, over HTTP and with the Rust client.
 
 mod approval;
 mod campaign;
@@ -25,7 +25,7 @@ use crate::support::{One, PATIENCE, until, within};
 
 pub const SALES: &str = "/v1/namespaces/default/sales";
 
-/// A node with a key for codes and without canaries.
+/// Starts a node with a key for codes and without canaries.
 pub async fn start(clock: Clock) -> One {
     let dir = tempfile::tempdir().expect("a directory");
     let key = dir.path().join("gift.key");
@@ -37,29 +37,29 @@ pub async fn start(clock: Clock) -> One {
     .await
 }
 
-/// A client of it.
+/// Connects a client to the node.
 pub async fn client(one: &One) -> Client {
     Client::connect(one.server.addresses().client.to_string()).await.expect("connected")
 }
 
-/// A sale that is open for a long time.
+/// Returns a sale that is open for a long time.
 pub fn open(stock: u32) -> Value {
     let item = json!({ "id": "coupon", "name": "봄 쿠폰", "stock": stock });
     json!({ "opensAt": "2020-03-01T12:00 Asia/Seoul", "closesAt": "2099-03-08T12:00:00+09:00", "items": [item] })
 }
 
-/// What a user asks for.
+/// Returns a user's order of one coupon from the sale `spring`.
 pub fn order(id: &str, user: &str) -> v1::PlaceOrderRequest {
     let (sale_id, item_id) = ("spring".into(), "coupon".into());
     v1::PlaceOrderRequest { sale_id, id: id.into(), item_id, user_id: user.into(), ..Default::default() }
 }
 
-/// The reason for which a call was refused.
+/// Returns the reason of a rejected call.
 pub fn refused<T: std::fmt::Debug>(answer: Result<T, Error>) -> String {
     answer.expect_err("refused").reason().map_or_else(String::new, |reason| reason.as_str().to_owned())
 }
 
-/// The nodes of `bosingakd dev` without canaries, and a client of each that asks no other.
+/// The nodes of `bosingakd dev` without canaries, and for each node a client that calls only that node.
 pub struct Three {
     pub cluster: Cluster,
     pub http: Http,
@@ -68,14 +68,14 @@ pub struct Three {
 }
 
 impl Three {
-    /// With this as the sale `spring`.
+    /// Starts the nodes, and creates `sale` with the id `spring`.
     pub async fn selling(sale: Value) -> Three {
         let dir = tempfile::tempdir().expect("a directory");
         let options = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
         let mut values = Values::defaults();
         values.set("storage.free_space_min", "0B".into(), Origin::Flag);
         values.set("canary.interval", "0ms".into(), Origin::Flag);
-        // These tests count answers exactly, so a busy machine must cause no election and no second try.
+        // These tests count responses exactly, so a busy machine must not cause an election or a retry.
         values.set("raft.election_min", "4s".into(), Origin::Flag);
         values.set("raft.election_max", "5s".into(), Origin::Flag);
         let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
@@ -85,7 +85,7 @@ impl Three {
         let (clients, http) = (try_join_all(clients).await.expect("connected"), Http::at(&addresses[0]).await);
         let policy = Policy { total: PATIENCE, attempt: PATIENCE, ..Policy::default() };
         let clients = clients.iter().map(|client| client.with_policy(policy)).collect();
-        // Until the leader knows what the builds of the others know.
+        // Retry until the leader knows the feature levels of the other nodes.
         let put = until(async || {
             Some(http.put(&format!("{SALES}/spring"), sale.clone()).await).filter(|put| put.status != 503)
         })
@@ -94,7 +94,7 @@ impl Three {
         Three { cluster, http, clients, _dir: dir }
     }
 
-    /// The nodes in turn.
+    /// Returns the client of the node with the index `number % 3`.
     pub fn at(&self, number: usize) -> &Client {
         &self.clients[number % 3]
     }

@@ -1,4 +1,4 @@
-//! Declared calls over HTTP: what people write is taken, and what is wrong is named. Every answer is compared with the OpenAPI document.
+//! Sales over HTTP: accepted input formats and rejected fields. Responses are checked against the OpenAPI document.
 
 use node::time::clock::Clock;
 use reqwest::Method;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{SALES, open, start};
 use crate::http::support::{Http, with_json};
 
-/// Red when an answer cannot be sent back as it is, or a local time is taken for one of this machine.
+/// Fails if a response cannot be sent back unchanged, or if a local time is read in this machine's time zone.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sale_is_made_read_changed_and_sent_back() {
     let one = start(Clock::real()).await;
@@ -29,7 +29,7 @@ async fn a_sale_is_made_read_changed_and_sent_back() {
     assert_eq!(http.put(&spring, read.clone()).await.json["version"], "2");
     let stale = http.put(&format!("{spring}?expectedVersion=1"), open(300)).await;
     assert_eq!(stale.reason(), (409, "VERSION_MISMATCH"));
-    // A moment that was changed beside its local time would be passed over.
+    // A timestamp that contradicts its local time is rejected, because it would be ignored otherwise.
     read["opensAt"] = "2090-03-01T04:00:00Z".into();
     let both = http.put(&spring, read).await;
     assert_eq!((both.reason(), both.fields()), ((400, "INVALID_FIELD"), vec!["opensAt"]), "{both:?}");
@@ -43,7 +43,7 @@ async fn a_sale_is_made_read_changed_and_sent_back() {
     one.stop().await;
 }
 
-/// Red when a repeat looks like a new order, or the header is not taken for the id.
+/// Fails if a retry looks like a new order, or if `Idempotency-Key` is not used as the id.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_order_is_created_once_and_found() {
     let one = start(Clock::real()).await;
@@ -81,7 +81,7 @@ async fn an_order_is_created_once_and_found() {
     one.stop().await;
 }
 
-/// Red when a mistake is passed over, or told without its field.
+/// Fails if a mistake is ignored, or is reported without its field.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_wrong_is_named() {
     let one = start(Clock::real()).await;

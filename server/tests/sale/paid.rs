@@ -1,4 +1,4 @@
-//! Orders with a price over HTTP, with executors that say what the test has them say.
+//! Paid orders over HTTP, with scripted executors.
 
 use proto::payment::v1::payment_outcome::Kind;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::http::support::{Answer, Http};
 use crate::support::until;
 use crate::world::World;
 
-/// A world with a sale of two units for 1,000 won each.
+/// Starts a node with a sale of two units for 1,000 won each.
 async fn flash_sale() -> (World, Http) {
     let world = World::start().await;
     let http = Http::of(&world.one).await;
@@ -43,7 +43,7 @@ impl World {
     }
 }
 
-/// Red when a unit is not held while it is paid for, or is gone when it was not paid.
+/// Fails if a unit is not held during its payment, or is not released when the payment fails.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_order_is_paid_declined_tried_again_and_given_back() {
     let (world, http) = flash_sale().await;
@@ -90,7 +90,7 @@ async fn an_order_is_paid_declined_tried_again_and_given_back() {
     world.one.stop().await;
 }
 
-/// Red when an order that nobody pays keeps its unit, or one that nobody can settle is forgotten.
+/// Fails if an unpaid order keeps its unit, or if an order with an unresolved payment is forgotten.
 #[tokio::test(flavor = "multi_thread")]
 async fn time_ends_what_is_not_paid_and_an_operator_what_nobody_knows() {
     let (world, http) = flash_sale().await;
@@ -115,12 +115,12 @@ async fn time_ends_what_is_not_paid_and_an_operator_what_nobody_knows() {
     world.advance(300).await;
     assert_eq!(resolve().await.status, 200);
     assert_eq!(state(&order(&http, "order-2").await), "FAILED");
-    // The provider has taken the money after all.
+    // The provider turns out to have captured the money.
     world.script.lock().expect("not poisoned").queries.insert("spring=order-2".into(), Kind::Captured);
     world.advance(3_600).await;
     until(async || (http.get(payment).await.json["refund"] == "REFUND_STATE_DONE").then_some(())).await;
 
-    // One whose money the provider keeps waits for a human.
+    // An order whose refund the provider rejects needs manual review.
     place(&http, "order-3", "park").await;
     pay(&http, "order-3", 1_000).await;
     world.script.lock().expect("not poisoned").kept.insert("spring=order-3".into(), "EXCEED_MAX_REFUND_DUE".into());

@@ -1,4 +1,4 @@
-//! The client port.
+//! TLS on the client port.
 
 use std::net::SocketAddr;
 
@@ -41,7 +41,7 @@ async fn callers_are_verified_and_told_what_is_wrong() {
         assert_says(status(builder).await.unwrap_err(), said);
     }
 
-    // What needs no key needs no certificate, here over HTTP/1.1.
+    // A call that needs no API key needs no client certificate either. This check uses HTTP/1.1.
     let config =
         rustls::ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions().unwrap();
     let config = config.with_root_certificates(files.folder.ca().roots().unwrap()).with_no_client_auth();
@@ -70,7 +70,7 @@ async fn the_public_certificate_is_chosen_by_name_and_renewed_without_a_restart(
     let (outside, inside) = (Connector::new(Some(&Pem::new("", &ca)), None).unwrap(), files.connector(None));
     let builder = files.operator(&[("ca", Some(&ca))]).endpoints([format!("localhost:{}", port.port())]);
     let client = builder.attempts_max(1).connect().await.unwrap();
-    // A hint is an address, which the public certificate does not name.
+    // A leader hint is an IP address, which the public certificate does not cover.
     client.cluster_status_of(&nodes.members[0].endpoint).await.unwrap();
 
     let old = pem(&files.path("public.pem"));
@@ -79,7 +79,7 @@ async fn the_public_certificate_is_chosen_by_name_and_renewed_without_a_restart(
     assert_says(warning, &["node 1: ", "public.pem", "does not match", "public.key"]);
     assert!(presents(port, &outside, "localhost", &old).await);
 
-    // The node's own is renewed all the same.
+    // The node's own certificate is renewed although the public one is invalid.
     files.folder.certify(1, &["127.0.0.1".into()], true).unwrap();
     let own = pem(&files.path("node-1/node.pem"));
     until(async || presents(port, &inside, "127.0.0.1", &own).await.then_some(())).await;

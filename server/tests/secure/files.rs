@@ -1,4 +1,4 @@
-//! What a node requires of its files, and what it says about them.
+//! A node's checks of its certificates and key files, and the errors and warnings that it reports.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -13,7 +13,7 @@ use tls::{ApiKey, Authority};
 use super::{Files, Nodes, assert_says, pem};
 use crate::support::until;
 
-/// Settings, and the parts of the error; none if they are accepted.
+/// Settings, and the texts that the error must contain. No texts means that the settings are valid.
 type Case<'a> = (&'a [(&'a str, &'a str)], &'a [&'a str]);
 
 #[test]
@@ -73,7 +73,7 @@ async fn every_node_tells_of_files_that_differ_for_a_minute() {
         nodes.servers.iter().flat_map(|server| of(server.node())).filter(|text| text.contains(part)).collect()
     };
     let advance = |seconds: u64| nodes.clock.advance_to(nodes.clock.wall().after(Delay::from_millis(seconds * 1_000)));
-    // Then each has the reports of all.
+    // Nine warnings mean that each node has the reports of all three.
     until(async || (all(warnings, "other users can read tls.private_key_file").len() == 9).then_some(())).await;
     advance(59);
     assert_eq!([all(warnings, "differs"), all(alarms::of, "differs")].concat(), [""; 0]);

@@ -57,7 +57,7 @@ impl Files {
         self.folder.write(self.path(&format!("{stem}.pem")), &pair.certificate).unwrap();
     }
 
-    /// As if the settings were in a file in the folder of the node.
+    /// Returns a node's configuration, as if the settings came from a file in its folder.
     fn config(&self, node: u64, settings: &[(&str, &str)]) -> Result<Config, node::config::Error> {
         let (id, data) = (node.to_string(), self.path(&format!("data-{node}")).display().to_string());
         let usual = [
@@ -84,14 +84,14 @@ impl Files {
         Config::check(&values)
     }
 
-    /// Trusts the cluster's CA.
+    /// Returns a connector that trusts the cluster's CA.
     fn connector(&self, pair: Option<Pair>) -> Connector {
         let identity =
             pair.map(|pair| Pem::new("", &pair.certificate).with_key(&Pem::new("", &pair.private_key)).unwrap());
         Connector::new(Some(self.folder.ca()), identity).unwrap()
     }
 
-    /// With the operator's access file, in which fields are replaced or removed.
+    /// Returns a client builder that uses the operator's access file, with some fields replaced or removed.
     fn operator(&self, changes: &[(&str, Option<&str>)]) -> Builder {
         let mut file: toml::Table = std::fs::read_to_string(self.folder.access(OPERATOR)).unwrap().parse().unwrap();
         for (field, value) in changes {
@@ -139,7 +139,7 @@ impl Nodes {
         Nodes { servers, members, traffic, clock }
     }
 
-    /// The client port of node 1, without its proxy.
+    /// Returns the client address of node 1, bypassing its proxy.
     fn first(&self) -> SocketAddr {
         self.servers[0].addresses().client
     }

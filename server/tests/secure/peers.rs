@@ -44,7 +44,7 @@ fn connect(address: SocketAddr, connector: Connector) -> Channel {
     ))
 }
 
-/// Opens a lane as node `introduced` and sends one frame from node `sender`. Returns why the frame was refused.
+/// Opens a peer stream as node `introduced` and sends one frame from node `sender`. Returns why the frame was rejected.
 async fn send(channel: Channel, lane: &str, introduced: u64, sender: u64) -> Result<String, tonic::Status> {
     let frame = Frame { from: sender << 32 | 1, vote: Some(()), ..Frame::default() };
     let frame = if lane == "Snapshot" { Frame { begin: Some(frame.into()), ..Frame::default() } } else { frame };
@@ -93,7 +93,7 @@ async fn a_peer_is_the_node_that_its_certificate_names() {
     }
     assert_eq!(state(), before);
 
-    // A node has eight connections, and one for each of the three partitions.
+    // A peer may open eight connections, plus one for each of the three partitions.
     let third = files.connector(Some(files.authority.node(3, &[]).unwrap()));
     let served = async || {
         let mut stream = third.connect(NODE_1, TcpStream::connect(port).await.unwrap()).await.unwrap();
@@ -107,7 +107,7 @@ async fn a_peer_is_the_node_that_its_certificate_names() {
     drop(open);
     until(served).await;
 
-    // The caller checks too, and does not go on without TLS even while it migrates.
+    // The connecting node checks the certificate too, and does not fall back to plain text even in `migrate` mode.
     let caller = Tls::open(&files.config(2, &[("tls.mode", "migrate")]).unwrap()).unwrap();
     for address in [port.to_string(), nodes.first().to_string()] {
         assert!(caller.connect(1, &address).await.is_ok());
@@ -124,7 +124,7 @@ async fn replicated_and_forwarded_calls_can_be_read_only_without_tls() {
         let nodes = Nodes::start(&files, 3, &[("tls.mode", mode)]).await;
         let key = client::Access::read(files.folder.access("operator")).unwrap().api_key().unwrap().to_owned();
         let builder = if readable { client::Client::builder().api_key(key) } else { files.operator(&[]) };
-        // Of the three nodes, two forward it.
+        // Two of the three nodes forward the call.
         for server in &nodes.servers {
             let client = builder
                 .clone()
@@ -137,7 +137,7 @@ async fn replicated_and_forwarded_calls_can_be_read_only_without_tls() {
             client.schedule_request(request).await.unwrap();
         }
         let traffic = String::from_utf8_lossy(&nodes.traffic.lock().unwrap()).into_owned();
-        // Keys travel in compressed headers, which follow the preface of HTTP/2.
+        // API keys travel in compressed headers, so search for the HTTP/2 preface that precedes them.
         for text in ["secret-id", "secret-topic", "010-1234-5678", "PRI * HTTP/2.0"] {
             assert_eq!(traffic.contains(text), readable, "{text} with tls.mode = {mode}");
         }

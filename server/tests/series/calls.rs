@@ -16,7 +16,7 @@ use crate::support::{One, after, page, until, within};
 
 const SERIES: &str = "/v1/namespaces/default/series";
 
-/// A node whose clock stands at noon of 13 February 2027 in Seoul.
+/// Starts a node whose clock stands at noon on 13 February 2027 in Seoul.
 async fn start() -> (One, Client, Http) {
     let clock = Clock::standing_at(Timestamp::from_millis(ms("2027-02-13T03:00Z")));
     let dir = tempfile::tempdir().expect("a directory");
@@ -34,7 +34,7 @@ fn put(series: v1::Series) -> PutSeriesRequest {
     PutSeriesRequest { series: Some(series), ..Default::default() }
 }
 
-/// The work of a series, in due order.
+/// Returns the triggers of a series, in due order.
 async fn work(client: &Client, series: &str) -> Vec<Trigger> {
     let filter = Some(TriggerFilter { labels: [("series".into(), series.into())].into(), ..Default::default() });
     client.send(ListRequest { filter, page_size: 1_000, ..Default::default() }).await.expect("listed").triggers
@@ -44,7 +44,7 @@ async fn work(client: &Client, series: &str) -> Vec<Trigger> {
 async fn every_second_runs_on_the_second_and_goes_on_after_a_restart() {
     let (one, client, _) = start().await;
     client.send(put(v1::Series { overlap: v1::Overlap::Allow.into(), ..job("every 1", "") })).await.expect("put");
-    // The clock does not wait for a topic that nobody serves yet.
+    // The clock does not wait for a topic that has no executor.
     advance(&one, 1).await;
     until(async || (work(&client, "job").await.len() == 1).then_some(())).await;
     advance(&one, 59).await;
@@ -68,7 +68,7 @@ async fn every_second_runs_on_the_second_and_goes_on_after_a_restart() {
 async fn work_has_the_trace_of_the_last_put_that_changed_the_series() {
     let (one, client, _) = start().await;
     let trace = |number: usize| format!("00-{number:032x}-{number:016x}-01");
-    // The second is the same content as the first.
+    // The second put has the same content as the first.
     for (count, missed, expected) in [(1, v1::Missed::All, 1), (2, v1::Missed::All, 1), (3, v1::Missed::Latest, 3)] {
         let series = v1::Series { overlap: v1::Overlap::Allow.into(), missed: missed.into(), ..job("every 1", "") };
         client.send(PutSeriesRequest { traceparent: trace(count), ..put(series) }).await.expect("put");
@@ -101,7 +101,7 @@ async fn a_series_lives_over_http() {
     let preview = http.post(&format!("{SERIES}/preview"), json!({ "id": "nightly", "count": 1 })).await.json;
     assert_eq!(preview["occurrences"][0]["notRun"], "NOT_RUN_REASON_EXCLUDED", "{preview}");
 
-    // Work that a pause holds has not fired, and its caller can cancel it.
+    // A trigger that a pause holds back has not fired, so a caller can cancel it.
     client.pause_topic(PauseTopicRequest { name: "settle".into(), ..Default::default() }).await.expect("paused");
     advance(&one, 13 * 3_600).await;
     until(async || (http.get(&path).await.json["status"]["counts"]["excluded"] == 1).then_some(())).await;
@@ -199,7 +199,8 @@ async fn on_three_nodes_previews_write_nothing_and_a_put_counts_once() {
     three.cluster.shutdown().await;
 }
 
-/// Red when a node lists from its replicas without catching up: followers hear of commits in quick succession 20 ms late.
+/// Fails if a node lists from its replicas without catching up. Under frequent commits, followers learn of them 20 ms
+/// late.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_lists_what_was_just_put() {
     let three = Three::selling(open(1)).await;

@@ -1,4 +1,4 @@
-//! The calculation of dates alone.
+//! The calculation of dates, without the state machine.
 
 use node::error::Error;
 use node::time::zones::Zones;
@@ -15,7 +15,7 @@ fn calendar(series: Series) -> Result<Calendar, Error> {
     Calendar::of(&settings(series, &zones)?.rule, &zones)
 }
 
-/// The form of the lines is explained in `dates.txt`.
+/// Checks one line. `dates.txt` explains the format.
 fn check(line: &str) {
     let [rule, zone, start, policy, after, expected] = line.split('|').map(str::trim).collect::<Vec<_>>()[..] else {
         panic!("six fields: {line}")
@@ -28,7 +28,7 @@ fn check(line: &str) {
     let mut dates = calendar.dates(before, until);
     for word in expected.split(' ') {
         let found = dates.next();
-        // A leader begins anew at every date.
+        // A leader restarts the calculation at every date, which must give the same result.
         assert_eq!(calendar.dates(before, until).next(), found, "{line}: anew before {word}");
         if word == "." {
             return assert_eq!(found, None, "{line}");

@@ -1,4 +1,4 @@
-//! Kept bytes of the keys, the row, the commands and the answer of series.
+//! Golden files for the keys, the row, the commands and the reply of series.
 
 use domain::series::{
     Answer, Command, Counts, Date, Exclude, Kind, ManualRun, Missed, Move, NotRun, Occur, Overlap, Put, Recurring,

@@ -58,7 +58,7 @@ fn an_edit_keeps_only_what_is_already_due() {
     }
 }
 
-/// The leader calculates a put and a completion at the same time, and the log takes them in either order.
+/// The leader calculates a put and a completion concurrently, and they enter the log in either order.
 #[test]
 fn an_edit_that_crosses_an_occurrence_does_not_run_it_twice() {
     for is_put_first in [true, false] {
@@ -309,7 +309,7 @@ fn a_series_ends_and_is_removed_a_week_later() {
     assert_eq!(world.find(), None);
 }
 
-/// The calendar of another zone stands for new data about Seoul.
+/// The calendar of another zone simulates new zone data for Seoul.
 #[test]
 fn new_zone_data_moves_the_timer_and_runs_nothing_twice() {
     let mut world = World::with(seoul("0 9 * * *"), "15T00:00");

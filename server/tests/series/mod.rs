@@ -1,4 +1,4 @@
-//! Series: their dates alone, with the state machine, and on nodes.
+//! Series: the calculation of dates, the state machine, and calls to nodes.
 
 mod calls;
 mod dates;
@@ -9,7 +9,7 @@ mod world;
 use proto::series::v1::series::Rule;
 use proto::series::v1::{Series, Template};
 
-/// The series `job` with a cron rule, an rrule, or `every N` seconds.
+/// Returns the series `job` with a cron rule, an rrule, or `every N` seconds.
 pub fn job(rule: &str, zone: &str) -> Series {
     let rule = match rule.strip_prefix("every ") {
         Some(seconds) => Rule::Every(prost_types::Duration { seconds: seconds.parse().expect("seconds"), nanos: 0 }),
@@ -20,7 +20,7 @@ pub fn job(rule: &str, zone: &str) -> Series {
     Series { id: "job".into(), rule: Some(rule), time_zone: zone.into(), trigger, ..Series::default() }
 }
 
-/// A moment in RFC 3339, in milliseconds.
+/// Parses an RFC 3339 timestamp into Unix milliseconds.
 pub fn ms(text: &str) -> u64 {
     text.parse::<jiff::Timestamp>().unwrap_or_else(|error| panic!("{text}: {error}")).as_millisecond() as u64
 }

@@ -1,4 +1,4 @@
-//! One partition with one series, and its time. The tests play caller, leader and executor.
+//! One in-memory partition with one series and a manual clock. The tests act as caller, leader and executor.
 
 use domain::series::{self, Command, Date, Exclude, Kind, Occur, Recurring, Series, Why};
 use domain::{Domains, Own, Refusal};
@@ -21,17 +21,17 @@ pub struct World {
     machine: Machine<Domains>,
     pub store: MemoryStore,
     pub now: u64,
-    /// How long work takes.
+    /// The duration of each job, in seconds.
     pub work_s: u64,
-    /// The work that was scheduled, as it was then.
+    /// The triggers that the series scheduled, in their initial state.
     pub runs: Vec<TriggerView>,
-    /// Work that an executor has, and when it will end.
+    /// The running jobs, each with its end time.
     running: Vec<(u64, TriggerView)>,
-    /// Timers that were completed.
+    /// The number of completed timers.
     pub timers: u32,
 }
 
-/// A time in February 2027 in Seoul, such as `15T09:00`.
+/// Parses a time in February 2027 in Seoul, such as `15T09:00`.
 pub fn at(time: &str) -> u64 {
     ms(&format!("2027-02-{time}+09:00"))
 }
@@ -47,7 +47,7 @@ fn body(kind: Kind) -> bytes::Bytes {
 }
 
 impl World {
-    /// With a series that is put at this time.
+    /// Creates a partition, and puts the series at `time`.
     pub fn with(series: v1::Series, time: &str) -> World {
         let (machine, store, now) = (Machine::new(Domains), MemoryStore::default(), at(time));
         let mut world = World { machine, store, now, work_s: 10, runs: Vec::new(), running: Vec::new(), timers: 0 };
@@ -55,7 +55,7 @@ impl World {
         world
     }
 
-    /// Applies one entry. The series has exactly one timer after each.
+    /// Applies one entry, and verifies that the series has exactly one timer afterwards.
     pub fn apply(&mut self, kind: Option<Proposed>) -> Option<Reply> {
         let commands = kind.into_iter().map(|kind| command::Command { kind: Some(kind) }).collect();
         let entry = Entry { time: self.now, commands, level: FEATURE_LEVEL }.encode_to_vec().into();
@@ -67,7 +67,7 @@ impl World {
         applied.replies.pop()
     }
 
-    /// Whether there was nothing to change.
+    /// Applies a series command. Returns `true` if it changed nothing.
     pub fn ask(&mut self, kind: Kind) -> Result<bool, Refusal> {
         match self.apply(Some(Proposed::Business(Business { namespace: NAMESPACE.into(), body: body(kind) }))) {
             Some(Reply::Business(body)) => Ok(domain::Reply::decode(body).expect("a reply").replayed),
@@ -76,7 +76,7 @@ impl World {
         }
     }
 
-    /// The command that a leader makes of this series now.
+    /// Returns the put command that a leader would propose for this series now.
     pub fn putting(&self, series: v1::Series, expected_version: u64) -> Kind {
         let settings = settings(series, &Zones::bundled()).expect("a series");
         let calendar = Calendar::of(&settings.rule, &Zones::bundled()).expect("a rule");
@@ -108,7 +108,7 @@ impl World {
         self.trigger(&self.find()?.timer)
     }
 
-    /// The completion that the leader proposes for the timer now.
+    /// Returns the completion that a leader would propose for the timer now.
     pub fn completion(&self) -> Proposed {
         let calendar = Calendar::of(&self.series().settings.rule, &Zones::bundled()).expect("a rule");
         self.completion_with(plan::occur(&self.series(), &calendar, self.now))
@@ -119,7 +119,7 @@ impl World {
         Proposed::Complete(Complete { report, business: body(Kind::Occur(Box::new(occur))) })
     }
 
-    /// Applies the completion of a timer, and has an executor take the work that it scheduled.
+    /// Applies the completion of a timer, and starts the job that it scheduled.
     pub fn complete(&mut self, completion: Proposed) {
         let before = self.series().work;
         let reply = self.apply(Some(completion));
@@ -131,7 +131,7 @@ impl World {
         }
     }
 
-    /// Time passes until then. Timers and work are completed when they are due, or at once if that has passed.
+    /// Advances to `time`. Completes timers and jobs when they are due, or immediately if they are overdue.
     pub fn until(&mut self, time: &str) {
         loop {
             let timer = self.timer().map(|timer| timer.due.as_millis());
@@ -148,22 +148,22 @@ impl World {
         self.now = at(time);
     }
 
-    /// No entry is applied until then.
+    /// Advances to `time` without applying any entry, as during an outage.
     pub fn away_until(&mut self, time: &str) {
         self.now = at(time);
     }
 
-    /// The dates that ran, written as for [`at`].
+    /// Returns the dates that ran, in the format of [`at`].
     pub fn ran(&self) -> Vec<&str> {
         self.runs.iter().map(|work| work.id.trim_start_matches("bosingak.series.{job}.2027-02-")).collect()
     }
 
-    /// When their work was scheduled.
+    /// Returns the times at which the jobs were scheduled.
     pub fn starts(&self) -> Vec<u64> {
         self.runs.iter().map(|work| work.created.as_millis()).collect()
     }
 
-    /// The dates that the series lists with this reason.
+    /// Returns the dates that did not run for this reason.
     pub fn not_run(&self, why: Why) -> Vec<String> {
         let listed = self.series().not_run.into_iter().filter(|one| one.why() == why);
         listed.map(|one| one.date.name.replace("2027-02-", "")).collect()

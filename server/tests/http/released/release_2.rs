@@ -40,7 +40,7 @@ const ANY_AFTER_WRITES: &[&str] = &[
     "token", "etag", "counter", "triggerId", "pollAfterMs",
     // Measured in real time.
     "schedulesPerSecondUsed",
-    // Sentences.
+    // Free text.
     "description", "note",
 ];
 
@@ -60,7 +60,7 @@ async fn the_backup_is_restored_into_a_working_cluster() {
     fs::remove_dir_all(dir.path().join("data")).expect("removed");
     let mut config = Config::for_tests(dir.path().join("data"));
     configure(&mut config, dir.path(), "restored");
-    // It runs a runtime of its own.
+    // `restore` starts its own runtime.
     block_in_place(|| restore(&[backup], &config, false, Timestamp::from_millis(END))).expect("restored");
     replay(dir, "restored", "restored.2.txt").await;
 }
@@ -104,7 +104,7 @@ fn configure(config: &mut Config, dir: &Path, cluster: &str) {
 fn remove_unstable(answer: &mut Value) {
     match answer {
         Value::Object(fields) => {
-            // A place in a waiting line shows the stock from a cache that expires by real time.
+            // A queue entry shows the stock from a cache that expires in real time.
             if fields.contains_key("mayEnter") {
                 fields.retain(|name, _| !["free", "held", "earliestReturn"].contains(&name.as_str()));
             }
