@@ -64,7 +64,7 @@ pub enum Error {
         retry_after: Duration,
     },
     /// The caller does not know how a gift waits for an account. Somebody who does may ask next.
-    #[error("no channel takes the gift until an account at a provider is mended")]
+    #[error("all channels rejected the gift: check the provider account (key, balance, sender)")]
     WaitsForAccount,
     /// Work can be skipped only while it is paused.
     #[error("topic {topic} is not paused: run `bosingak topic pause {topic}` first")]
@@ -111,7 +111,7 @@ pub enum Error {
         leader: Option<String>,
     },
     /// The partition has no quorum, or is not up on this node. Nothing was changed.
-    #[error("partition {partition} cannot answer: {reason}")]
+    #[error("partition {partition} is unavailable: {reason}")]
     NoQuorum {
         /// Which.
         partition: u32,
@@ -127,7 +127,7 @@ pub enum Error {
         retry_after: Duration,
     },
     /// The disk has too little room. Nothing was tried.
-    #[error("{free_bytes} bytes are free on the disk, fewer than storage.free_space_min of {min_bytes}")]
+    #[error("the disk has {free_bytes} bytes free, less than storage.free_space_min ({min_bytes} bytes)")]
     DiskLow {
         /// What is free.
         free_bytes: u64,
@@ -159,7 +159,7 @@ pub enum Error {
         partition: u32,
     },
     /// No member has this number.
-    #[error("node {node} is no member of the cluster")]
+    #[error("node {node} is not a member of the cluster")]
     UnknownNode {
         /// The number.
         node: u64,
@@ -303,5 +303,5 @@ pub fn not_found(partition: u32, what: &str) -> Error {
 
 /// A reply that the command cannot have.
 pub fn unexpected(command: &str, reply: scheduler::reply::Reply) -> Error {
-    Error::Internal(format!("{command} was answered with {reply:?}"))
+    Error::Internal(format!("unexpected reply to {command}: {reply:?}"))
 }

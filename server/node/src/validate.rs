@@ -128,7 +128,7 @@ impl Violations {
     /// Refuses the namespace that is the server's own, which no figure of users counts.
     pub fn not_reserved_namespace(&mut self, field: &str, namespace: &str) {
         self.require(namespace != RESERVED_NAMESPACE, field, || {
-            format!("expected another namespace than {RESERVED_NAMESPACE}, which is reserved")
+            format!("expected a namespace other than {RESERVED_NAMESPACE}, which is reserved")
         });
     }
 
@@ -196,7 +196,7 @@ impl Violations {
     /// Refuses a payload that would be taken for a sealed one.
     pub fn not_sealed(&mut self, field: &str, payload: &[u8]) {
         self.require(!scheduler::sealed::is_sealed(payload), field, || {
-            "expected a plain payload, got one that begins like those that the server has sealed".into()
+            "expected a plain payload, got one that begins with the marker of sealed payloads".into()
         });
     }
 

@@ -218,7 +218,7 @@ impl Config {
         if election_min < least {
             let least = units::format_duration(least);
             let expected =
-                format!("at least half of raft.election_max and two and a half times raft.heartbeat, {least}");
+                format!("at least half of raft.election_max plus two and a half times raft.heartbeat, {least}");
             return Err(values.refuse("raft.election_min", expected));
         }
         if election_max <= election_min {
@@ -237,13 +237,13 @@ impl Config {
             return Err(values.refuse("cluster.join", "\"false\" when cluster.members is given".into()));
         }
         if !members.is_empty() && !members.iter().any(|member| member.node == node) {
-            return Err(values.refuse("cluster.members", format!("a list that holds this node, node.id = {node}")));
+            return Err(values.refuse("cluster.members", format!("a list that includes this node, node.id = {node}")));
         }
         let mut numbers: Vec<u64> = members.iter().map(|member| member.node).collect();
         numbers.sort_unstable();
         numbers.dedup();
         if numbers.len() != members.len() {
-            return Err(values.refuse("cluster.members", "every node once".into()));
+            return Err(values.refuse("cluster.members", "each node id only once".into()));
         }
         let virtual_clock = values.text("clock.kind")? == "virtual";
         let clock_behind = values.duration("clock.behind")?;
@@ -361,8 +361,12 @@ fn alerts_namespace(values: &Values) -> Result<Option<String>, Error> {
     let mut v = crate::validate::Violations::new();
     v.not_reserved_namespace("", &name);
     v.namespace("", name.clone());
-    let refuse =
-        |_| values.refuse("alerts.namespace", "1 to 64 characters of [a-z0-9-] other than bosingak, or nothing".into());
+    let refuse = |_| {
+        values.refuse(
+            "alerts.namespace",
+            "1 to 64 characters of [a-z0-9-] other than bosingak, or an empty string".into(),
+        )
+    };
     v.finish(Some(name).filter(|name| !name.is_empty())).map_err(refuse)
 }
 
@@ -375,7 +379,8 @@ fn link_base(values: &Values) -> Result<String, Error> {
     let sends = !values.text("gift.key_file")?.is_empty();
     let is_default = base == Values::defaults().text("gift.link_base")?;
     if sends && is_default && !values.address("listen.client")?.ip().is_loopback() {
-        let expected = "where recipients reach /g/ of the client ports: this leads to their own phones";
+        let expected =
+            "the public URL of /g/ on the client ports; the default would send recipients to their own phones";
         return Err(values.refuse("gift.link_base", expected.into()));
     }
     Ok(base)

@@ -47,9 +47,9 @@ impl Kind {
                 format!("{}, from {} to {}", units::SIZE_SHAPE, units::format_size(min), units::format_size(max))
             }
             Kind::Address => "an address and a port, such as \"127.0.0.1:7300\"".into(),
-            Kind::Text => "a text".into(),
+            Kind::Text => "a string".into(),
             Kind::OneOf(words) => format!("one of {}", words.join(", ")),
-            Kind::List => "a list of texts".into(),
+            Kind::List => "a list of strings".into(),
         }
     }
 }
@@ -64,420 +64,453 @@ const DAY: u64 = 86_400_000;
 pub const OPTIONS: &[Opt] = &[
     Opt {
         key: "node.id",
-        meaning: "number of this node in its cluster; never reused for another data directory",
+        meaning: "Id of this node in its cluster. Never reuse an id for another data directory.",
         kind: Kind::Integer(1, i32::MAX as u64),
         default: "1",
     },
-    Opt { key: "node.data", meaning: "directory of the log and the state", kind: Kind::Text, default: "./data" },
+    Opt {
+        key: "node.data",
+        meaning: "Data directory, which holds the Raft log and the state of all partitions.",
+        kind: Kind::Text,
+        default: "./data",
+    },
     Opt {
         key: "cluster.name",
-        meaning: "name of the cluster; nodes and data directories of another name are refused",
+        meaning: "Name of the cluster, 1 to 64 characters. Nodes and data directories with another name are rejected.",
         kind: Kind::Text,
         default: "bosingak",
     },
     Opt {
         key: "cluster.partitions",
-        meaning: "number of partitions; fixed when the cluster is created",
+        meaning: "Number of partitions. It cannot change after the cluster is created.",
         kind: Kind::Integer(1, 1_024),
         default: "4",
     },
     Opt {
         key: "cluster.members",
-        meaning: "the first members, as \"ID=CLIENT_HOST:PORT/PEER_HOST:PORT\", the same list on each of them; \
-                  empty: this node alone. Once the cluster is there it only says where other nodes may be found",
+        meaning: "Initial members, each as \"ID=CLIENT_HOST:PORT/PEER_HOST:PORT\". Give all of them the same list. If \
+                  empty, this node forms a cluster alone. Once the cluster exists, the list is used only to find the \
+                  other nodes.",
         kind: Kind::List,
         default: "",
     },
     Opt {
         key: "cluster.join",
-        meaning: "\"true\": start empty and wait to be added by `bosingak cluster add-node`",
+        meaning: "If \"true\", the node starts empty and waits until `bosingak cluster add-node` adds it. \
+                  `cluster.members` must then be empty.",
         kind: Kind::OneOf(&["false", "true"]),
         default: "false",
     },
     Opt {
         key: "listen.client",
-        meaning: "where clients and executors call",
+        meaning: "Address of the client port, which serves gRPC and HTTP to clients and executors.",
         kind: Kind::Address,
         default: "127.0.0.1:7300",
     },
-    Opt { key: "listen.peers", meaning: "where the other nodes call", kind: Kind::Address, default: "127.0.0.1:7301" },
+    Opt {
+        key: "listen.peers",
+        meaning: "Address of the peer port, to which the other nodes connect.",
+        kind: Kind::Address,
+        default: "127.0.0.1:7301",
+    },
     Opt {
         key: "listen.admin",
-        meaning: "where /metrics, /healthz, /readyz and /canaryz are",
+        meaning: "Address of the admin port, which serves /metrics, /healthz, /readyz and /canaryz.",
         kind: Kind::Address,
         default: "127.0.0.1:7302",
     },
     Opt {
         key: "listen.advertise_client",
-        meaning: "HOST:PORT told to clients; empty: the address listened on",
+        meaning: "HOST:PORT at which clients reach this node. If empty, the address of the client port is used.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "listen.advertise_peers",
-        meaning: "HOST:PORT told to the other nodes; empty: the address listened on",
+        meaning: "HOST:PORT at which the other nodes reach this node. If empty, the address of the peer port is used.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "listen.trusted_proxies",
-        meaning: "addresses (\"10.0.0.7\") and networks (\"10.0.0.0/8\", \"fd00::/8\") of proxies in front of the nodes, whose \
-                  X-Forwarded-For is believed; of everybody else the address of the connection counts",
+        meaning: "Addresses (\"10.0.0.7\") and networks (\"10.0.0.0/8\", \"fd00::/8\") of the proxies whose \
+                  X-Forwarded-For header is trusted. Any other caller is identified by the address of its connection.",
         kind: Kind::List,
         default: "",
     },
     Opt {
         key: "tls.mode",
-        meaning: "\"on\": only TLS; \"migrate\": TLS and plain connections; \"auto\": migrate if a certificate is set, else off",
+        meaning: "\"on\" accepts only TLS, \"migrate\" accepts TLS and plaintext, and \"off\" accepts only plaintext. \
+                  \"auto\" means \"migrate\" if a certificate is set, and \"off\" otherwise.",
         kind: Kind::OneOf(&["auto", "off", "migrate", "on"]),
         default: "auto",
     },
     Opt {
         key: "tls.ca_file",
-        meaning: "PEM file of the trusted CAs. All files of this section are read again when they change",
+        meaning: "PEM file of the trusted CAs. All files of this section are reloaded when they change.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "tls.certificate_file",
-        meaning: "PEM file of this node's certificate, for node-N.bosingak.internal and the names that callers use",
+        meaning: "PEM file of this node's certificate. It must be valid for node-N.bosingak.internal, where N is \
+                  `node.id`, and for the host names that callers use.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "tls.private_key_file",
-        meaning: "PEM file of the key of that certificate",
+        meaning: "PEM file of the private key for `tls.certificate_file`.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "tls.public_certificate_file",
-        meaning: "PEM file of a second certificate, for callers of the client port that ask for one of its names",
+        meaning: "PEM file of a second certificate. The client port presents it to callers that request one of its \
+                  host names (SNI).",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "tls.public_private_key_file",
-        meaning: "PEM file of the key of the second certificate",
+        meaning: "PEM file of the private key for `tls.public_certificate_file`.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "tls.client_certificates",
-        meaning: "\"required\": calls with an API key also need a client certificate of a trusted CA",
+        meaning: "If \"required\", a call with an API key also needs a client certificate from a trusted CA.",
         kind: Kind::OneOf(&["off", "required"]),
         default: "off",
     },
     Opt {
         key: "raft.heartbeat",
-        meaning: "how often a leader speaks to its followers",
+        meaning: "Interval at which a leader sends heartbeats to its followers.",
         kind: Kind::Duration(10, 5 * SECOND),
         default: "100ms",
     },
     Opt {
         key: "raft.election_min",
-        meaning: "shortest silence after which a follower stands for election; at least half of election_max and 2.5 heartbeats",
+        meaning: "Minimum election timeout: how long a follower waits for its leader before it starts an election. It \
+                  must be at least half of `raft.election_max` plus 2.5 times `raft.heartbeat`.",
         kind: Kind::Duration(50, 30 * SECOND),
         default: "700ms",
     },
     Opt {
         key: "raft.election_max",
-        meaning: "longest such silence; above election_min",
+        meaning: "Maximum election timeout. It must be greater than `raft.election_min`.",
         kind: Kind::Duration(60, 60 * SECOND),
         default: "900ms",
     },
     Opt {
         key: "raft.sync_delay",
-        meaning: "added to every sync of the log, to measure as if on a slower disk",
+        meaning: "Delay added to every sync of the log, to simulate a slower disk in benchmarks.",
         kind: Kind::Duration(0, SECOND),
         default: "0ms",
     },
     Opt {
         key: "storage.cache",
-        meaning: "block cache shared by all partitions",
+        meaning: "Size of the block cache, which all partitions share.",
         kind: Kind::Size(MIB, 1024 * GIB),
         default: "128MiB",
     },
     Opt {
         key: "storage.write_buffer",
-        meaning: "memory for rows not yet in files, shared by all partitions",
+        meaning: "Memory for rows that are not yet flushed to files, which all partitions share.",
         kind: Kind::Size(MIB, 64 * GIB),
         default: "128MiB",
     },
     Opt {
         key: "storage.checkpoint_log",
-        meaning: "a partition writes a checkpoint after this much log, which is what a start has to apply again",
+        meaning: "Amount of log after which a partition writes a checkpoint. A restart replays the log since the last \
+                  checkpoint.",
         kind: Kind::Size(KIB, 64 * GIB),
         default: "64MiB",
     },
     Opt {
         key: "storage.checkpoint_age",
-        meaning: "a partition writes a checkpoint this long after the last one, if anything was applied",
+        meaning: "Time after which a partition writes its next checkpoint, if it has applied any entry since the last \
+                  one.",
         kind: Kind::Duration(SECOND, 86_400 * SECOND),
         default: "5m",
     },
     Opt {
         key: "storage.log_max",
-        meaning: "log of a partition that is kept for a node that is away; one that missed more gets a snapshot",
+        meaning: "Amount of log that a partition keeps for a node that is down. A node that has missed more receives a \
+                  snapshot. It must be at least `storage.checkpoint_log`.",
         kind: Kind::Size(KIB, 1024 * GIB),
         default: "1GiB",
     },
     Opt {
         key: "storage.log_segment",
-        meaning: "size of the files of the log, of which a node has at least two; at least eight times proposer.entry_bytes_max. \
-                  Those that are there keep theirs",
+        meaning: "Size of a new log file; existing files keep their size. A node has at least two log files. The size \
+                  must be at least eight times `proposer.entry_bytes_max`.",
         kind: Kind::Size(MIB, GIB),
         default: "64MiB",
     },
     Opt {
         key: "storage.free_space_min",
-        meaning: "writes are refused with DISK_LOW while the disk has less room than this; reads go on",
+        meaning: "Minimum free disk space. Below it, writes are rejected with DISK_LOW, and reads continue.",
         kind: Kind::Size(0, 1024 * GIB),
         default: "512MiB",
     },
     Opt {
         key: "proposer.entry_bytes_max",
-        meaning: "size at which a log entry takes no further command; one command may be larger than this",
+        meaning: "Size at which no further command is added to a log entry. A single command may be larger.",
         kind: Kind::Size(KIB, 8 * MIB),
         default: "256KiB",
     },
     Opt {
         key: "proposer.outstanding_max",
-        meaning: "entries of a partition under way at once",
+        meaning: "Maximum number of log entries that a partition has in flight.",
         kind: Kind::Integer(1, 64),
         default: "3",
     },
     Opt {
         key: "proposer.queue_bytes_max",
-        meaning: "commands of a partition waiting for an entry; more are refused with OVERLOADED",
+        meaning: "Maximum size of the commands that wait for a log entry, per partition. Further commands are rejected \
+                  with OVERLOADED.",
         kind: Kind::Size(64 * KIB, 4 * GIB),
         default: "32MiB",
     },
     Opt {
         key: "limits.call_timeout",
-        meaning: "longest a unary call may take; a shorter grpc-timeout of the caller counts",
+        meaning: "Maximum duration of a unary call. If the caller sends a shorter grpc-timeout, that one applies.",
         kind: Kind::Duration(100, 600 * SECOND),
         default: "10s",
     },
     Opt {
         key: "limits.message_bytes_max",
-        meaning: "largest message taken from a client",
+        meaning: "Maximum size of a message from a client.",
         kind: Kind::Size(128 * KIB, 256 * MIB),
         default: "72MiB",
     },
     Opt {
         key: "limits.connections_max",
-        meaning: "open connections of the client port, at least 16; 0: half of the limit of open files minus 128, and \
-                  at most 16384",
+        meaning: "Maximum number of open connections on the client port, at least 16. With 0, it is half of the open \
+                  file limit minus 128, and at most 16384.",
         kind: Kind::Integer(0, 1_000_000),
         default: "0",
     },
     Opt {
         key: "limits.anonymous_connections_max",
-        meaning: "client connections that have shown no API key; one more closes the least recently used",
+        meaning: "Maximum number of client connections that have not sent an API key. At the limit, a new connection \
+                  closes the least recently used one.",
         kind: Kind::Integer(16, 1_000_000),
         default: "4096",
     },
     Opt {
         key: "limits.first_byte_timeout",
-        meaning: "time for a new connection to finish its TLS handshake and send its first byte",
+        meaning: "Time in which a new connection must finish its TLS handshake and send its first byte.",
         kind: Kind::Duration(100, 600 * SECOND),
         default: "10s",
     },
     Opt {
         key: "limits.idle_timeout",
-        meaning: "a connection without requests is closed after this, except HTTP/2 with an API key; keep it above \
-                  the idle timeout of your load balancer",
+        meaning: "Time after which a connection without requests is closed, unless it uses HTTP/2 with an API key. \
+                  Keep it above the idle timeout of your load balancer.",
         kind: Kind::Duration(100, DAY),
         default: "2m",
     },
     Opt {
         key: "limits.body_timeout",
-        meaning: "time to send a request body, or one message of a stream; every 64 KiB received add one second",
+        meaning: "Time in which a caller must send a request body, or one message of a stream. Every 64 KiB received \
+                  adds one second.",
         kind: Kind::Duration(100, 3_600 * SECOND),
         default: "30s",
     },
     Opt {
         key: "limits.body_budget",
-        meaning: "memory for all request bodies; at least twice message_bytes_max, and the default grows to that",
+        meaning: "Memory for all request bodies together. It must be at least twice `limits.message_bytes_max`; the \
+                  default is raised to that if necessary.",
         kind: Kind::Size(256 * KIB, 1024 * GIB),
         default: "192MiB",
     },
     Opt {
         key: "limits.anonymous_body_max",
-        meaning: "largest request body of a caller without an API key, which includes signed-in users",
+        meaning: "Maximum size of a request body from a caller without an API key. This includes signed-in users.",
         kind: Kind::Size(16 * KIB, 256 * MIB),
         default: "64KiB",
     },
     Opt {
         key: "limits.anonymous_budget",
-        meaning: "memory for the requests and responses of connections that have shown no API key; above it, the \
-                  connection that holds the most is closed",
+        meaning: "Memory for the requests and responses of all connections that have not sent an API key. Above it, \
+                  the connection that uses the most memory is closed.",
         kind: Kind::Size(4 * MIB, 1024 * GIB),
         default: "64MiB",
     },
     Opt {
         key: "limits.connection_age_max",
-        meaning: "after this a client is asked to reconnect, so that load spreads again; 0ms: never",
+        meaning: "Age at which a client connection is asked to reconnect, which rebalances the load. 0ms means never.",
         kind: Kind::Duration(0, DAY),
         default: "0ms",
     },
     Opt {
         key: "limits.event_heartbeat",
-        meaning: "how often a stream of events over HTTP says something when there is nothing to say, so that nobody on the way takes \
-                  it for dead",
+        meaning: "Keep-alive interval of event streams over HTTP. It keeps proxies from closing an idle stream.",
         kind: Kind::Duration(SECOND, 600 * SECOND),
         default: "15s",
     },
     Opt {
         key: "api.keys_file",
-        meaning: "TOML file of the API keys that callers have to show, the same on all nodes; it is read again when it changes; empty: \
-                  nobody is asked",
+        meaning: "TOML file of the API keys. Give all nodes the same file. It is reloaded when it changes. If empty, \
+                  authentication is off.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "api.anonymous",
-        meaning: "whether callers without a key may do everything: for a cluster that is open on purpose, or while callers get their keys",
+        meaning: "If \"true\", callers without an API key have full access. Use it for a cluster that is meant to be \
+                  open, or while you distribute keys.",
         kind: Kind::OneOf(&["false", "true"]),
         default: "false",
     },
     Opt {
         key: "api.allowed_origins",
-        meaning: "web sites whose pages may call the API and open its WebSockets (CORS), such as \"https://tickets.example.com\"",
+        meaning: "Origins whose web pages may call the API (CORS) and open its WebSockets, such as \
+                  \"https://tickets.example.com\".",
         kind: Kind::List,
         default: "",
     },
     Opt {
         key: "api.dev_hosts",
-        meaning: "host names that `bosingakd dev` accepts in addition to IP addresses, localhost and names that end in \
-                  .internal. `bosingakd serve` accepts every name",
+        meaning: "Host names that `bosingakd dev` accepts in addition to IP addresses, localhost and names that end in \
+                  .internal. `bosingakd serve` accepts every name.",
         kind: Kind::List,
         default: "",
     },
     Opt {
         key: "api.public_namespaces",
-        meaning: "namespaces in which products, sales, free seats, sign-up and login need no key, limited by gift.page_rate",
+        meaning: "Namespaces in which callers need no API key to read products, sales and free seats, to sign up and \
+                  to log in. `gift.page_rate` limits these calls.",
         kind: Kind::List,
         default: "",
     },
     Opt {
         key: "api.user_calls_per_second",
-        meaning: "calls that one signed-in user may make to a node per second, ten seconds' worth at once; 0 is unlimited",
+        meaning: "Calls per second that a signed-in user may make to one node, with bursts of ten times as many. 0 \
+                  means no limit.",
         kind: Kind::Integer(0, 100_000),
         default: "20",
     },
     Opt {
         key: "api.user_purchases_per_minute",
-        meaning: "new gift reservations, orders and payments that one signed-in user may make on a node per minute; \
-                  0 is unlimited",
+        meaning: "New gift reservations, orders and payments per minute that a signed-in user may make on one node. 0 \
+                  means no limit.",
         kind: Kind::Integer(0, 100_000),
         default: "30",
     },
     Opt {
         key: "audit.retention",
-        meaning: "how long entries of the audit log are kept; the same on all nodes",
+        meaning: "How long entries of the audit log are kept. Use the same value on all nodes.",
         kind: Kind::Duration(DAY, 36_500 * DAY),
         default: "730d",
     },
     Opt {
         key: "wallet.enabled",
-        meaning: "whether users can have prepaid wallets and pay orders from them; the same on all nodes; `bosingakd dev` turns it on",
+        meaning: "If \"true\", users can have prepaid wallets and pay orders from them. Use the same value on all \
+                  nodes. `bosingakd dev` turns it on.",
         kind: Kind::OneOf(&["false", "true"]),
         default: "false",
     },
     Opt {
         key: "gift.key_file",
-        meaning: "file with the key that seals codes and links of gifts, and codes of vouchers, 64 hexadecimal digits, the same on all nodes; empty: no gifts \
-                  here",
+        meaning: "File with the key that encrypts gift codes, gift links and voucher codes, as 64 hexadecimal digits. \
+                  Give all nodes the same key. If empty, gifts are disabled on this node.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "gift.link_base",
-        meaning: "what links to gifts begin with, such as \"https://gift.example.com/g/\"; must lead to /g/ of the client ports",
+        meaning: "Prefix of the links that recipients get, such as \"https://gift.example.com/g/\". It must lead to \
+                  the path /g/ of the client ports.",
         kind: Kind::Text,
         default: "http://127.0.0.1:7300/g/",
     },
     Opt {
         key: "gift.kakao_directory",
-        meaning: "TOML file of Kakao ids and the addresses they stand for; empty: nobody has a Kakao id",
+        meaning: "TOML file that maps Kakao ids to addresses. If empty, no Kakao id is known.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "gift.id_length_min",
-        meaning: "minimum length of a new gift's id, which is also its order id at the payment provider. Toss Payments \
-                  needs 6 characters: set 6 to reject shorter ids at once, instead of declining their payments",
+        meaning: "Minimum length of a new gift's id, which is also its order id at the payment provider. Toss Payments \
+                  needs 6 characters: set 6 to reject shorter ids at once, instead of declining their payments.",
         kind: Kind::Integer(1, 64),
         default: "1",
     },
     Opt {
         key: "gift.page_rate",
-        meaning: "how often in a second one client may ask a node for pages of gifts, over ten seconds; a client is an IPv4 address, or \
-                  64 bits of an IPv6 address. 0: as often as it likes",
+        meaning: "Requests per second for gift pages that a client may send to one node, averaged over ten seconds. A \
+                  client is an IPv4 address or an IPv6 /64 network. 0 means no limit.",
         kind: Kind::Integer(0, 100_000),
         default: "20",
     },
     Opt {
         key: "clock.kind",
-        meaning: "\"virtual\" stands still until AdvanceClock moves it; for tests and trials only",
+        meaning: "A \"virtual\" clock stands still until the call AdvanceClock moves it. Use it only for tests and \
+                  trials.",
         kind: Kind::OneOf(&["real", "virtual"]),
         default: "real",
     },
     Opt {
         key: "clock.behind",
-        meaning: "how far this node's clock runs behind the machine's, until AdvanceClock of this node moves it on; the same on all \
-                  nodes; for tests and load runs only",
+        meaning: "How far this node's clock runs behind the system clock, until an AdvanceClock call to this node \
+                  moves it forward. Use the same value on all nodes, and only for tests and load tests.",
         kind: Kind::Duration(0, 366 * DAY),
         default: "0ms",
     },
     Opt {
         key: "canary.interval",
-        meaning: "how often each partition sends a trigger of its own the whole way; 0ms: never, else at least 1s. The same on \
-                  all nodes",
+        meaning: "Interval at which each partition runs a canary, an end-to-end test trigger. 0ms turns canaries off; \
+                  any other value must be at least 1s. Use the same value on all nodes.",
         kind: Kind::Duration(0, 600 * SECOND),
         default: "10s",
     },
     Opt {
         key: "time_zone.database",
-        meaning: "directory of zone data, such as /usr/share/zoneinfo; it is used if it is newer than the built-in data",
+        meaning: "Directory of time zone data, such as /usr/share/zoneinfo. It is used only if it is newer than the \
+                  built-in data.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "payload.key_directory",
-        meaning: "directory with a file NAMESPACE.key of 64 hexadecimal digits for each sealed namespace; empty: no keys",
+        meaning: "Directory of the keys that encrypt payloads: a file NAMESPACE.key with 64 hexadecimal digits for \
+                  each sealed namespace. If empty, this node has no payload keys.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "alerts.namespace",
-        meaning: "namespace in which errors, alarms and dead letters become triggers of operator.alert; empty: no alerts",
+        meaning: "Namespace in which errors, alarms and dead letters are reported as triggers of the topic \
+                  operator.alert. If empty, no alerts are sent.",
         kind: Kind::Text,
         default: "",
     },
     Opt {
         key: "late.bound",
-        meaning: "a trigger handed out, or completed, later than this after its due time counts as late, with the cause",
+        meaning: "A trigger that is dispatched or completed more than this after its due time is counted as late, with \
+                  the cause.",
         kind: Kind::Duration(10, 3_600 * SECOND),
         default: "1s",
     },
     Opt {
         key: "shutdown.grace",
-        meaning: "how long a stopping node hands over leadership and finishes calls",
+        meaning: "Time that a stopping node has to transfer leadership, and then again to finish its calls.",
         kind: Kind::Duration(0, 600 * SECOND),
         default: "10s",
     },
     Opt {
         key: "log.format",
-        meaning: "\"text\" for people, \"json\" for collectors: one object per line",
+        meaning: "\"text\" is for people to read. \"json\" writes one object per line, for log collectors.",
         kind: Kind::OneOf(&["text", "json"]),
         default: "text",
     },
     Opt {
         key: "log.filter",
-        meaning: "what is logged, in the syntax of tracing's EnvFilter",
+        meaning: "Log levels by target, in the EnvFilter syntax of the Rust crate tracing.",
         kind: Kind::Text,
         default: "info,openraft=error",
     },
@@ -490,7 +523,7 @@ pub fn find(key: &str) -> Option<&'static Opt> {
 
 /// All options with their meaning, as a file that sets every one to its default.
 pub fn reference() -> String {
-    let mut text = String::from("# Every option with its default. Order: flag > environment > file > default.\n");
+    let mut text = String::from("# Every option with its default. Precedence: flag > environment > file > default.\n");
     let mut section = "";
     for option in OPTIONS {
         let (of, key) = option.key.split_once('.').unwrap_or(("", option.key));
@@ -505,9 +538,9 @@ pub fn reference() -> String {
         };
         let bounds = match option.kind {
             Kind::Text | Kind::List => String::new(),
-            kind => format!(" ({})", kind.expectation()),
+            kind => format!("# Accepts {}.\n", kind.expectation()),
         };
-        text.push_str(&format!("# {}{bounds}\n{key} = {value}\n", option.meaning));
+        text.push_str(&format!("# {}\n{bounds}{key} = {value}\n", option.meaning));
     }
     text
 }

@@ -41,13 +41,13 @@ pub fn founding(config: &Config) -> Result<(), Error> {
         missing += "\n  tls.mode = \"on\" with certificates, or \"off\" in a network that you trust";
     }
     if is_client_port_exposed(config) && config.api_keys_file.is_none() && !config.anonymous {
-        missing += "\n  api.keys_file, or api.anonymous = \"true\" to let anybody do everything";
+        missing += "\n  api.keys_file, or api.anonymous = \"true\" to give every caller full access";
     }
     if missing.is_empty() || config.join || raft::Config::is_used(&config.data) {
         return Ok(());
     }
     Err(Error::Unusable(format!(
-        "{} holds no cluster, and a new one that listens beyond loopback needs{missing}\n\
+        "{} contains no cluster yet, and a new cluster that listens beyond loopback needs{missing}\n\
          `bosingak setup FOLDER --node 1=HOST` writes certificates, keys and a configuration",
         config.data.display()
     )))

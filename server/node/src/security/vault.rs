@@ -45,7 +45,7 @@ impl std::fmt::Debug for Vault {
 
 /// A sealed text that cannot be opened: another cluster's, another record's, or damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a sealed text cannot be opened: another key was used, or it is damaged")]
+#[error("cannot decrypt the data: it was encrypted with another key, or it is damaged")]
 pub struct Unreadable;
 
 impl Vault {

@@ -111,7 +111,7 @@ pub enum Error {
         hint: String,
     },
     /// A clock change skipped it, and the policy is to refuse that.
-    #[error("{date_time} does not exist in {zone}: the clock is set forward over it")]
+    #[error("{date_time} does not exist in {zone}: a clock change skips it")]
     Skipped {
         /// The local time.
         date_time: String,
@@ -119,7 +119,7 @@ pub enum Error {
         zone: String,
     },
     /// A clock change doubled it, and the policy is to refuse that.
-    #[error("{date_time} happens twice in {zone}: the clock is set back over it")]
+    #[error("{date_time} happens twice in {zone}: a clock change repeats it")]
     Doubled {
         /// The local time.
         date_time: String,
@@ -133,7 +133,7 @@ pub enum Error {
         given: i32,
     },
     /// The moment is outside the years that can be represented.
-    #[error("{date_time} is outside the representable years")]
+    #[error("{date_time} is outside the supported range of years")]
     Range {
         /// The local time.
         date_time: String,

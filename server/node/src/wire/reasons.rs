@@ -15,105 +15,105 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// A field of the request is wrong; the details say which and what was expected.
+    /// A field of the request is invalid; the details name the field and the expected value.
     InvalidField = "INVALID_FIELD", InvalidArgument;
-    /// There is no such trigger, topic or record.
+    /// The trigger, topic or record does not exist.
     NotFound = "NOT_FOUND", NotFound;
-    /// The id is already in use with other content.
+    /// The id is already in use with different content.
     AlreadyExists = "ALREADY_EXISTS", AlreadyExists;
     /// Too late: the trigger has fired. Abort can still stop it.
     AlreadyFired = "ALREADY_FIRED", FailedPrecondition;
     /// Too late: the trigger has ended.
     AlreadyEnded = "ALREADY_ENDED", FailedPrecondition;
-    /// Only dead letters can be requeued or dropped.
+    /// The trigger is not a dead letter, so it cannot be requeued or dropped.
     NotDeadLettered = "NOT_DEAD_LETTERED", FailedPrecondition;
     /// No attempt of the trigger has failed, so there is no retry to bring forward.
     NotRetrying = "NOT_RETRYING", FailedPrecondition;
-    /// The trigger, topic or record has another version than expected.
+    /// The trigger, topic or record does not have the expected version.
     VersionMismatch = "VERSION_MISMATCH", Aborted;
-    /// The request id is older than the window in which repeats are known: the outcome is unknown, read it.
+    /// The request id is older than the deduplication window; read the trigger or record to learn the outcome.
     RequestTooOld = "REQUEST_TOO_OLD", FailedPrecondition;
-    /// Due more than ten years ahead.
+    /// The due time is more than ten years in the future.
     BeyondHorizon = "BEYOND_HORIZON", InvalidArgument;
-    /// Another node leads; leader_endpoint says which, when it is known.
+    /// This node does not lead the partition; leader_endpoint has the leader's address if it is known.
     NotLeader = "NOT_LEADER", Unavailable;
-    /// The partition has no quorum or is not up here.
+    /// The partition has no quorum, or is not running on this node.
     NoQuorum = "NO_QUORUM", Unavailable;
-    /// A queue is full; come back after RetryInfo.
+    /// A queue is full; retry after the delay in RetryInfo.
     Overloaded = "OVERLOADED", ResourceExhausted;
-    /// The disk is nearly full; writes are refused until there is room.
+    /// The disk is nearly full; writes are rejected until space is freed.
     DiskLow = "DISK_LOW", ResourceExhausted;
-    /// The command may or may not have been applied: repeat it with the same ids.
+    /// The request may or may not have taken effect; retry it with the same ids.
     OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable;
-    /// The watch cannot be resumed from this cursor: begin anew.
+    /// The watch cannot resume from this cursor; start a new watch.
     StaleCursor = "STALE_CURSOR", OutOfRange;
-    /// Newer settings of the topic were stored meanwhile.
+    /// Newer settings of the topic have been stored in the meantime.
     TopicVersionStale = "TOPIC_VERSION_STALE", Aborted;
-    /// Only a virtual clock can be moved.
+    /// Only a virtual clock can be advanced.
     ClockNotVirtual = "CLOCK_NOT_VIRTUAL", FailedPrecondition;
-    /// Replicated time is held, so a moment counted from now is refused.
+    /// The cluster's time is held after a clock jump, so times relative to now are rejected.
     ClockHeld = "CLOCK_HELD", Unavailable;
-    /// No member has this number.
+    /// No member of the cluster has this node id.
     UnknownNode = "UNKNOWN_NODE", NotFound;
-    /// Another change of members is under way, or leadership could not move now.
+    /// Another membership change is in progress, or leadership cannot be transferred now.
     MembershipBusy = "MEMBERSHIP_BUSY", Aborted;
-    /// The node is about to stop.
+    /// The node is shutting down.
     ShuttingDown = "SHUTTING_DOWN", Unavailable;
-    /// A bug or a failing disk; the log of the node says more.
+    /// The node hit a bug or a disk failure; its log has the details.
     Internal = "INTERNAL", Internal;
-    /// A business domain refused.
+    /// A business rule rejected the request, and no more specific reason applies.
     DomainRefused = "DOMAIN_REFUSED", FailedPrecondition;
-    /// The namespace has 1,024 topics, or the partition 4,096, and in each of them something is left.
+    /// The namespace has 1,024 topics, or the partition has 4,096, and none of them is empty.
     TooManyTopics = "TOO_MANY_TOPICS", FailedPrecondition;
-    /// The record is in a state from which there is no way to the one wanted; state and wanted say which.
+    /// The record's state does not allow the change; state has the current state and wanted the requested one.
     WrongState = "WRONG_STATE", FailedPrecondition;
-    /// It was possible, until a moment that has passed.
+    /// The deadline for this operation has passed.
     TooLate = "TOO_LATE", FailedPrecondition;
-    /// The link or page is that of an earlier holder.
+    /// The link or page belongs to a previous holder of the gift.
     StaleLink = "STALE_LINK", FailedPrecondition;
-    /// The payment provider could not be reached, and no money was taken; repeat the request.
+    /// The payment provider could not be reached, and no money was taken; retry the request.
     PaymentNotReached = "PAYMENT_NOT_REACHED", Unavailable;
-    /// The node lacks an option that the call needs.
+    /// An option or key file that the call needs is missing on the node.
     NotConfigured = "NOT_CONFIGURED", FailedPrecondition;
-    /// No key was shown, or one that is not known.
+    /// The credentials are missing or not valid.
     Unauthenticated = "UNAUTHENTICATED", Unauthenticated;
-    /// The key is not for this.
+    /// The caller is not allowed to make this call.
     PermissionDenied = "PERMISSION_DENIED", PermissionDenied;
-    /// Codes of digits are taken from terminals of shops only: there is none, it is not known, or its secret is wrong.
+    /// A numeric code needs a shop terminal, and the terminal is missing, unknown or sent a wrong secret.
     TerminalNotAuthenticated = "TERMINAL_NOT_AUTHENTICATED", Unauthenticated;
-    /// The terminal was wrong ten times within an hour; RetryInfo says when it may try again.
+    /// The terminal is locked after ten failed attempts within an hour; RetryInfo has the time to wait.
     TerminalLocked = "TERMINAL_LOCKED", ResourceExhausted;
-    /// The login had ten wrong passwords within 15 minutes; RetryInfo says when it may try again.
+    /// The login had ten wrong passwords within 15 minutes; RetryInfo has the time to wait.
     TooManyTries = "TOO_MANY_TRIES", ResourceExhausted;
-    /// There is no such method, path or page, or it does not take this verb.
+    /// The method, path or page does not exist, or does not support this HTTP method.
     NoSuchCall = "NO_SUCH_CALL", Unimplemented;
-    /// Nodes of an older release do not know this yet: it works once all nodes are upgraded.
+    /// The call needs a feature that is available only after all nodes are upgraded.
     UpgradeUnfinished = "UPGRADE_UNFINISHED", Unavailable;
-    /// The sale opens later; opensAt says when.
+    /// The sale has not opened yet; opensAt has the opening time.
     NotOpen = "NOT_OPEN", FailedPrecondition;
-    /// The sale is over, or the item is off sale.
+    /// The sale has closed, or the item is no longer on sale.
     Closed = "CLOSED", FailedPrecondition;
-    /// The user has as many units as one user can have.
+    /// The request would exceed the limit of units per user.
     LimitReached = "LIMIT_REACHED", FailedPrecondition;
-    /// Fewer units are left than were asked for.
+    /// Fewer units are left than were requested.
     SoldOut = "SOLD_OUT", FailedPrecondition;
-    /// The sale has a waiting line, and the user is not inside.
+    /// The sale has a waiting line, and the user has not been admitted.
     NotAdmitted = "NOT_ADMITTED", PermissionDenied;
-    /// As many users wait as the line takes.
+    /// The waiting line is full.
     LineFull = "LINE_FULL", FailedPrecondition;
-    /// Somebody else has a seat that was asked for; seats says which.
+    /// A requested seat is already taken; seats lists the taken ones.
     SeatTaken = "SEAT_TAKEN", FailedPrecondition;
-    /// The balance is less than the requested amount; balanceWon has it.
+    /// The balance is less than the requested amount; balanceWon has the balance.
     InsufficientBalance = "INSUFFICIENT_BALANCE", FailedPrecondition;
-    /// A quota of the namespace is used up; quota, limit and used say which and how. For the rate, RetryInfo says when there is room.
+    /// A quota of the namespace is exhausted; see quota, limit and used, and RetryInfo for a rate quota.
     QuotaExceeded = "QUOTA_EXCEEDED", ResourceExhausted;
-    /// The voucher is not for the expected sale, item or show; saleId, itemId and show name its own.
+    /// The voucher is for another sale, item or show; saleId, itemId and show name the voucher's own.
     WrongItem = "WRONG_ITEM", FailedPrecondition;
-    /// The use with this request id was returned, so nothing was spent; returnedAt has the time.
+    /// The voucher use with this request id was reversed, so nothing was spent; returnedAt has the time.
     UseReturned = "USE_RETURNED", FailedPrecondition;
     /// The terms of the order allow only the seller to cancel it.
     NotCancellable = "NOT_CANCELLABLE", FailedPrecondition;
-    /// The cancellation would refund another sum than expected; refundWon has it.
+    /// The cancellation would refund a different amount than expected; refundWon has that amount.
     RefundChanged = "REFUND_CHANGED", FailedPrecondition;
 }
 

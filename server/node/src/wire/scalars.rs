@@ -23,7 +23,7 @@ pub fn moment_of(violations: &mut Violations, field: &str, given: &prost_types::
     }
     // The last second of the year 9999, the range of the type.
     if given.seconds > 253_402_300_799 {
-        violations.push(field, format!("expected a moment before the year 10000, got {} s", given.seconds));
+        violations.push(field, format!("expected a time before the year 10000, got {} s", given.seconds));
         return Timestamp::MIN;
     }
     let Ok(seconds) = u64::try_from(given.seconds) else { return Timestamp::MIN };

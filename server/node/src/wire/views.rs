@@ -81,7 +81,7 @@ pub fn schedule_response(
     let (found, replayed, local, existed) = match reply {
         Reply::Scheduled { receipt, replayed, local } => (receipt, replayed, local, false),
         Reply::Existed { receipt, replayed, local } => (receipt, replayed, local, true),
-        other => return Err(Error::Internal(format!("Schedule was answered with {other:?}"))),
+        other => return Err(crate::error::unexpected("Schedule", other)),
     };
     Ok(v1::ScheduleResponse {
         namespace,

@@ -160,7 +160,7 @@ impl Keys {
                 file.succeed(&current);
                 *current = Arc::new(file);
             }
-            Err(error) => tracing::error!(%error, "api.keys_file is not taken, the keys of before stay"),
+            Err(error) => tracing::error!(%error, "api.keys_file was rejected; the previous keys stay in use"),
         }
     }
 
@@ -170,7 +170,7 @@ impl Keys {
         let unknown = |why| Error::Unauthenticated { why };
         let shown = authorization.ok_or(unknown("no authorization: expected `Bearer ID.SECRET`"))?;
         let shown = std::str::from_utf8(shown).ok().and_then(bearer);
-        let (id, secret) = shown.ok_or(unknown("the authorization is no `Bearer ID.SECRET`"))?;
+        let (id, secret) = shown.ok_or(unknown("malformed authorization: expected `Bearer ID.SECRET`"))?;
         let file = held.current.read().unwrap_or_else(PoisonError::into_inner).clone();
         if id == NODE {
             let known = file
@@ -210,7 +210,7 @@ impl Interceptor for Credential {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(secret) = self.0.node_secret() {
             let mut value = MetadataValue::try_from(format!("Bearer {NODE}.{secret}"))
-                .map_err(|error| Error::Internal(format!("a secret of nodes cannot be sent: {error}")))?;
+                .map_err(|error| Error::Internal(format!("the node secret is not a valid header value: {error}")))?;
             value.set_sensitive(true);
             request.metadata_mut().insert("authorization", value);
         }
@@ -252,13 +252,13 @@ fn check(written: WrittenFile) -> Result<KeyFile, String> {
             .ok()
             .ok_or_else(|| format!("keys[{number}].sha256: expected 64 hexadecimal digits"))?;
         if role == Role::Node {
-            return Err(format!("keys[{number}].role: nodes have node_secrets"));
+            return Err(format!("keys[{number}].role: a key cannot have the role node; nodes use node_secrets"));
         }
         let scope = Scope::new(role, namespaces, topics).map_err(|error| format!("keys[{number}].{error}"))?;
         let shop = shop::check(role, shop).map_err(|error| format!("keys[{number}].{error}"))?;
         let key = Key { id: intern(&id), hash, role, scope, shop, revoked: CancellationToken::new() };
         if keys.insert(id, Arc::new(key)).is_some() {
-            return Err(format!("keys[{number}].id: expected every id once"));
+            return Err(format!("keys[{number}].id: another key already has this id"));
         }
     }
     Ok(KeyFile { node_secrets: written.node_secrets, keys })
@@ -363,7 +363,7 @@ mod tests {
             (one("a", &hash, "shop") + "shop = \" \"", "keys[0].shop: expected 1 to 64"),
             (
                 format!("{}[[keys]]\nid = \"a\"\nsha256 = \"{hash}\"\nrole = \"shop\"\n", one("a", &hash, "shop")),
-                "every id once",
+                "already has this id",
             ),
             (format!("{}\ncolour = 1\n", one("a", &hash, "shop")), "colour"),
         ] {

@@ -125,7 +125,7 @@ impl Keyring {
             let mut known = self.lock();
             if known.get_mut(&namespace).is_some_and(|known| std::mem::replace(&mut known.was_missed, true)) {
                 known.remove(&namespace);
-                tracing::warn!(namespace, %why, "forgets a payload key");
+                tracing::warn!(namespace, %why, "a payload key is no longer available");
             }
         }
     }
