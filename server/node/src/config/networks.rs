@@ -1,55 +1,39 @@
 //! Addresses and networks in a configuration, such as `10.0.0.7`, `10.0.0.0/8` and `fd00::/8` (CIDR, RFC 4632).
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 
-/// A block of addresses. Those of IPv4 are kept as IPv6 has them, `::ffff:10.0.0.7`, so that a connection that came over either is
-/// the same.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Network {
-    base: u128,
-    mask: u128,
-}
+use ipnet::Ipv6Net;
 
-/// Some of them; none at first.
+/// A set of networks. IPv4 is stored as IPv4-mapped IPv6 (`::ffff:10.0.0.7`), so that an address matches in both forms.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Networks(Vec<Network>);
+pub struct Networks(Vec<Ipv6Net>);
 
 impl Networks {
-    /// Whether the address is in one of them.
     pub fn contain(&self, address: IpAddr) -> bool {
-        let bits = bits(address);
-        self.0.iter().any(|network| bits & network.mask == network.base)
+        self.0.iter().any(|network| network.contains(&mapped(address)))
     }
 }
 
-impl FromIterator<Network> for Networks {
-    fn from_iter<T: IntoIterator<Item = Network>>(networks: T) -> Networks {
+impl FromIterator<Ipv6Net> for Networks {
+    fn from_iter<T: IntoIterator<Item = Ipv6Net>>(networks: T) -> Networks {
         Networks(networks.into_iter().collect())
     }
 }
 
-/// Reads an address, or an address and a length of prefix behind which it is all zeros; `None` when it is neither.
-pub fn parse(text: &str) -> Option<Network> {
-    let (address, length) = text.split_once('/').map_or((text, None), |(address, length)| (address, Some(length)));
+/// Parses an address or a network. Rejects a network with host bits, such as `10.0.0.1/8`, which is probably a mistake.
+pub fn parse(text: &str) -> Option<Ipv6Net> {
+    // The parser of ipnet is not used: it accepts `010.0.0.0/8`, which other tools read as octal.
+    let Some((address, length)) = text.split_once('/') else { return Some(mapped(text.parse().ok()?).into()) };
     let address: IpAddr = address.parse().ok()?;
-    let width = if address.is_ipv4() { 32 } else { 128 };
-    let length = match length {
-        None => width,
-        // Not "+8", which the standard library takes.
-        Some(length) if length.bytes().all(|byte| byte.is_ascii_digit()) => length.parse::<u32>().ok()?,
-        Some(_) => return None,
-    };
-    let host_bits = width.checked_sub(length)?;
-    let mask = u128::MAX.checked_shl(host_bits).unwrap_or(0);
-    let base = bits(address);
-    // 10.0.0.1/8 is more likely a slip than a wish.
-    (base & mask == base).then_some(Network { base, mask })
+    let length = length.parse::<u8>().ok().filter(|_| !length.starts_with('+'))?;
+    let length = length.checked_add(if address.is_ipv4() { 96 } else { 0 })?;
+    Ipv6Net::new(mapped(address), length).ok().filter(|network| network.trunc() == *network)
 }
 
-fn bits(address: IpAddr) -> u128 {
+fn mapped(address: IpAddr) -> Ipv6Addr {
     match address {
-        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(address) => address.to_bits(),
+        IpAddr::V4(address) => address.to_ipv6_mapped(),
+        IpAddr::V6(address) => address,
     }
 }
 
@@ -71,14 +55,15 @@ mod tests {
             assert!(!networks.contain(outside.parse().expect("an address")), "{outside}");
         }
         assert!(!Networks::default().contain("10.1.2.3".parse().expect("an address")));
-        // All of IPv4 is not all of IPv6.
+        // `::/0` includes IPv4, but `0.0.0.0/0` does not include IPv6.
         assert!(of(&["0.0.0.0/0"]).contain("203.0.113.9".parse().expect("an address")));
         assert!(!of(&["0.0.0.0/0"]).contain("2001:db8::1".parse().expect("an address")));
         assert!(of(&["::/0"]).contain("203.0.113.9".parse().expect("an address")));
     }
 
     #[test]
-    fn what_is_no_network_is_refused() {
+    fn malformed_networks_are_rejected() {
+        assert_eq!((parse("010.0.0.0/8"), parse("10.0.0.0/200")), (None, None));
         for text in ["", "10.0.0", "10.0.0.1/8", "10.0.0.0/33", "10.0.0.0/", "10.0.0.0/+8", "fd00::/129", "host", "/8"]
         {
             assert_eq!(parse(text), None, "{text}");
