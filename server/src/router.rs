@@ -74,10 +74,7 @@ pub async fn serve(
     sockets: TaskTracker,
     closing: CancellationToken,
 ) {
-    tokio::select! {
-        () = listener::serve(node.clone(), listener::Role::Client, router, listener, closing) => {}
-        () = node.keys().keep_reading() => {}
-    }
+    listener::serve(node, listener::Role::Client, router, listener, closing).await;
     // A WebSocket outlives its HTTP connection, and still has to send its close frame.
     sockets.close();
     sockets.wait().await;

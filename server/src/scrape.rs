@@ -1,7 +1,10 @@
-//! Figures that are read when Prometheus asks for them: of one node, and only while they mean something.
+//! The metrics that are read at scrape time. They describe the current state of one node.
 //!
-//! What the recorder of [`node::metrics`] was told once it tells for ever, for the whole process. A partition that moves to
-//! another node would leave its last figures behind, and the nodes of `bosingakd dev` would overwrite each other's.
+//! The recorder of [`node::metrics`] is not used for them, because it is shared by the whole process and keeps every
+//! value forever. A partition whose leader moves would leave its last values behind, and the nodes of `bosingakd dev`
+//! would overwrite each other's values.
+//!
+//! Write each metric's header even if it has no values: docs/reference/metrics.md is generated from the headers.
 
 use commerce::Commerce;
 use node::leadership::canary;
@@ -13,31 +16,51 @@ use scheduler::store::Read;
 use scheduler::time::Timestamp;
 use scheduling::Scheduling;
 
-/// The figures of a node, in the text format of Prometheus.
+/// Returns the metrics of a node in the Prometheus text format.
 pub async fn page(node: &Node) -> String {
     let config = node.config();
     let mut page = Page::new(&[("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
     let led: Vec<&Partition> = node.partitions().iter().filter(|partition| partition.leads()).collect();
     node.tls().figures(&mut page);
     node.ports().figures(&mut page);
+    partitions(&mut page, node);
     canaries(&mut page, &led);
     forecast(&mut page, &led, node.clock().wall());
     dead_letters(&mut page, &led);
-    process(&mut page);
+    process(&mut page, node);
     Scheduling::write_metrics(&mut page, node, &led).await;
     Commerce::write_metrics(&mut page, node, &led).await;
     crate::backup::age(&mut page, node);
     page.into_text()
 }
 
+fn partitions(page: &mut Page, node: &Node) {
+    let label = |partition: u32| [("partition", partition.to_string())];
+    page.gauge(m::HAS_LEADER, "1 if this node knows a leader of the partition. Labels: partition.");
+    for status in node.raft().status() {
+        page.value(&label(status.partition), status.led.into());
+    }
+    page.gauge(m::PENDING, "Triggers that wait for their due time. Labels: partition.");
+    for partition in node.partitions() {
+        page.value(&label(partition.number()), partition.feed().pending() as f64);
+    }
+    page.gauge(m::CLOCK_HELD, "1 while the partition's time is held after a clock jump. Labels: partition.");
+    for partition in node.partitions() {
+        page.value(&label(partition.number()), partition.clock_hold().is_some().into());
+    }
+}
+
 fn canaries(page: &mut Page, led: &[&Partition]) {
-    page.gauge(m::CANARY_AGE, "Seconds since the newest canary that came through was due, or since this node started");
+    page.gauge(
+        m::CANARY_AGE,
+        "Time since the last completed canary was due, or since this node started. Labels: partition.",
+    );
     for partition in led {
         if let Some(age) = partition.canary_age() {
             page.value(&[("partition", partition.number().to_string())], age.as_secs_f64());
         }
     }
-    page.gauge(m::CANARY_AGE_MAX, "Age from which on a canary is overdue: three intervals and five seconds");
+    page.gauge(m::CANARY_AGE_MAX, "Age at which a canary is overdue: 3 intervals plus 5 s. Labels: partition.");
     for partition in led {
         if let Some(age_max) = partition.canary_age_max() {
             page.value(&[("partition", partition.number().to_string())], age_max.as_secs_f64());
@@ -51,44 +74,56 @@ fn forecast(page: &mut Page, led: &[&Partition], now: Timestamp) {
         let counts = partition.feed().due_by_hour(now);
         hours.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
     }
-    page.gauge(m::FORECAST, "Triggers due in the hour that begins so many hours from now, of partitions led here");
+    page.gauge(
+        m::FORECAST,
+        "Triggers due in each coming hour, in partitions that this node leads. Labels: hours_ahead.",
+    );
     for (ahead, count) in hours.into_iter().enumerate() {
         page.value(&[("hours_ahead", ahead.to_string())], count as f64);
     }
 }
 
 fn dead_letters(page: &mut Page, led: &[&Partition]) {
-    page.gauge(m::DEAD_LETTERS, "Triggers given up and kept for a human, of partitions led here");
+    page.gauge(m::DEAD_LETTERS, "Dead letters in partitions that this node leads. Labels: partition.");
     for partition in led {
         let topics = partition.feed().topics();
         let own = topics.iter().filter(|topic| !canary::is_own(topic));
         let count = |rows: &dyn Read| own.map(|topic| read::dead_letter_count(rows, topic.id)).sum::<Result<u64, _>>();
-        // One that is being opened has nothing to say.
+        // A replica that is still opening is left out.
         if let Ok(count) = partition.read_local(count) {
             page.value(&[("partition", partition.number().to_string())], count as f64);
         }
     }
 }
 
-/// Writes the standard metrics of a process. The recorder has only integer counters, which would round the CPU time.
-fn process(page: &mut Page) {
+/// Writes the metrics of the process. The recorder has only integer counters, which would round the CPU time.
+fn process(page: &mut Page, node: &Node) {
+    page.gauge(m::BUILD_INFO, "Always 1, with the version of Bosingak as a label. Labels: version.");
+    page.value(&[("version", env!("CARGO_PKG_VERSION").into())], 1.0);
+    page.gauge(m::TZDB_INFO, "Always 1, with the version of the time zone database as a label. Labels: version.");
+    page.value(&[("version", node.zones().version().into())], 1.0);
     let process = metrics_process::collector::collect();
+    page.counter("process_cpu_seconds_total", "User and system CPU time.");
     if let Some(seconds) = process.cpu_seconds_total {
-        page.counter("process_cpu_seconds_total", "User and system CPU time");
         page.value(&[], seconds);
     }
+    // The free space is `u64::MAX` until it is first measured. Exported, that would look like a disk that fills at
+    // once.
+    let disk_free = Some(node.disk().free_bytes()).filter(|bytes| *bytes != u64::MAX);
     let gauges = [
-        ("process_open_fds", "Open file descriptors", process.open_fds),
-        ("process_max_fds", "Limit on open file descriptors", process.max_fds),
-        ("process_virtual_memory_bytes", "Size of the address space", process.virtual_memory_bytes),
-        ("process_virtual_memory_max_bytes", "Limit on the address space", process.virtual_memory_max_bytes),
-        ("process_resident_memory_bytes", "Resident memory", process.resident_memory_bytes),
-        ("process_start_time_seconds", "Start of the process, since the Unix epoch", process.start_time_seconds),
-        ("process_threads", "Threads of the process", process.threads),
+        (m::DISK_FREE, "Free space on the file system of the data directory.", disk_free),
+        (m::ALLOCATED, "Heap memory in use.", m::allocated_bytes().map(|bytes| bytes as u64)),
+        ("process_open_fds", "Open file descriptors.", process.open_fds),
+        ("process_max_fds", "Limit on open file descriptors.", process.max_fds),
+        ("process_virtual_memory_bytes", "Size of the address space.", process.virtual_memory_bytes),
+        ("process_virtual_memory_max_bytes", "Limit on the address space.", process.virtual_memory_max_bytes),
+        ("process_resident_memory_bytes", "Resident memory.", process.resident_memory_bytes),
+        ("process_start_time_seconds", "Start time of the process, as Unix time.", process.start_time_seconds),
+        ("process_threads", "Threads of the process.", process.threads),
     ];
     for (name, help, value) in gauges {
+        page.gauge(name, help);
         if let Some(value) = value {
-            page.gauge(name, help);
             page.value(&[], value as f64);
         }
     }

@@ -11,10 +11,13 @@ use crate::config::Config;
 use crate::health::warnings;
 use crate::node::Node;
 use crate::peers::{self, settings_sync};
+use crate::security::api_keys::Keys;
+use crate::security::payload_keys::Keyring;
 use crate::time::clock::Clock;
 
-/// How often figures that nobody pushes are collected.
-const FIGURES_EVERY: Duration = Duration::from_secs(2);
+const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
+const API_KEYS_EVERY: Duration = Duration::from_secs(2);
+const TLS_AND_PAYLOAD_KEYS_EVERY: Duration = Duration::from_millis(500);
 
 /// Opens the data directory, and answers the other nodes on `listener`.
 pub fn open(
@@ -32,51 +35,50 @@ pub fn open(
 
 /// Returns the tasks that must run for as long as the node serves.
 pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
+    // Export these counters as 0, so that Prometheus sees the first burst as an increase.
+    node.partitions().iter().for_each(|partition| crate::metrics::targets(partition.number(), (0, 0)));
     let mut tasks: Vec<_> = node.partitions().iter().map(|partition| partition.clone().run().boxed()).collect();
     tasks.extend([
         peers::ask(node.clone()).boxed(),
         node.pins().clone().run(node.raft().clone()).boxed(),
         feature_levels::ask(node.raft().clone(), node.levels().clone(), node.partitions().to_vec()).boxed(),
-        node.tls().clone().keep_reading().boxed(),
         warnings::exchange(node.clone()).boxed(),
         quota::report(node.quotas().clone(), node.raft().clone()).boxed(),
-        node.keyring().clone().keep_reading().boxed(),
-        figures(node.clone()).boxed(),
         guard_disk(node.clone()).boxed(),
         settings_sync::reconcile(node.clone()).boxed(),
     ]);
+    let config = node.config();
+    if config.api_keys_file.is_some() {
+        tasks.push(poll_files(API_KEYS_EVERY, node.keys().clone(), Keys::poll_file).boxed());
+    }
+    if config.tls.is_some() {
+        tasks.push(poll_files(TLS_AND_PAYLOAD_KEYS_EVERY, node.tls().clone(), |tls| tls.poll_files()).boxed());
+    }
+    if config.payload_key_directory.is_some() {
+        tasks.push(poll_files(TLS_AND_PAYLOAD_KEYS_EVERY, node.keyring().clone(), Keyring::poll_files).boxed());
+    }
     tasks
 }
 
-/// Looks at the disk now and then; waits for nothing else, so that writes are refused and taken again in time. Others lead meanwhile.
-async fn guard_disk(node: Node) {
-    let mut turn = tokio::time::interval(FIGURES_EVERY);
-    turn.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+/// Calls `poll` at this interval, on a thread that may block, so that `owner` picks up changes to its files.
+async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, poll: fn(&T)) {
     loop {
-        turn.tick().await;
-        node.disk().measure(&node.config().data);
-        node.raft().set_full(node.disk().check().is_err());
+        tokio::time::sleep(interval).await;
+        let owner = owner.clone();
+        // This fails only when the process ends.
+        let _ = tokio::task::spawn_blocking(move || poll(&owner)).await;
     }
 }
 
-/// Collects figures that nobody pushes.
-async fn figures(node: Node) {
-    use crate::metrics as m;
-    let mut turn = tokio::time::interval(FIGURES_EVERY);
-    turn.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+/// Measures the free disk space. While it is low, this node rejects writes and leaves leadership to the others.
+///
+/// The loop waits for nothing else, so that writes stop and resume in time.
+async fn guard_disk(node: Node) {
+    let mut interval = tokio::time::interval(DISK_CHECK_EVERY);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        turn.tick().await;
-        m::of_process(node.disk().free_bytes(), node.zones().version());
-        for status in node.raft().status() {
-            let partition = status.partition;
-            m::of_partition(m::HAS_LEADER, partition, f64::from(u8::from(status.led)));
-        }
-        for partition in node.partitions() {
-            let number = partition.number();
-            m::of_partition(m::PENDING, number, partition.feed().pending() as f64);
-            m::of_partition(m::CLOCK_HELD, number, f64::from(u8::from(partition.clock_hold().is_some())));
-            // There from the start, so that the first burst is an increase.
-            m::targets(number, (0, 0));
-        }
+        interval.tick().await;
+        node.disk().measure(&node.config().data);
+        node.raft().set_full(node.disk().check().is_err());
     }
 }

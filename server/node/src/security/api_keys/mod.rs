@@ -1,21 +1,21 @@
-//! API keys: who may call the client port, and for what. Without a file of keys everybody may do everything.
+//! API keys, which authenticate the callers of the client port. Without a keys file, every caller has full access.
 //!
 //! ```toml
-//! # What nodes show each other when they pass a call on: 32 to 128 characters, the same list on all nodes. The first is shown,
-//! # all are taken, so that one can be replaced while the cluster runs.
+//! # Nodes authenticate forwarded calls with these: 32 to 128 characters, the same list on all nodes.
+//! # A node sends the first and accepts all, so that a secret can be rotated while the cluster runs.
 //! node_secrets = ["…"]
 //!
 //! [[keys]]
-//! id = "orders"          # in logs; 1 to 64 of a-z, 0-9, - and _
+//! id = "orders"          # appears in logs; 1 to 64 of a-z, 0-9, - and _
 //! sha256 = "…"           # of the secret, 64 hexadecimal digits; `bosingak api-key new` prints it
 //! role = "service"       # operator, service, executor, shop or reader
 //! namespaces = ["shop"]  # optional: the only ones it may use; an executor's key may also list `topics`
 //! shop = "jongno"        # optional, only with the role shop: the one shop for which it acts
 //! ```
 //!
-//! A caller shows `authorization: Bearer ID.SECRET`. Secrets are random (256 bits), so a plain hash of them cannot be guessed. The
-//! file is a secret all the same: whoever shows one of its `node_secrets` is taken for a node, which may call everything. It
-//! is read again when it changes; one with a mistake is reported and not taken.
+//! A caller sends `authorization: Bearer ID.SECRET`. Secrets have 256 random bits, so a plain hash protects them. The
+//! file must still be kept secret: a caller with one of its `node_secrets` is treated as a node, and may call every
+//! method. The file is reloaded when it changes. An invalid file is logged and ignored.
 
 pub mod roles;
 mod scope;
@@ -24,7 +24,7 @@ mod shop;
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use std::time::Duration;
+use std::time::SystemTime;
 
 use hex::FromHex;
 use serde::Deserialize;
@@ -41,17 +41,17 @@ pub use shop::{SHOP_CHARS_MAX, shop_of_call};
 
 use crate::error::Error;
 
-/// How often the file is looked at.
-const REREAD_EVERY: Duration = Duration::from_secs(2);
-/// Name under which nodes call each other.
+/// The key id with which nodes call each other.
 const NODE: &str = "node";
 
-/// The keys of a node; cheap to clone. Without a file every caller may do everything.
+/// The API keys of a node; cheap to clone.
 #[derive(Clone, Default)]
 pub struct Keys(Option<Arc<Held>>);
 
 struct Held {
     path: PathBuf,
+    /// The modification time at the last check. It starts as `None`: the file may have changed since it was opened.
+    modified: Mutex<Option<SystemTime>>,
     reading: Mutex<()>,
     current: RwLock<Arc<KeyFile>>,
 }
@@ -62,7 +62,7 @@ impl std::fmt::Debug for Keys {
     }
 }
 
-/// A file of keys that was found right.
+/// A validated keys file.
 #[derive(Debug)]
 struct KeyFile {
     node_secrets: Vec<String>,
@@ -70,7 +70,7 @@ struct KeyFile {
 }
 
 impl KeyFile {
-    /// Ends the streams of keys that had more rights in `old`. Other streams go on.
+    /// Ends the streams of keys that had more rights in `old`. Other streams continue.
     fn succeed(&mut self, old: &KeyFile) {
         for (id, old) in &old.keys {
             match self.keys.get_mut(id) {
@@ -83,14 +83,14 @@ impl KeyFile {
     }
 }
 
-/// A row of the file.
+/// One entry of the keys file.
 #[derive(Clone, Debug)]
 pub struct Key {
     pub id: &'static str,
     hash: [u8; 32],
     pub role: Role,
     pub scope: Scope,
-    /// The shop that a key of the role `shop` is bound to; empty: none.
+    /// The shop that a key of the role `shop` is bound to, or empty.
     shop: String,
     pub revoked: CancellationToken,
 }
@@ -115,40 +115,30 @@ struct WrittenKey {
 }
 
 impl Keys {
-    /// Those in the file; `None`: there is none.
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be read, or says something wrong.
+    /// Reads and validates the keys file, if there is one.
     pub fn open(path: Option<&Path>) -> anyhow::Result<Keys> {
         let Some(path) = path else { return Ok(Keys::default()) };
         let current = RwLock::new(Arc::new(read(path)?));
-        Ok(Keys(Some(Arc::new(Held { path: path.to_path_buf(), current, reading: Mutex::default() }))))
+        let held = Held { path: path.to_path_buf(), current, modified: Mutex::default(), reading: Mutex::default() };
+        Ok(Keys(Some(Arc::new(held))))
     }
 
-    /// Whether callers have to show a key.
+    /// Returns whether the node has a keys file.
     pub fn are_asked_for(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Reads the file again whenever it changes, until dropped.
-    pub async fn keep_reading(&self) {
-        let Some(held) = &self.0 else { return std::future::pending().await };
-        let written = |path: &Path| std::fs::metadata(path).and_then(|about| about.modified()).ok();
-        // The file may have changed since it was opened.
-        let mut seen = None;
-        loop {
-            tokio::time::sleep(REREAD_EVERY).await;
-            let now = written(&held.path);
-            if now == seen {
-                continue;
-            }
-            seen = now;
+    /// Reloads the file if its modification time has changed.
+    pub(crate) fn poll_file(&self) {
+        let Some(held) = &self.0 else { return };
+        let modified = std::fs::metadata(&held.path).and_then(|metadata| metadata.modified()).ok();
+        let previous = std::mem::replace(&mut *held.modified.lock().unwrap_or_else(PoisonError::into_inner), modified);
+        if previous != modified {
             self.reload();
         }
     }
 
-    /// Reads the file now. If it is wrong, the previous keys stay in use.
+    /// Reads the file now. If it is invalid, the previous keys stay in use.
     pub fn reload(&self) {
         let Some(held) = &self.0 else { return };
         // Without this lock, a slow read could replace a newer one.
@@ -164,7 +154,7 @@ impl Keys {
         }
     }
 
-    /// Who shows this `authorization`. Without a file nobody is asked.
+    /// Identifies the caller by its `authorization` header. Without a keys file, every caller is anonymous.
     pub fn caller(&self, authorization: Option<&[u8]>) -> Result<Identity, Error> {
         let Some(held) = &self.0 else { return Ok(Identity::Anonymous) };
         let unknown = |why| Error::Unauthenticated { why };
@@ -186,14 +176,14 @@ impl Keys {
         }
     }
 
-    /// What this node shows to others.
+    /// Returns the secret that this node sends to other nodes.
     fn node_secret(&self) -> Option<String> {
         let file = self.0.as_ref()?.current.read().unwrap_or_else(PoisonError::into_inner).clone();
         file.node_secrets.first().cloned()
     }
 }
 
-/// The holder of an `authorization`.
+/// The authenticated caller.
 pub enum Identity {
     /// The node has no keys file.
     Anonymous,
@@ -202,7 +192,7 @@ pub enum Identity {
     Node,
 }
 
-/// Shows the node's secret with every call that is passed on.
+/// An interceptor that adds the node secret to every forwarded call.
 #[derive(Clone, Debug)]
 pub struct Credential(pub Keys);
 
@@ -218,7 +208,7 @@ impl Interceptor for Credential {
     }
 }
 
-/// Id and secret of `Bearer ID.SECRET`; the scheme in any case (RFC 9110, section 11.1).
+/// Splits `Bearer ID.SECRET` into id and secret. The scheme is case-insensitive (RFC 9110, section 11.1).
 fn bearer(text: &str) -> Option<(&str, &str)> {
     let (scheme, shown) = text.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("bearer") {
@@ -230,7 +220,7 @@ fn bearer(text: &str) -> Option<(&str, &str)> {
 fn read(path: &Path) -> anyhow::Result<KeyFile> {
     let wrong = |what: String| anyhow::anyhow!("api.keys_file = {}: {what}", path.display());
     let text = input::file::read(path).map_err(|error| wrong(error.to_string()))?;
-    // The text may hold secrets: the parser's message quotes the line it stumbled over.
+    // Use only the error's message. Its full text quotes the invalid line, which may contain a secret.
     let written: WrittenFile =
         input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| wrong(error.message().into()))?;
     check(written).map_err(wrong)
@@ -264,7 +254,8 @@ fn check(written: WrittenFile) -> Result<KeyFile, String> {
     Ok(KeyFile { node_secrets: written.node_secrets, keys })
 }
 
-/// Keeps a key id for the life of the process, so that calls carry it without counting references. Ids come only from the keys files of nodes.
+/// Keeps a key id for the life of the process, so that calls can carry it without reference counting. The leak is
+/// bounded, because ids come only from the keys files of nodes.
 pub fn intern(id: &str) -> &'static str {
     static IDS: RwLock<BTreeSet<&str>> = RwLock::new(BTreeSet::new());
     if let Some(known) = IDS.read().unwrap_or_else(PoisonError::into_inner).get(id) {
@@ -298,7 +289,7 @@ mod tests {
             "n".repeat(40),
             hash_of("s3cret")
         );
-        // As it is when copied from a web page and saved on Windows.
+        // This is how the file looks when it is copied from a web page and saved on Windows.
         file(&format!("\u{feff}{}", text.replace('\n', "\u{a0}\r\n"))).expect("right")
     }
 

@@ -6,7 +6,6 @@ mod watched;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use client::gathered::Gathered;
 use futures::future::BoxFuture;
@@ -21,7 +20,6 @@ use crate::metrics as m;
 use crate::metrics::gauges::Page;
 use certificates::Certificates;
 
-const RELOAD_EVERY: Duration = Duration::from_millis(500);
 /// The first byte of a TLS connection. No HTTP request begins with it.
 const HANDSHAKE_RECORD: u8 = 0x16;
 /// Without a buffer, rustls reads 4 KiB with each system call.
@@ -29,7 +27,7 @@ const READ_BUFFER_BYTES: usize = 64 << 10;
 const DAY_SECONDS: i64 = 86_400;
 const WARNING_DAYS: i64 = 60;
 
-/// Makes and accepts the connections of a node, as `tls.mode` says.
+/// Opens and accepts the connections of a node, according to `tls.mode`.
 pub struct Tls {
     certificates: Option<Certificates>,
     allows_plain: bool,
@@ -38,26 +36,23 @@ pub struct Tls {
     plain_peers: Arc<PlainCount>,
 }
 
-/// How a caller came to the client port.
+/// The kind of a connection to the client port.
 pub enum Arrival {
     /// With TLS.
     Secure(Option<MissingCertificate>),
-    /// Without TLS, which is allowed.
+    /// Without TLS, where that is allowed.
     Plain { _counted: Counted },
-    /// Without TLS, which is required.
+    /// Without TLS, where TLS is required.
     Refused,
 }
 
-/// In the extensions of a request whose connection lacks the client certificate that API keys need.
+/// A request extension that marks a connection without the client certificate that API keys need.
 #[derive(Clone, Copy)]
 pub struct MissingCertificate;
 
 impl Tls {
-    /// Reads the certificates.
-    ///
-    /// # Errors
-    ///
-    /// A file cannot be read, a key does not match, or other nodes would refuse the certificate.
+    /// Reads the certificates. Fails if a file is unreadable, a key does not match, or other nodes would reject the
+    /// certificate.
     pub fn open(config: &Config) -> Result<Arc<Tls>, config::Error> {
         let section = config.tls.as_ref();
         let certificates = section.map(|section| Certificates::open(config.node, section)).transpose();
@@ -70,25 +65,18 @@ impl Tls {
         }))
     }
 
-    /// Reads the files now.
+    /// Applies changed files now.
     pub fn reload(&self) {
-        // A change counts when it is seen twice.
-        for _ in 0..2 {
-            self.certificates.iter().for_each(Certificates::reload);
-        }
+        self.poll_files();
+        self.poll_files();
     }
 
-    /// Reads changed files until dropped.
-    pub async fn keep_reading(self: Arc<Self>) {
-        while self.certificates.is_some() {
-            tokio::time::sleep(RELOAD_EVERY).await;
-            let this = self.clone();
-            // It fails only when the process ends.
-            let _ = tokio::task::spawn_blocking(move || this.certificates.iter().for_each(Certificates::reload)).await;
-        }
+    /// Reads the files. A change takes effect when two calls in a row have seen it.
+    pub(crate) fn poll_files(&self) {
+        self.certificates.iter().for_each(Certificates::reload);
     }
 
-    /// Takes a connection to the client port. Answers that are ready together leave it together.
+    /// Accepts a connection to the client port. Responses that are ready together are sent in one write.
     pub async fn accept_client(&self, stream: TcpStream) -> io::Result<(Box<dyn Connection>, Arrival)> {
         let Some(certificates) = self.asked_for(&stream).await? else {
             let arrival = if self.allows_plain {
@@ -98,7 +86,7 @@ impl Tls {
             };
             return Ok((Box::new(Gathered::new(stream)), arrival));
         };
-        // Boxed, so that plain connections do not carry the room for a handshake.
+        // Boxed, so that the future of a plain connection does not include the handshake's state.
         let stream = Box::pin(certificates.own().clients.accept(Gathered::new(stream))).await?;
         let missing = self.requires_client_certificates && stream.get_ref().1.peer_certificates().is_none();
         Ok((Box::new(stream), Arrival::Secure(missing.then_some(MissingCertificate))))
@@ -130,28 +118,28 @@ impl Tls {
         let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
         match certificates.own().connector.connect(&node_name(node), stream).await {
             Ok(stream) => {
-                // The handshake also takes a wildcard.
+                // The handshake also accepts a wildcard certificate, which does not identify one node.
                 proven_node(stream.get_ref().1)?;
                 Ok(Box::new(stream))
             }
-            // A wrong certificate is never a reason to go on without TLS.
+            // Fall back only if the other node has no TLS, never because of a wrong certificate.
             Err(HandshakeError::NoTls(_)) if self.allows_plain => Plain.connect(node, address).await,
             Err(error) => Err(error.into()),
         }
     }
 
-    /// The certificates, if there are any and the caller begins a handshake.
+    /// Returns the certificates if this node has any and the caller begins a TLS handshake.
     async fn asked_for(&self, stream: &TcpStream) -> io::Result<Option<&Certificates>> {
         let Some(certificates) = &self.certificates else { return Ok(None) };
         let mut first = [0];
         match stream.peek(&mut first).await? {
-            // A load balancer that only checks the port is not a plain caller.
+            // A load balancer that only probes the port does not count as a plain connection.
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok((first == [HANDSHAKE_RECORD]).then_some(certificates)),
         }
     }
 
-    /// What an operator should change.
+    /// Returns warnings for the operator.
     pub fn warnings(&self) -> Vec<String> {
         let Some(certificates) = &self.certificates else { return Vec::new() };
         let mut warnings: Vec<_> =
@@ -170,17 +158,17 @@ impl Tls {
         warnings
     }
 
-    /// Writes its metrics.
+    /// Writes the metrics of certificates and plain connections.
     pub fn figures(&self, page: &mut Page) {
-        page.gauge(m::CERTIFICATE_REMAINING, "Seconds until a certificate in use expires, by the option of its file");
+        page.gauge(m::CERTIFICATE_REMAINING, "Time until a certificate expires, by its option. Labels: file.");
         for (file, seconds) in self.certificates.iter().flat_map(Certificates::remaining) {
             page.value(&[("file", file.into())], seconds as f64);
         }
-        page.counter(m::PLAIN_CONNECTIONS, "Connections without TLS that were accepted");
+        page.counter(m::PLAIN_CONNECTIONS, "Accepted connections without TLS. Labels: port.");
         for (port, count) in self.plain() {
             page.value(&[("port", port.into())], count.total.load(Ordering::Relaxed) as f64);
         }
-        page.gauge(m::PLAIN_CONNECTIONS_OPEN, "Connections without TLS that are open");
+        page.gauge(m::PLAIN_CONNECTIONS_OPEN, "Open connections without TLS. Labels: port.");
         for (port, count) in self.plain() {
             page.value(&[("port", port.into())], count.open.load(Ordering::Relaxed) as f64);
         }
