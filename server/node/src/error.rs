@@ -1,208 +1,140 @@
-//! What can go wrong with a call.
+//! The errors of a call.
 
 use std::time::Duration;
 
 use scheduler::reply::Refusal;
 
-/// What a domain found wrong with a field of a request, before anything was proposed.
+/// Converts a field error that a domain found before anything was proposed.
 pub fn invalid(refusal: domain::Refusal) -> Error {
     Error::invalid(refusal.field, format!("expected {}", refusal.expected))
 }
 
-/// Why a call did not succeed. [`crate::wire::status`] says how a client sees each.
+/// The reason why a call failed. [`crate::wire::status`] maps it to what the client sees.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
-    /// Fields of the request are wrong; nothing was tried.
+    /// Fields of the request are invalid. The call had no effect.
     #[error("{}", describe(.0))]
     Invalid(Vec<Violation>),
-    /// The state machine refused: the same on every replica, nothing changed.
+    /// The state machine rejected the command. Every replica decides the same, and nothing changed.
     #[error("{refusal}")]
-    Refused {
-        /// Where.
-        partition: u32,
-        /// Why.
-        refusal: Refusal,
-    },
-    /// A business domain refused: the same on every replica, nothing changed.
+    Refused { partition: u32, refusal: Refusal },
+    /// A business domain rejected the command. Every replica decides the same, and nothing changed.
     #[error("{refusal}")]
-    Domain {
-        /// Where.
-        partition: u32,
-        /// Why.
-        refusal: domain::Refusal,
-    },
-    /// The payment provider could not be reached. Nothing was asked of it. Nothing is left of the reservation of a gift; an order can be paid again.
+    Domain { partition: u32, refusal: domain::Refusal },
+    /// No request reached the payment provider. A gift's reservation is removed, and an order can be paid again.
     #[error("the payment provider cannot be reached; no money was taken")]
-    PaymentNotReached {
-        /// Where.
-        partition: u32,
-    },
-    /// Nobody who is known calls. Nothing was tried.
+    PaymentNotReached { partition: u32 },
+    /// The credentials are missing or invalid. The call had no effect.
     #[error("{why}")]
-    Unauthenticated {
-        /// What is wrong with what was shown.
-        why: &'static str,
-    },
-    /// The key of the caller is not for this. Nothing was tried.
+    Unauthenticated { why: &'static str },
+    /// The role of the caller's key does not allow the method. The call had no effect.
     #[error("a key with the role {role} may not call {method}")]
     Denied {
-        /// Role of the key.
         role: &'static str,
         /// `package.Service/Method`.
         method: String,
     },
-    /// The caller may call the method, but not about this. Nothing was tried.
+    /// The caller may call the method, but not for this resource. The call had no effect.
     #[error("{why}")]
     Forbidden {
-        /// What the caller is limited to.
+        /// Describes the caller's limits.
         why: String,
     },
-    /// The login had too many wrong passwords. This one was not looked at.
+    /// The login had too many wrong passwords. This password was not checked.
     #[error("too many wrong passwords: this login gets one try every 10 s")]
-    TooManyTries {
-        /// When the next try is taken.
-        retry_after: Duration,
-    },
-    /// The caller does not know how a gift waits for an account. Somebody who does may ask next.
+    TooManyTries { retry_after: Duration },
+    /// The gift must wait until a provider account is fixed, and this executor is too old to support that. A newer
+    /// executor may get the next attempt.
     #[error("all channels rejected the gift: check the provider account (key, balance, sender)")]
     WaitsForAccount,
-    /// Work can be skipped only while it is paused.
+    /// Work can be skipped only while its topic is paused.
     #[error("topic {topic} is not paused: run `bosingak topic pause {topic}` first")]
-    NotPaused {
-        /// Its name.
-        topic: String,
-    },
+    NotPaused { topic: String },
     /// This node lacks an option that the call needs.
     #[error("{what} is not set on this node")]
     NotConfigured {
-        /// Which.
+        /// The name of the option.
         what: &'static str,
     },
-    /// The namespace is sealed, or is to be, and this node lacks its key. Nothing was tried.
+    /// The namespace is sealed or about to be sealed, and this node lacks its key. The call had no effect.
     #[error("node {node} cannot seal payloads: {why}")]
-    NoPayloadKey {
-        /// This node.
-        node: u64,
-        /// What is wrong with the key.
-        why: NoKey,
-    },
-    /// A quota of the namespace is used up. Nothing was tried.
+    NoPayloadKey { node: u64, why: NoKey },
+    /// A quota of the namespace is exhausted. The call had no effect.
     #[error("namespace {namespace} is at its quota: {exceeded}")]
-    QuotaExceeded {
-        /// Which.
-        namespace: String,
-        /// Which quota, and its use.
-        exceeded: Exceeded,
-    },
-    /// There is no such topic.
+    QuotaExceeded { namespace: String, exceeded: Exceeded },
+    #[error("trigger {id:?} in namespace {namespace:?}: not found")]
+    NoSuchTrigger { partition: u32, namespace: String, id: String },
     #[error("topic {topic:?} does not exist in namespace {namespace:?}")]
-    NoSuchTopic {
-        /// Tenant.
-        namespace: String,
-        /// Its name.
-        topic: String,
-    },
-    /// Another node leads the partition, or none does yet. Nothing was tried.
+    NoSuchTopic { namespace: String, topic: String },
+    /// Another node leads the partition, or it has no leader yet. The call had no effect.
     #[error("this node does not lead partition {partition}")]
     NotLeader {
-        /// Which.
         partition: u32,
-        /// Where clients reach the leader, when it is known.
+        /// The leader's client address, if it is known.
         leader: Option<String>,
     },
-    /// The partition has no quorum, or is not up on this node. Nothing was changed.
+    /// The partition has no quorum, or is not running on this node. Nothing changed.
     #[error("partition {partition} is unavailable: {reason}")]
-    NoQuorum {
-        /// Which.
-        partition: u32,
-        /// What is missing.
-        reason: String,
-    },
-    /// A bounded queue is full. Nothing was tried.
+    NoQuorum { partition: u32, reason: String },
+    /// A bounded queue is full. The call had no effect.
     #[error("{what} is full")]
     Overloaded {
-        /// Which queue.
+        /// The name of the queue.
         what: &'static str,
-        /// When to come back.
         retry_after: Duration,
     },
-    /// The disk has too little room. Nothing was tried.
+    /// The disk is nearly full. The call had no effect.
     #[error("the disk has {free_bytes} bytes free, less than storage.free_space_min ({min_bytes} bytes)")]
-    DiskLow {
-        /// What is free.
-        free_bytes: u64,
-        /// The mark.
-        min_bytes: u64,
-    },
-    /// The command may or may not have been applied: repeat it with the same ids.
+    DiskLow { free_bytes: u64, min_bytes: u64 },
+    /// The command may or may not have been applied. The caller should retry with the same ids.
     #[error("the outcome is unknown: {reason}")]
-    OutcomeUnknown {
-        /// Why.
-        reason: String,
-    },
-    /// The cursor of a watch is older than what is kept, or from another leader.
+    OutcomeUnknown { reason: String },
+    /// The cursor of a watch is older than the retained changes, or comes from another leader.
     #[error("the cursor is too old to resume from; watch from the beginning")]
     StaleCursor,
-    /// The clock of this node is a real one.
     #[error("the clock of this node is not virtual")]
     ClockNotVirtual,
-    /// Time is held, and the command counts from now.
+    /// Replicated time is held, and the command has a time that is relative to now.
     #[error("replicated time is held: {reason}")]
-    ClockHeld {
-        /// Why.
-        reason: String,
-    },
-    /// Members of an older release would not understand the command. Nothing was tried.
+    ClockHeld { reason: String },
+    /// Members that run an older release would not understand the command. The call had no effect.
     #[error("partition {partition} still has nodes of an older release: this works once all nodes are upgraded")]
-    UpgradeUnfinished {
-        /// Which.
-        partition: u32,
-    },
-    /// No member has this number.
+    UpgradeUnfinished { partition: u32 },
     #[error("node {node} is not a member of the cluster")]
-    UnknownNode {
-        /// The number.
-        node: u64,
-    },
+    UnknownNode { node: u64 },
     /// Membership or leadership could not be changed now.
     #[error("{reason}")]
-    MembershipBusy {
-        /// Why.
-        reason: String,
-    },
-    /// There is no such method, path or page.
+    MembershipBusy { reason: String },
+    /// The method, path or page does not exist.
     #[error("there is no {what}")]
-    NoSuchCall {
-        /// Which.
-        what: String,
-    },
-    /// This node is about to stop. Nothing was tried.
+    NoSuchCall { what: String },
+    /// This node is shutting down. The call had no effect.
     #[error("this node is shutting down")]
     ShuttingDown,
-    /// A bug or a failing disk; the log of the node says more.
+    /// A bug or a disk failure. The node's log has the details.
     #[error("internal error: {0}")]
     Internal(String),
-    /// Another node's answer to a call that was passed on, as it came.
+    /// Another node's error for a forwarded call, unchanged.
     #[error("{}", .0.message())]
     Passed(Box<tonic::Status>),
 }
 
-/// One wrong field.
+/// An invalid field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Path of the field, such as `items[3].when.local.time_zone`.
+    /// The path of the field, such as `items[3].when.local.time_zone`.
     pub field: String,
-    /// What was expected and what was found.
+    /// The expected and the actual value.
     pub description: String,
 }
 
 impl Error {
-    /// One wrong field.
+    /// Returns the error for one invalid field.
     pub fn invalid(field: impl Into<String>, description: impl Into<String>) -> Error {
         Error::Invalid(vec![Violation { field: field.into(), description: description.into() }])
     }
 
-    /// Whether the same request, with the same ids, may succeed later without anybody changing it.
+    /// Returns whether the same request, with the same ids, may succeed later.
     pub fn may_retry(&self) -> bool {
         match self {
             Error::NotLeader { .. }
@@ -230,6 +162,7 @@ impl Error {
             | Error::NoPayloadKey { .. }
             | Error::WaitsForAccount
             | Error::NotPaused { .. }
+            | Error::NoSuchTrigger { .. }
             | Error::NoSuchTopic { .. }
             | Error::StaleCursor
             | Error::ClockNotVirtual
@@ -245,7 +178,7 @@ fn describe(violations: &[Violation]) -> String {
     texts.join("; ")
 }
 
-/// Why there is no room.
+/// The quota that a call would exceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Exceeded {
     /// Too many triggers are pending.
@@ -253,15 +186,13 @@ pub enum Exceeded {
     Pending {
         /// `pending_max`.
         limit: u64,
-        /// How many are.
         used: u64,
     },
-    /// Too many are pending if the calls that are under way create all of theirs.
+    /// Too many triggers would be pending if the calls in flight all succeed.
     #[error("{used} of {limit} triggers are pending or being scheduled")]
     Undecided {
         /// `pending_max`.
         limit: u64,
-        /// How many would be.
         used: u64,
     },
     /// Triggers are scheduled too fast.
@@ -269,29 +200,24 @@ pub enum Exceeded {
     Rate {
         /// `schedules_per_second`.
         limit: u64,
-        /// Of this second, with the excess of earlier ones.
+        /// The schedules of this second, plus the excess of earlier seconds.
         used: u64,
-        /// When there is room again.
         retry_after: Duration,
     },
 }
 
-/// Why a node does not have the key of a namespace.
+/// The reason why a node lacks the key of a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoKey {
-    /// It has no keys at all.
     #[error("payload.key_directory is not set")]
     NoDirectory,
-    /// There is no file.
     #[error("{0}.key is missing in payload.key_directory")]
     Missing(String),
-    /// The file holds something else.
     #[error("{0}.key in payload.key_directory does not hold 64 hexadecimal digits")]
     Malformed(String),
-    /// The file may be fine.
+    /// Reading failed, but the file itself may be valid.
     #[error("{0}.key in payload.key_directory cannot be read: {1}")]
     Unreadable(String, std::io::ErrorKind),
-    /// The file holds another key.
     #[error("{0}.key in payload.key_directory is not the key that the namespace is sealed with")]
     Different(String),
 }
@@ -301,7 +227,7 @@ pub fn not_found(partition: u32, what: &str) -> Error {
     Error::Domain { partition, refusal: domain::Refusal::not_found(what) }
 }
 
-/// A reply that the command cannot have.
+/// Returns the internal error for a reply that does not belong to the command.
 pub fn unexpected(command: &str, reply: scheduler::reply::Reply) -> Error {
     Error::Internal(format!("unexpected reply to {command}: {reply:?}"))
 }

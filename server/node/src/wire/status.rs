@@ -1,8 +1,8 @@
-//! How errors look on the wire: the only file that names gRPC codes, and what each is in HTTP.
+//! Maps errors to gRPC statuses, and gRPC codes to HTTP statuses.
 //!
-//! Every error carries `google.rpc.ErrorInfo` with the domain `bosingak` and a reason of [`REASONS`], which is closed:
-//! a client may branch on it. Wrong fields come with `BadRequest`, errors worth repeating with `RetryInfo`, refusals
-//! that are about a trigger with its `bosingak.v1.Receipt`.
+//! Every error carries `google.rpc.ErrorInfo` with the domain `bosingak` and a reason from [`REASONS`]. That list is
+//! closed, so clients may branch on it. Invalid fields add `BadRequest`, retryable errors add `RetryInfo`, and
+//! rejections that concern a trigger add its `bosingak.v1.Receipt`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -18,10 +18,10 @@ pub use super::reasons::{REASONS, Reason};
 use crate::error::{Error, Exceeded, Violation};
 use crate::wire;
 
-/// The domain of every reason.
+/// The `ErrorInfo` domain of every reason.
 pub const DOMAIN: &str = "bosingak";
 
-/// Metadata key of the leader's client address, beside [`Reason::NotLeader`].
+/// The metadata key of the leader's client address, in a [`Reason::NotLeader`] error.
 pub const LEADER_ENDPOINT: &str = "leader_endpoint";
 
 impl From<Error> for Status {
@@ -38,7 +38,7 @@ impl From<Error> for Status {
     }
 }
 
-/// The error as the result of a single item.
+/// Converts an error into a status message, which is also the result of one item of a batch.
 pub fn rpc_status(error: Error) -> pb::Status {
     let message = match &error {
         Error::Domain { refusal, .. } => told(refusal),
@@ -52,6 +52,7 @@ pub fn rpc_status(error: Error) -> pb::Status {
             Reason::InvalidField
         }
         Error::Refused { partition, refusal } => refused(partition, refusal, &mut details),
+        Error::NoSuchTrigger { partition, .. } => refused(partition, Refusal::NotFound, &mut details),
         Error::NoSuchTopic { .. } => Reason::NotFound,
         Error::Domain { partition, refusal } => refused_by_domain(partition, refusal, &mut details),
         Error::PaymentNotReached { partition } => {
@@ -149,7 +150,7 @@ fn quota_exceeded(exceeded: Exceeded, details: &mut Details) -> Reason {
     Reason::QuotaExceeded
 }
 
-/// Another node's error as the result of a single item.
+/// Converts another node's error into a status message.
 fn passed_status(status: &Status) -> pb::Status {
     match pb::Status::decode(status.details()) {
         Ok(decoded) if !decoded.details.is_empty() => decoded,
@@ -157,17 +158,17 @@ fn passed_status(status: &Status) -> pb::Status {
     }
 }
 
-/// The status of an answer over HTTP that stands for a gRPC code.
+/// Returns the HTTP status for a gRPC code.
 pub fn http_status(code: Code) -> u16 {
     match code {
         Code::Ok => 200,
         Code::InvalidArgument => 400,
         Code::Unauthenticated => 401,
         Code::PermissionDenied => 403,
-        // gRPC says Unimplemented for an unknown path. In HTTP that is 404; 501 is for unknown verbs.
+        // gRPC returns Unimplemented for an unknown path. In HTTP that is 404, because 501 is for unknown methods.
         Code::NotFound | Code::Unimplemented => 404,
         Code::AlreadyExists | Code::Aborted | Code::FailedPrecondition => 409,
-        // Only a cursor has a range: where it points is gone.
+        // Only a stale cursor is out of range: the position that it points to is gone.
         Code::OutOfRange => 410,
         Code::ResourceExhausted => 429,
         Code::Cancelled => 499,
@@ -177,18 +178,18 @@ pub fn http_status(code: Code) -> u16 {
     }
 }
 
-/// The reason in the details of a status, if there is one.
+/// Returns the reason in the details of a status.
 pub fn reason_of(status: &Status) -> Option<String> {
     reason_in(&pb::Status::decode(status.details()).ok()?)
 }
 
-/// The reason in the details of an item's status, if there is one.
+/// Returns the reason in the details of a status message.
 pub fn reason_in(status: &pb::Status) -> Option<String> {
     let info = status.details.iter().find(|any| any.type_url.ends_with("/google.rpc.ErrorInfo"))?;
     Some(pb::ErrorInfo::decode(info.value.as_slice()).ok()?.reason)
 }
 
-/// A refusal in words, with the moments it names.
+/// Returns the message of a business rejection, followed by the timestamps in its details.
 fn told(refusal: &domain::Refusal) -> String {
     let moments = refusal.details.iter().filter(|detail| detail.at != 0);
     moments.fold(refusal.to_string(), |text, detail| format!("{text}, {} {}", detail.name, shown(detail)))
@@ -324,7 +325,7 @@ fn refused(partition: u32, refusal: Refusal, details: &mut Details) -> Reason {
 struct Details {
     metadata: HashMap<String, String>,
     others: Vec<prost_types::Any>,
-    /// What the paths of fields begin with.
+    /// The prefix of field paths.
     within: String,
 }
 
@@ -369,7 +370,7 @@ impl Details {
 }
 
 impl Reason {
-    /// Whether it is the reason of this error, which may come from another node.
+    /// Returns whether `error` has this reason. The error may come from another node.
     pub fn is_of(self, error: &Error) -> bool {
         reason_in(&rpc_status(error.clone())).as_deref() == Some(self.text())
     }
@@ -398,7 +399,7 @@ mod tests {
         }
     }
 
-    /// The list clients rely on. A change here is a change of the protocol.
+    /// Clients rely on this list. A change to it is a change of the protocol.
     #[test]
     fn reasons_are_a_closed_list() {
         let texts: Vec<&str> = REASONS.iter().map(|(_, text, _, _)| *text).collect();
@@ -463,7 +464,7 @@ mod tests {
         }
     }
 
-    /// Red when the order of the macro's table and of the enum differ, or a variant maps to another reason.
+    /// Fails if the macro's table and the enum differ in order, or if an error maps to another reason.
     #[test]
     fn each_error_has_its_code_reason_and_details() {
         let refused = |refusal| Error::Refused { partition: 2, refusal };
@@ -471,6 +472,7 @@ mod tests {
         let cases = [
             (Error::invalid("when", "set"), Code::InvalidArgument, "INVALID_FIELD"),
             (refused(Refusal::NotFound), Code::NotFound, "NOT_FOUND"),
+            (Error::NoSuchTrigger { partition: 2, namespace: "n".into(), id: "x".into() }, Code::NotFound, "NOT_FOUND"),
             (refused(Refusal::AlreadyExists(receipt())), Code::AlreadyExists, "ALREADY_EXISTS"),
             (refused(Refusal::AlreadyFired(receipt())), Code::FailedPrecondition, "ALREADY_FIRED"),
             (refused(Refusal::AlreadyEnded(receipt())), Code::FailedPrecondition, "ALREADY_ENDED"),

@@ -15,7 +15,7 @@ use rpc::auth::caller::Caller;
 use rpc::calls::{self, Answers, At, Lead};
 use scheduler::command::Kind;
 use scheduler::read;
-use scheduler::reply::{Outcome, Refusal, Reply};
+use scheduler::reply::{Outcome, Reply};
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -265,7 +265,11 @@ impl Lead<v1::GetRequest> for TriggerHandler {
         v.finish(())?;
         let found =
             at.partition.find(|rows| read::get_at(rows, at.namespace, &message.id, at.partition.present())).await?;
-        let view = found.ok_or(Error::Refused { partition: at.partition.number(), refusal: Refusal::NotFound })?;
+        let view = found.ok_or_else(|| Error::NoSuchTrigger {
+            partition: at.partition.number(),
+            namespace: at.namespace.to_owned(),
+            id: message.id,
+        })?;
         Ok(v1::GetResponse { trigger: at.partition.shown(vec![view]).await.pop() })
     }
 }
