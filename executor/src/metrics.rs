@@ -1,9 +1,9 @@
 //! The Prometheus metrics of executors that process gifts and payments.
 //!
-//! | metric | meaning |
-//! |---|---|
-//! | `bosingak_gift_sends_total{channel, result}` | messages `begun`, and those `accepted` by the provider |
-//! | `bosingak_payment_confirms_total{provider, result}` | captures `begun`, and those `decided` either way |
+//! | metric | type | labels | meaning |
+//! |---|---|---|---|
+//! | `bosingak_gift_sends_total` | counter | `channel`, `result` | Messages `begun`, and `accepted` by the provider. |
+//! | `bosingak_payment_confirms_total` | counter | `provider`, `result` | Captures `begun`, and `decided` either way. |
 //!
 //! A capture is `decided` when the provider has completed or declined it. The difference between `begun` and the other
 //! result counts the calls that were rejected or postponed, or whose outcome is unknown.

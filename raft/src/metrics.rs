@@ -33,32 +33,32 @@ const WRITE_BUFFER: &str = "bosingak_raft_store_write_buffer_bytes";
 /// Registers the descriptions of these metrics and those of the log. Call it after the recorder is installed.
 pub fn describe() {
     crate::log::metrics::describe();
-    describe_gauge!(IS_LEADER, "1 if this node leads the partition and a majority has recently confirmed it");
-    describe_gauge!(TERM, "newest term seen");
-    describe_gauge!(LAST, "last entry in this node's log");
-    describe_gauge!(COMMITTED, "last entry known to be committed");
-    describe_gauge!(APPLIED, "last entry applied here");
-    describe_gauge!(CHECKPOINT, "last entry in the newest durable checkpoint");
-    describe_gauge!(PURGED, "last entry purged from the log");
-    describe_counter!(PROPOSALS, "proposals by outcome: applied, refused, unknown");
-    describe_counter!(READS, "read barriers by outcome: ok, failed; many readers share one");
-    describe_counter!(APPLIED_TOTAL, "entries applied");
-    describe_histogram!(APPLY_SECONDS, "duration of one apply, including its write");
-    describe_histogram!(CHECKPOINT_SECONDS, "duration of one checkpoint");
-    describe_counter!(SNAPSHOTS, "snapshots by event: sent, installed, failed");
-    describe_counter!(SNAPSHOT_BYTES, "bytes of snapshots sent");
-    describe_counter!(REBUILDS, "restarts of a replica after its Raft core died");
-    describe_gauge!(HALTED, "1 if this node's replica of the partition has halted");
-    describe_counter!(TRANSFERS, "leadership transfers by outcome: done, failed");
-    describe_gauge!(LAG, "entries that a follower (label peer) is behind its leader");
+    describe_gauge!(IS_LEADER, "1 if this node leads and a majority has recently confirmed it. Labels: partition.");
+    describe_gauge!(TERM, "Newest Raft term that this node has seen. Labels: partition.");
+    describe_gauge!(LAST, "Index of the last entry in this node's log. Labels: partition.");
+    describe_gauge!(COMMITTED, "Index of the last entry known to be committed. Labels: partition.");
+    describe_gauge!(APPLIED, "Index of the last entry that this node has applied. Labels: partition.");
+    describe_gauge!(CHECKPOINT, "Index of the last entry in the newest durable checkpoint. Labels: partition.");
+    describe_gauge!(PURGED, "Index of the last entry purged from the log. Labels: partition.");
+    describe_counter!(PROPOSALS, "Proposals by outcome: applied, refused or unknown. Labels: partition, outcome.");
+    describe_counter!(READS, "Read barriers (ok or failed); many reads share one. Labels: partition, outcome.");
+    describe_counter!(APPLIED_TOTAL, "Applied log entries. Labels: partition.");
+    describe_histogram!(APPLY_SECONDS, "Time to apply one batch of entries, including the write. Labels: partition.");
+    describe_histogram!(CHECKPOINT_SECONDS, "Time to write one checkpoint. Labels: partition.");
+    describe_counter!(SNAPSHOTS, "Snapshots that were sent or installed, or failed. Labels: partition, event.");
+    describe_counter!(SNAPSHOT_BYTES, "Bytes of snapshots sent. Labels: partition.");
+    describe_counter!(REBUILDS, "Restarts of a replica after its Raft core failed. Labels: partition.");
+    describe_gauge!(HALTED, "1 if this node's replica of the partition has halted. Labels: partition.");
+    describe_counter!(TRANSFERS, "Leadership transfers by outcome: done or failed. Labels: partition, outcome.");
+    describe_gauge!(LAG, "Log entries by which a follower is behind its leader. Labels: partition, peer.");
     describe_gauge!(
         SNAPSHOT_AGE,
-        "seconds since the newest durable checkpoint, or since the replica was opened if that is later"
+        "Time since the newest durable checkpoint, or since the replica was opened if that is later. Labels: partition."
     );
-    describe_gauge!(BLOCK_CACHE, "bytes in the block cache, including write buffers, for all partitions");
-    describe_gauge!(COMPACTION_PENDING, "bytes RocksDB estimates it still has to compact, all partitions");
-    describe_gauge!(WRITE_STOPPED, "1 while RocksDB has stopped writes in any partition");
-    describe_gauge!(WRITE_BUFFER, "bytes in write buffers that are not flushed yet, for all partitions");
+    describe_gauge!(BLOCK_CACHE, "Bytes in the block cache of all partitions, including write buffers.");
+    describe_gauge!(COMPACTION_PENDING, "Estimated bytes that RocksDB still has to compact, in all partitions.");
+    describe_gauge!(WRITE_STOPPED, "1 while RocksDB has stopped writes in any partition.");
+    describe_gauge!(WRITE_BUFFER, "Bytes in write buffers that are not flushed yet, in all partitions.");
 }
 
 fn label(partition: u32) -> [(&'static str, String); 1] {

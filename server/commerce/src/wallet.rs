@@ -116,7 +116,7 @@ pub fn figures(page: &mut Page, led: &[&Partition]) {
     for (namespace, won) in led.iter().flat_map(|partition| partition.read_local(wallet::totals).unwrap_or_default()) {
         *sums.entry(namespace).or_insert(0) += won;
     }
-    page.gauge(WON, "Won in the wallets of users, of partitions led here");
+    page.gauge(WON, "Total balance of the wallets in partitions that this node leads. Labels: namespace.");
     for (namespace, won) in sums {
         page.value(&[("namespace", namespace)], won as f64);
     }

@@ -44,10 +44,7 @@ async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
 
 /// Writes the age of the newest backup.
 pub(crate) fn age(page: &mut Page, node: &Node) {
-    page.gauge(
-        AGE,
-        "Seconds since the newest complete backup; without one, since this node's data directory was created",
-    );
+    page.gauge(AGE, "Age of the newest complete backup, or of this node's data directory if there is no backup.");
     let Ok(last) = node.partitions()[0].read_local(recovery::last_backup) else { return };
     let created = || {
         let written = node.config().data.join("NODE").metadata().ok()?.modified().ok()?;

@@ -69,7 +69,10 @@ fn count(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Timestamp) 
 }
 
 pub fn figures(page: &mut gauges::Page, node: &Node) {
-    page.counter("bosingak_gifts_total", "Gifts whose sending ended in this state; every node reports every partition");
+    page.counter(
+        "bosingak_gifts_total",
+        "Gifts by the final state of their sending, on every replica. Labels: namespace, partition, state.",
+    );
     for partition in node.partitions() {
         for topic in partition.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {
             for (state, count) in

@@ -43,7 +43,10 @@ const AROUND: Delay = Delay::from_secs(3_600);
 /// Writes the metrics of the sales that are open, open soon or closed recently.
 pub fn figures(page: &mut Page, led: &[&Partition]) {
     let mut found = Vec::new();
-    page.gauge(COUNTDOWN, "Seconds until a sale opens and until it closes; below 0 when it has");
+    page.gauge(
+        COUNTDOWN,
+        "Time until a sale opens or closes, negative afterwards. Labels: namespace, sale, partition, event.",
+    );
     for partition in led {
         let now = partition.present();
         let is_near = |sale: &sale::Sale| {
@@ -64,7 +67,7 @@ pub fn figures(page: &mut Page, led: &[&Partition]) {
         found.extend(near);
     }
     lines(page, &found);
-    page.counter(REQUESTS, "Requests to place orders, by what became of them");
+    page.counter(REQUESTS, "Requests to place an order. Labels: namespace, sale, item, result.");
     each(&found, |labels, item| {
         let counts = item.counts.clone().unwrap_or_default();
         let refused = counts.refused.iter().map(|refused| (refused.reason.as_str(), refused.count));
@@ -72,14 +75,14 @@ pub fn figures(page: &mut Page, led: &[&Partition]) {
             page.value(&with(labels, "result", result), count as f64);
         }
     });
-    page.gauge(UNITS, "Units of items: free, held for orders that are not paid yet, and sold");
+    page.gauge(UNITS, "Units that are free, held for unpaid orders, or sold. Labels: namespace, sale, item, state.");
     each(&found, |labels, item| {
         let counts = item.counts.clone().unwrap_or_default();
         for (state, count) in [("free", item.free()), ("held", counts.held), ("sold", counts.sold)] {
             page.value(&with(labels, "state", state), f64::from(count));
         }
     });
-    page.gauge(ORDERS, "Orders, by what they have come to");
+    page.gauge(ORDERS, "Orders of a sale. Labels: namespace, sale, item, state.");
     each(&found, |labels, item| {
         let counts = item.counts.clone().unwrap_or_default();
         for (state, count) in [
@@ -114,21 +117,24 @@ fn lines(page: &mut Page, found: &[(String, Answer)]) {
         Some((labels, sale.line.as_ref()?.active_max, answer.line.clone().unwrap_or_default()))
     };
     let lines: Vec<_> = found.iter().filter_map(line_of).collect();
-    page.gauge(PLACES, "Users in a line: waiting, offered to enter, and active");
+    page.gauge(PLACES, "Users in a line who wait, may enter, or are active. Labels: namespace, sale, state.");
     for (labels, _, line) in &lines {
         for (state, count) in [("waiting", line.waiting()), ("offered", line.offers()), ("active", line.active)] {
             page.value(&with(labels, "state", state), count as f64);
         }
     }
-    page.gauge(ACTIVE_MAX, "Users that a line lets in at a time");
+    page.gauge(ACTIVE_MAX, "Maximum number of active users of a line. Labels: namespace, sale.");
     lines.iter().for_each(|(labels, active_max, _)| page.value(labels, f64::from(*active_max)));
-    page.counter(ENTERED, "Users who came through a line");
+    page.counter(ENTERED, "Users who entered a sale through its line. Labels: namespace, sale.");
     lines.iter().for_each(|(labels, _, line)| page.value(labels, line.entered as f64));
 }
 
 /// Writes the outcomes of order payments, across all sales.
 pub fn payments(page: &mut Page, led: &[&Partition]) {
-    page.counter(PAYMENTS, "Payments of orders by outcome; one that was unknown is counted again when it is known");
+    page.counter(
+        PAYMENTS,
+        "Order payments; an unknown one counts again once resolved. Labels: namespace, partition, provider, outcome.",
+    );
     let mut unknown = Vec::new();
     for partition in led {
         let label = ("partition", partition.number().to_string());
@@ -144,9 +150,9 @@ pub fn payments(page: &mut Page, led: &[&Partition]) {
             unknown.push(([label], found.count, age_ms));
         }
     }
-    page.gauge(UNKNOWN, "Payments of orders whose result is not known");
+    page.gauge(UNKNOWN, "Order payments whose outcome is unknown. Labels: partition.");
     unknown.iter().for_each(|(labels, count, _)| page.value(labels, *count as f64));
-    page.gauge(UNKNOWN_AGE, "Seconds since the oldest payment of an order began whose result is not known");
+    page.gauge(UNKNOWN_AGE, "Age of the oldest order payment whose outcome is unknown. Labels: partition.");
     unknown.iter().for_each(|(labels, _, age_ms)| page.value(labels, *age_ms as f64 / 1_000.0));
 }
 
@@ -160,7 +166,7 @@ pub fn attention(page: &mut Page, led: &[&Partition]) {
             *waiting.entry(namespace).or_insert(0) += count;
         }
     }
-    page.gauge(ATTENTION, "Orders that wait for a human: bosingak order list --attention");
+    page.gauge(ATTENTION, "Orders that need manual review (`bosingak order list --attention`). Labels: namespace.");
     for (namespace, count) in waiting {
         page.value(&[("namespace", namespace)], count as f64);
     }

@@ -21,7 +21,10 @@ const BEFORE: Delay = Delay::from_secs(600);
 /// Writes the metrics of sales that are open, or open within ten minutes.
 pub async fn readiness(page: &mut Page, node: &Node) {
     let (mut room, mut priced) = (SALES_MAX, Vec::new());
-    page.gauge(HAS_LEADER, "1 if the partition of a sale has a leader; from ten minutes before the sale opens");
+    page.gauge(
+        HAS_LEADER,
+        "1 if a sale's partition has a leader, from ten minutes before the opening. Labels: namespace, sale.",
+    );
     for partition in node.partitions() {
         // A replica that is being opened cannot be read, and is skipped.
         let near = partition.read_local(|rows| near(rows, node.present(), room)).unwrap_or_default();
@@ -37,7 +40,7 @@ pub async fn readiness(page: &mut Page, node: &Node) {
     }
     page.gauge(
         EXECUTORS,
-        "Executors of payment.confirm for a sale with a price; from ten minutes before the sale opens",
+        "Executors of payment.confirm for a paid sale, from ten minutes before the opening. Labels: namespace, sale.",
     );
     priced.iter().for_each(|(labels, count)| page.value(labels, *count as f64));
 }

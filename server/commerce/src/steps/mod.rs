@@ -90,7 +90,7 @@ impl Lead<RunStepRequest> for StepHandler {
 
 /// Writes the backlog of each partition.
 pub fn figures(page: &mut Page, led: &[&Partition]) {
-    page.gauge(BACKLOG, "Steps to another partition that are not answered yet, such as debits of wallets");
+    page.gauge(BACKLOG, "Unfinished cross-partition steps, such as wallet debits. Labels: partition.");
     for partition in led {
         let topics = partition.feed().topics();
         let count = |rows: &dyn Read| {

@@ -114,22 +114,26 @@ impl Ports {
                 page.value(&[("port", label.into())], value(port) as f64);
             }
         };
-        by_port(m::CONNECTIONS_OPEN, "Open connections", Port::open);
-        by_port(m::CONNECTIONS_MAX, "Limit of open connections", |port| port.connections_max);
-        by_port(m::CONNECTIONS_ANONYMOUS, "Open connections that the node may close for room", Port::anonymous);
+        by_port(m::CONNECTIONS_OPEN, "Open connections. Labels: port.", Port::open);
+        by_port(m::CONNECTIONS_MAX, "Limit on open connections. Labels: port.", |port| port.connections_max);
+        by_port(
+            m::CONNECTIONS_ANONYMOUS,
+            "Anonymous connections, which the node may close to make room. Labels: port.",
+            Port::anonymous,
+        );
         let budgets = [
             ("body_budget", self.bodies.used(), self.client.limits.body_budget_bytes),
             ("anonymous_budget", self.client.held_bytes(), self.client.limits.anonymous_budget_bytes),
         ];
-        page.gauge(m::BUDGET_USED, "Bytes in use of a memory budget of the client port");
+        page.gauge(m::BUDGET_USED, "Used part of a memory budget of the client port. Labels: budget.");
         for (budget, used, _) in budgets {
             page.value(&[("budget", budget.into())], used as f64);
         }
-        page.gauge(m::BUDGET_MAX, "Size of a memory budget of the client port");
+        page.gauge(m::BUDGET_MAX, "Size of a memory budget of the client port. Labels: budget.");
         for (budget, _, most) in budgets {
             page.value(&[("budget", budget.into())], most as f64);
         }
-        page.counter(m::LIMIT_HITS, "Connections closed and requests rejected because of a limit");
+        page.counter(m::LIMIT_HITS, "Connections closed and requests rejected by a limit. Labels: port, limit.");
         for (label, port) in ports {
             for (limit, name) in Limit::ALL {
                 page.value(&[("port", label.into()), ("limit", name.into())], port.hits(limit) as f64);

@@ -16,7 +16,7 @@ const WARNINGS_MAX: usize = 5;
 
 /// Writes the counts of partitions led here. They come from rows, so a new leader goes on with them.
 pub fn figures(page: &mut Page, led: &[&Partition]) {
-    page.counter(NOT_RUN, "Occurrences of series that did not run, of partitions led here");
+    page.counter(NOT_RUN, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
     for partition in led {
         for namespace in namespaces(partition) {
             // Zeros too: a rate does not see the step from no sample to the first.
@@ -30,7 +30,10 @@ pub fn figures(page: &mut Page, led: &[&Partition]) {
             }
         }
     }
-    page.gauge(SKIPPING, "Series that skipped 3 or more occurrences in a row because their work has not ended");
+    page.gauge(
+        SKIPPING,
+        "Series that skipped 3 or more occurrences in a row because a run has not ended. Labels: namespace, partition.",
+    );
     for partition in led {
         let mut counts: BTreeMap<String, u32> = namespaces(partition).into_iter().map(|name| (name, 0)).collect();
         let count = |namespace: &str, _| *counts.entry(namespace.to_owned()).or_default() += 1;

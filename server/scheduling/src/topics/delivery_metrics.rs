@@ -41,23 +41,27 @@ pub async fn delivery_metrics(page: &mut Page, node: &Node) {
             page.value(&[("partition", partition.to_string())], value(delivery));
         }
     };
-    gauge(m::EXECUTORS, "Executors connected", |it| it.executors as f64);
-    gauge(m::IN_FLIGHT, "Deliveries under lease", |it| it.backlog.held as f64);
-    gauge(m::OVERDUE, "Triggers that fired and have not ended", |it| it.overdue as f64);
-    gauge(m::OLDEST_OVERDUE, "Lateness of the oldest trigger that fired and has not ended", |it| {
+    gauge(m::EXECUTORS, "Connected executors. Labels: partition.", |it| it.executors as f64);
+    gauge(m::IN_FLIGHT, "Deliveries that executors hold under a lease. Labels: partition.", |it| {
+        it.backlog.held as f64
+    });
+    gauge(m::OVERDUE, "Triggers that have fired and not ended. Labels: partition.", |it| it.overdue as f64);
+    gauge(m::OLDEST_OVERDUE, "Lateness of the oldest trigger that has fired and not ended. Labels: partition.", |it| {
         seconds(it.backlog.oldest)
     });
-    gauge(m::OLDEST_WAITING, "Lateness of the oldest trigger that waits and is not held back on purpose", |it| {
-        seconds(it.backlog.oldest_waiting)
-    });
-    gauge(m::PAST_TARGET, "Seconds by which the oldest waiting trigger has missed the target of its topic", |it| {
+    gauge(
+        m::OLDEST_WAITING,
+        "Lateness of the oldest waiting trigger, except those held back on purpose. Labels: partition.",
+        |it| seconds(it.backlog.oldest_waiting),
+    );
+    gauge(m::PAST_TARGET, "How far the oldest waiting trigger is past its topic's target. Labels: partition.", |it| {
         seconds(it.past_target)
     });
 
-    page.gauge(m::CAPACITY, "Deliveries that the executors connected to this node still allow");
+    page.gauge(m::CAPACITY, "Further deliveries that the executors connected to this node can accept.");
     page.value(&[], all.iter().map(|(_, delivery)| delivery.credit).sum::<u64>() as f64);
 
-    page.gauge(m::WAITING, "Triggers that are due and wait to be handed out, by cause");
+    page.gauge(m::WAITING, "Due triggers that wait for dispatch. Labels: partition, cause.");
     for (partition, delivery) in &all {
         for (cause, name) in CAUSES {
             let count = delivery.waiting.get(&cause).copied().unwrap_or(0);
@@ -65,7 +69,10 @@ pub async fn delivery_metrics(page: &mut Page, node: &Node) {
         }
     }
 
-    page.gauge(m::UNSERVED, "Triggers that are due now or within an hour, and whose topic has no executor");
+    page.gauge(
+        m::UNSERVED,
+        "Triggers due now or within an hour whose topic has no executor. Labels: namespace, topic, partition.",
+    );
     for (partition, delivery) in all {
         unserved(page, partition, delivery);
     }

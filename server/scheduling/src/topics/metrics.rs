@@ -42,16 +42,22 @@ pub async fn figures(page: &mut Page, node: &Node) {
         }
         sums.into_iter().for_each(|(labels, sum)| page.value(&labels, sum as f64));
     };
-    page.gauge("bosingak_topic_due_triggers", "Triggers that are due within 12 hours, or held back by a pause");
+    page.gauge(
+        "bosingak_topic_due_triggers",
+        "Triggers that are due within 12 hours, or held back by a pause. Labels: namespace, topic, partition.",
+    );
     write(page, None, |topic, it| it.soon + if topic.is_paused() { it.due + it.retries_due } else { 0 });
     page.gauge(
         "bosingak_topic_triggers",
-        "Triggers by state; fired is what is due, not paused and in its first attempt",
+        "Triggers by state; fired means due, not paused, first attempt. Labels: namespace, topic, partition, state.",
     );
     write(page, Some("fired"), |topic, it| if topic.is_paused() { 0 } else { it.due });
     write(page, Some("retrying"), |_, it| it.retrying);
     write(page, Some("dead_lettered"), |_, it| it.dead_lettered);
-    page.counter("bosingak_topic_completed_total", "Triggers completed since the partition began");
+    page.counter(
+        "bosingak_topic_completed_total",
+        "Triggers completed since the partition was created. Labels: namespace, topic, partition.",
+    );
     write(page, None, |_, it| it.completed);
 
     let mut ages = BTreeMap::new();
@@ -59,7 +65,7 @@ pub async fn figures(page: &mut Page, node: &Node) {
         let age = ages.entry(name(topic)).or_insert(0);
         *age = paused_seconds(node, *partition, topic).max(*age);
     }
-    page.gauge("bosingak_paused_seconds", "Age of the pause that holds a topic");
+    page.gauge("bosingak_paused_seconds", "Time for which a topic has been paused. Labels: namespace, topic.");
     ages.into_iter().for_each(|(labels, age)| page.value(&labels, age as f64));
 }
 
