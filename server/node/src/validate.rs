@@ -1,4 +1,5 @@
-//! What requests may say: names, sizes, labels, ranges. Pure; errors name the path of the field.
+//! Validates the fields of requests: names, sizes, labels and ranges. It does no I/O. Each error names the field's
+//! path.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -8,40 +9,34 @@ use sha2::{Digest, Sha256};
 
 use crate::error::{Error, Violation};
 
-/// Longest payload in bytes.
 pub const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
-/// Longest id in characters.
 pub const ID_CHARS_MAX: usize = 128;
-/// Longest namespace or topic in characters.
+/// The limit for the name of a namespace or a topic.
 pub const NAME_CHARS_MAX: usize = 64;
-/// Longest shard key in bytes.
 pub const SHARD_KEY_BYTES_MAX: usize = 128;
-/// Most labels of a trigger.
+/// The limit on the labels of one trigger.
 pub const LABELS_MAX: usize = 16;
-/// Longest label key in characters.
 pub const LABEL_KEY_CHARS_MAX: usize = 63;
-/// Longest label value in characters.
 pub const LABEL_VALUE_CHARS_MAX: usize = 255;
-/// Most items in a batch.
 pub const BATCH_ITEMS_MAX: usize = 1_000;
-/// Characters that are kept of an error text.
+/// An executor's error text is truncated to this length.
 pub const ERROR_CHARS_MAX: usize = 1_024;
-/// Longest name of an executor in characters.
+/// The limit for the name of an executor.
 pub const EXECUTOR_CHARS_MAX: usize = 128;
-/// Most topics an executor asks for.
+/// The limit on the topics that one executor subscribes to.
 pub const EXECUTOR_TOPICS_MAX: usize = 64;
 
-/// Ids, topics and executors whose names begin with this are the server's own.
+/// The prefix of the ids, topics and executor names that are reserved for the server.
 pub const RESERVED: &str = "bosingak.";
-/// Beginnings of ids that the server gives to the work of callers: occurrences of series, and debounced calls.
+/// The prefixes of the ids that the server generates for callers' work: occurrences of series, and debounced calls.
 const GIVEN_TO_CALLERS: [&str; 2] = [domain::series::WORK_PREFIX, "bosingak.debounce."];
 /// The namespace of the server's own triggers.
 pub const RESERVED_NAMESPACE: &str = "bosingak";
 
-/// What an empty namespace means.
+/// The namespace of a request that names none.
 pub const DEFAULT_NAMESPACE: &str = "default";
 
-/// Collects what is wrong with a request, so that a caller learns of all of it at once.
+/// The invalid fields of a request. They are collected, so that one error reports them all.
 #[derive(Debug, Default)]
 pub struct Violations {
     found: Vec<Violation>,
@@ -49,34 +44,30 @@ pub struct Violations {
 }
 
 impl Violations {
-    /// Nothing is wrong yet.
     pub fn new() -> Violations {
         Violations::default()
     }
 
-    /// Field paths begin with this, such as `items[3].`.
+    /// Returns an empty collection whose field paths get this prefix, such as `items[3].`.
     pub fn under(prefix: impl Into<String>) -> Violations {
         Violations { found: Vec::new(), prefix: prefix.into() }
     }
 
-    /// Records that a field is wrong.
+    /// Records an invalid field.
     pub fn push(&mut self, field: &str, description: impl Into<String>) {
         let field = format!("{}{field}", self.prefix);
         self.found.push(Violation { field, description: description.into() });
     }
 
-    /// Records it unless the condition holds.
+    /// Records an invalid field unless the condition holds.
     pub fn require(&mut self, holds: bool, field: &str, description: impl FnOnce() -> String) {
         if !holds {
             self.push(field, description());
         }
     }
 
-    /// Records what another check found wrong. Its value, if that was nothing.
-    ///
-    /// # Errors
-    ///
-    /// The check failed for another reason than a field.
+    /// Records the invalid fields that another check found, and returns its value if it found none. Any other error is
+    /// returned.
     pub fn include<T>(&mut self, checked: Result<T, Error>) -> Result<Option<T>, Error> {
         match checked {
             Err(Error::Invalid(found)) => {
@@ -87,16 +78,12 @@ impl Violations {
         }
     }
 
-    /// The value, unless something was wrong.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Invalid`] with everything that was found.
+    /// Returns `value`, or [`Error::Invalid`] with all invalid fields.
     pub fn finish<T>(self, value: T) -> Result<T, Error> {
         if self.found.is_empty() { Ok(value) } else { Err(Error::Invalid(self.found)) }
     }
 
-    /// Takes a namespace; empty means [`DEFAULT_NAMESPACE`].
+    /// Checks and returns a namespace. Empty means [`DEFAULT_NAMESPACE`].
     pub fn namespace(&mut self, field: &str, namespace: String) -> String {
         if namespace.is_empty() {
             return DEFAULT_NAMESPACE.into();
@@ -125,40 +112,42 @@ impl Violations {
         });
     }
 
-    /// Refuses the namespace that is the server's own, which no figure of users counts.
+    /// Rejects the server's own namespace, which the counts that users see leave out.
     pub fn not_reserved_namespace(&mut self, field: &str, namespace: &str) {
         self.require(namespace != RESERVED_NAMESPACE, field, || {
             format!("expected a namespace other than {RESERVED_NAMESPACE}, which is reserved")
         });
     }
 
-    /// Refuses a name that is the server's own.
+    /// Rejects a name that is reserved for the server.
     pub fn not_reserved(&mut self, field: &str, name: &str) {
         self.require(!name.starts_with(RESERVED), field, || {
             format!("expected a name that does not begin with {RESERVED}, which is reserved, got {}", shown(name))
         });
     }
 
-    /// As [`not_reserved`](Self::not_reserved), for the id of a trigger that exists: callers may name their work, whoever gave it its id.
+    /// Checks the id of an existing trigger like [`not_reserved`](Self::not_reserved), but allows the ids that the
+    /// server generates for callers' work.
     pub fn callers_id(&mut self, field: &str, id: &str) {
         if !GIVEN_TO_CALLERS.iter().any(|prefix| id.starts_with(prefix)) {
             self.not_reserved(field, id);
         }
     }
 
-    /// Checks a shard key; empty is fine, it means the id.
+    /// Checks a shard key. An empty one is valid, and means that the id is used.
     pub fn shard_key(&mut self, field: &str, key: &str) {
         self.require(key.len() <= SHARD_KEY_BYTES_MAX, field, || {
             format!("expected at most {SHARD_KEY_BYTES_MAX} bytes, got {}", key.len())
         });
     }
 
-    /// A name of so many characters, in the form in which it is stored. Empty if it is refused.
+    /// Checks the length of a single-line name, and returns the normalized form that is stored. Returns an empty string
+    /// if it is invalid.
     pub fn name(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>) -> String {
         self.text(field, given, chars, input::text::line)
     }
 
-    /// As [`name`](Self::name), of a text that may have lines.
+    /// Does the same as [`name`](Self::name) for a text that may have several lines.
     pub fn message(&mut self, field: &str, given: &str, chars_max: usize) -> String {
         self.text(field, given, 0..=chars_max, input::text::lines)
     }
@@ -185,7 +174,6 @@ impl Violations {
         String::new()
     }
 
-    /// Checks a payload.
     pub fn payload(&mut self, field: &str, payload: &[u8]) {
         self.require(payload.len() <= PAYLOAD_BYTES_MAX, field, || {
             format!("expected at most {PAYLOAD_BYTES_MAX} bytes, got {}", payload.len())
@@ -193,14 +181,13 @@ impl Violations {
         self.not_sealed(field, payload);
     }
 
-    /// Refuses a payload that would be taken for a sealed one.
+    /// Rejects a payload that would be mistaken for a sealed one.
     pub fn not_sealed(&mut self, field: &str, payload: &[u8]) {
         self.require(!scheduler::sealed::is_sealed(payload), field, || {
             "expected a plain payload, got one that begins with the marker of sealed payloads".into()
         });
     }
 
-    /// Checks labels.
     pub fn labels(&mut self, field: &str, labels: &BTreeMap<String, String>) {
         self.require(labels.len() <= LABELS_MAX, field, || {
             format!("expected at most {LABELS_MAX} labels, got {}", labels.len())
@@ -224,7 +211,7 @@ impl Violations {
         self.not_reserved(field, executor);
     }
 
-    /// Checks the topics an executor asks for.
+    /// Checks the topics that an executor subscribes to.
     pub fn executor_topics(&mut self, field: &str, topics: &[String]) {
         self.require((1..=EXECUTOR_TOPICS_MAX).contains(&topics.len()), field, || {
             format!("expected 1 to {EXECUTOR_TOPICS_MAX} topics, got {}", topics.len())
@@ -242,13 +229,14 @@ impl Violations {
         });
     }
 
-    /// Takes the size of a page; 0 means 100.
+    /// Checks and returns a page size. 0 means 100.
     pub fn page_size(&mut self, field: &str, size: u32) -> usize {
         self.require(size <= 1_000, field, || format!("expected 1 to 1000, or 0 for 100, got {size}"));
         if size == 0 { 100 } else { size as usize }
     }
 
-    /// Takes a request id, as 16 bytes; empty means there is none. A UUID is itself, any other text a UUID made of it.
+    /// Converts a request id into 16 bytes. A UUID is used as it is, any other text is hashed into a UUID, and an empty
+    /// id stays empty.
     pub fn request_id(&mut self, field: &str, text: &str) -> bytes::Bytes {
         if text.is_empty() {
             return bytes::Bytes::new();
@@ -268,7 +256,7 @@ impl Violations {
     }
 }
 
-/// The first characters of an error text that are kept.
+/// Truncates an error text to [`ERROR_CHARS_MAX`] characters.
 pub fn kept(mut error: String) -> String {
     if let Some((end, _)) = error.char_indices().nth(ERROR_CHARS_MAX) {
         error.truncate(end);
@@ -276,7 +264,7 @@ pub fn kept(mut error: String) -> String {
     error
 }
 
-/// A value as an error message quotes it: short, and with nothing unprintable.
+/// Quotes a value for an error message: shortened, and with unprintable characters escaped.
 pub fn shown(text: &str) -> String {
     let start: String = text.chars().take(40).collect();
     let more = if start.len() < text.len() { "…" } else { "" };
@@ -316,7 +304,7 @@ mod tests {
         assert_eq!(Violations::new().namespace("namespace", String::new()), "default");
     }
 
-    /// Turns red when `not_reserved` compares the whole name with the prefix.
+    /// Fails if `not_reserved` compares the whole name with the prefix.
     #[test]
     fn the_servers_own_names_are_refused() {
         let canary = "bosingak.canary";

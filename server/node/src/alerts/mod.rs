@@ -8,15 +8,15 @@ use scheduler::record::{ALERT_TOPIC, Topic};
 
 use throttle::Throttle;
 
-/// Of the whole process, as logs and panics are.
+/// Shared by the whole process, like logs and panics.
 static RAISED: Mutex<Throttle> = Mutex::new(Throttle::new());
 
-/// Tells operators of something. The first of a kind goes at once, then at most one every ten minutes.
+/// Raises an alert. The first of each kind is sent at once, and then at most one every ten minutes.
 pub fn raise(kind: &str, text: &str) {
     raised().add(kind, text);
 }
 
-/// A trigger of this topic was given up. An alert that was given up raises no further one.
+/// Raises an alert for a dead letter of this topic. An alert that becomes a dead letter raises no further alert.
 pub(crate) fn dead_letter(Topic { namespace, name, .. }: &Topic) {
     if name != ALERT_TOPIC {
         let text =

@@ -1,10 +1,10 @@
-//! Lets the first alert of a kind through, and then one every ten minutes with the number left out.
+//! Passes the first alert of each kind, and then one every ten minutes with the number of suppressed alerts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 const QUIET: Duration = Duration::from_secs(600);
-/// Kinds that are remembered, and so alerts that wait while no partition has a leader.
+/// The limit on remembered kinds. It also limits the alerts that wait while no partition has a leader.
 const KINDS_MAX: usize = 1_000;
 const TEXT_CHARS_MAX: usize = 1_000;
 
@@ -12,7 +12,7 @@ pub struct Throttle(BTreeMap<String, Kind>);
 
 #[derive(Default)]
 struct Kind {
-    /// The first of those that are not told yet.
+    /// The text of the first alert that is not sent yet.
     text: String,
     untold: u64,
     told_at: Option<Duration>,
@@ -33,7 +33,7 @@ impl Throttle {
         }
     }
 
-    /// The next text to send at this time of the monotonic clock.
+    /// Returns the next text to send. `now` is a reading of the monotonic clock.
     pub fn next(&mut self, now: Duration) -> Option<String> {
         let may_tell = |kind: &Kind| kind.told_at.is_none_or(|at| now >= at + QUIET);
         self.0.retain(|_, kind| kind.untold > 0 || !may_tell(kind));

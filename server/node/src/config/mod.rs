@@ -1,4 +1,5 @@
-//! Configuration of a node: read from flags, environment, a file and defaults, in that order, and checked once.
+//! The configuration of a node. Flags override the environment, which overrides the file, which overrides the defaults.
+//! All values are checked once, at startup.
 
 pub mod networks;
 mod options;
@@ -19,46 +20,30 @@ pub use ports::PortLimits;
 pub use source::{Origin, Values};
 pub use tls::{PairFiles, TlsConfig};
 
-/// A wrong configuration: which key, where it was set, to what, and what was expected.
+/// An invalid configuration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
-    /// The file cannot be read.
+    /// The file cannot be read or parsed.
     #[error("{file}: {reason}")]
-    File {
-        /// Which.
-        file: String,
-        /// Why.
-        reason: String,
-    },
-    /// The values are allowed, but a node must not start with them. The text names the options.
+    File { file: String, reason: String },
+    /// Each value is valid, but a node must not start with them. The text names the options.
     #[error("{0}")]
     Unusable(String),
-    /// There is no such option.
+    /// The option does not exist.
     #[error("{origin}: there is no option {key}{hint}")]
     Unknown {
-        /// Where it was set.
         origin: Origin,
-        /// Its name.
         key: String,
-        /// A near name, if there is one.
+        /// A suggestion of a similar name, or empty.
         hint: String,
     },
-    /// The value is not one the option takes.
+    /// The option does not accept the value.
     #[error("{origin}: {key} = {value}: expected {expected}")]
-    Value {
-        /// Where it was set.
-        origin: Origin,
-        /// The option.
-        key: String,
-        /// As given.
-        value: String,
-        /// What the option takes.
-        expected: String,
-    },
+    Value { origin: Origin, key: String, value: String, expected: String },
 }
 
 impl Error {
-    /// What a process exits with when it cannot start for this: EX_CONFIG of sysexits.h.
+    /// The exit code of a process that cannot start because of its configuration: EX_CONFIG of sysexits.h.
     pub const EXIT_CODE: u8 = 78;
 }
 
@@ -126,9 +111,9 @@ pub struct Config {
     pub connection_age_max: Option<Duration>,
     /// The limits on connections and request bodies.
     pub port_limits: PortLimits,
-    /// `api.keys_file`; `None`: nobody is asked.
+    /// `api.keys_file`; `None` turns authentication off.
     pub api_keys_file: Option<PathBuf>,
-    /// `api.anonymous`: callers without a key may do everything.
+    /// `api.anonymous`: callers without a key have full access.
     pub anonymous: bool,
     /// `api.public_namespaces`.
     pub public_namespaces: Vec<String>,
@@ -148,9 +133,9 @@ pub struct Config {
     pub loopback_hosts_only: bool,
     /// `api.dev_hosts`, in lower case and without ports.
     pub dev_hosts: Vec<String>,
-    /// `payload.key_directory`; `None`: no sealed payloads here.
+    /// `payload.key_directory`; with `None`, this node cannot seal or open payloads.
     pub payload_key_directory: Option<PathBuf>,
-    /// `gift.key_file`; `None`: no gifts here.
+    /// `gift.key_file`; `None` disables gifts on this node.
     pub gift_key_file: Option<PathBuf>,
     /// `gift.link_base`.
     pub gift_link_base: String,
@@ -160,7 +145,7 @@ pub struct Config {
     pub gift_id_length_min: usize,
     /// `time_zone.database`.
     pub time_zone_database: Option<PathBuf>,
-    /// `gift.page_rate`; `None`: without a limit.
+    /// `gift.page_rate`; `None` is unlimited.
     pub gift_page_rate: Option<NonZeroU32>,
     /// `limits.event_heartbeat`.
     pub event_heartbeat: Duration,
@@ -198,18 +183,14 @@ pub struct ProposerConfig {
 pub struct MemberAddress {
     /// `node.id` of that node.
     pub node: u64,
-    /// Where clients reach it, `host:port`.
+    /// The `host:port` for clients.
     pub endpoint: String,
-    /// Where peers reach it, `host:port`.
+    /// The `host:port` for other nodes.
     pub peer_endpoint: String,
 }
 
 impl Config {
-    /// Checks all values, each on its own and those that depend on another.
-    ///
-    /// # Errors
-    ///
-    /// The first value that is not allowed.
+    /// Checks each value, and the rules between values. Returns the first error.
     pub fn check(values: &Values) -> Result<Config, Error> {
         let heartbeat = values.duration("raft.heartbeat")?;
         let election_min = values.duration("raft.election_min")?;
@@ -264,7 +245,7 @@ impl Config {
         }
         let (log_segment_bytes, entry_bytes_max) =
             (values.size("storage.log_segment")?, values.size("proposer.entry_bytes_max")?);
-        // A quarter of a file bounds an entry, and one may be larger than entry_bytes_max by a command.
+        // An entry must fit into a quarter of a segment, and it can exceed entry_bytes_max by one command.
         if log_segment_bytes < 8 * entry_bytes_max {
             let least = units::format_size(8 * entry_bytes_max);
             let expected = format!("at least eight times proposer.entry_bytes_max, {least}");
@@ -339,7 +320,7 @@ impl Config {
         })
     }
 
-    /// Defaults with this data directory, free ports on loopback and no members: a cluster of one, for tests.
+    /// Returns a configuration for tests: a single node with this data directory and free ports on loopback.
     pub fn for_tests(data: PathBuf) -> Config {
         let mut values = Values::defaults();
         for key in ["listen.client", "listen.peers", "listen.admin"] {
@@ -398,7 +379,8 @@ fn public_namespaces(values: &Values) -> Result<Vec<String>, Error> {
     values.list("api.public_namespaces")?.iter().map(checked).collect()
 }
 
-/// People copy them from the address bar, with a slash at the end. Browsers send none, and no default port.
+/// Normalizes origins to the form that browsers send: no trailing slash and no default port. People often copy them
+/// from the address bar, with the slash.
 fn allowed_origins(values: &Values) -> Result<Vec<String>, Error> {
     let origin = |given: &String| {
         let text = given.trim().trim_end_matches('/').to_ascii_lowercase();
@@ -511,7 +493,7 @@ mod tests {
         assert_eq!((config.node, config.heartbeat), (2, Duration::from_millis(90)));
     }
 
-    /// Red when recipients can be sent links that lead to their own phones.
+    /// Fails if recipients can be sent loopback links, which lead to their own phones.
     #[test]
     fn who_sends_gifts_from_elsewhere_says_where_links_lead() {
         let sends = "[gift]\nkey_file = \"key\"\n";

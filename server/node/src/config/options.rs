@@ -1,41 +1,37 @@
-//! Every option there is: what it means, in which unit, its default and its bounds.
+//! Every option, with its meaning, default and bounds. docs/reference/configuration.md is generated from this list.
 
 use super::units;
 
-/// One option.
+/// The definition of an option.
 #[derive(Clone, Copy, Debug)]
 pub struct Opt {
     /// `section.key`, as in the file; `BOSINGAK__SECTION__KEY` in the environment.
     pub key: &'static str,
-    /// What it is for.
+    /// The description that users read.
     pub meaning: &'static str,
-    /// What values it takes.
     pub kind: Kind,
-    /// Taken when nothing sets it. Empty: there is none, see the meaning.
+    /// The value if nothing sets the option. If it is empty, `meaning` explains what happens.
     pub default: &'static str,
 }
 
-/// What values an option takes. Bounds are inclusive.
+/// The values that an option accepts. Bounds are inclusive.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
-    /// A whole number.
     Integer(u64, u64),
-    /// A length of time, bounds in milliseconds.
+    /// A duration, with its bounds in milliseconds.
     Duration(u64, u64),
     /// A number of bytes.
     Size(u64, u64),
-    /// `ip:port`; port 0 takes a free one.
+    /// `ip:port`. With port 0, the system chooses a free port.
     Address,
-    /// Any text.
     Text,
-    /// One of these words.
     OneOf(&'static [&'static str]),
-    /// Texts; in the environment and in flags separated by commas.
+    /// A list of strings. In the environment and in flags, commas separate them.
     List,
 }
 
 impl Kind {
-    /// What is expected, for an error message.
+    /// Describes the accepted values, for an error message.
     pub fn expectation(self) -> String {
         match self {
             Kind::Integer(min, max) => format!("a whole number from {min} to {max}"),
@@ -60,7 +56,7 @@ const GIB: u64 = 1 << 30;
 const SECOND: u64 = 1_000;
 const DAY: u64 = 86_400_000;
 
-/// The options, in the order in which they are shown.
+/// All options, in the order in which they are documented.
 pub const OPTIONS: &[Opt] = &[
     Opt {
         key: "node.id",
@@ -516,12 +512,11 @@ pub const OPTIONS: &[Opt] = &[
     },
 ];
 
-/// The option of this key.
 pub fn find(key: &str) -> Option<&'static Opt> {
     OPTIONS.iter().find(|option| option.key == key)
 }
 
-/// All options with their meaning, as a file that sets every one to its default.
+/// Returns a configuration file that describes every option and sets it to its default.
 pub fn reference() -> String {
     let mut text = String::from("# Every option with its default. Precedence: flag > environment > file > default.\n");
     let mut section = "";

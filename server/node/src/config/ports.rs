@@ -7,15 +7,11 @@ use super::{Error, Values, units};
 /// The limits of the ports. Each field is the option of the same name in the section `limits`.
 #[derive(Clone, Copy, Debug)]
 pub struct PortLimits {
-    /// `None`: derived from the limit of open files.
+    /// `None` means that it is derived from the open file limit.
     pub connections_max: Option<usize>,
-    /// `limits.anonymous_connections_max`.
     pub anonymous_connections_max: usize,
-    /// `limits.first_byte_timeout`.
     pub first_byte_timeout: Duration,
-    /// `limits.idle_timeout`.
     pub idle_timeout: Duration,
-    /// `limits.body_timeout`.
     pub body_timeout: Duration,
     /// `limits.anonymous_body_max`.
     pub anonymous_body_bytes_max: usize,
@@ -28,7 +24,7 @@ pub struct PortLimits {
 impl PortLimits {
     pub(super) fn check(values: &Values) -> Result<PortLimits, Error> {
         let (budget, least) = (values.size("limits.body_budget")?, 2 * values.size("limits.message_bytes_max")?);
-        // A configuration that only raises the size of messages stays valid.
+        // The default grows, so that a configuration that only raises the message size stays valid.
         if budget < least && !values.is_default("limits.body_budget") {
             let expected = format!("at least twice limits.message_bytes_max, {}", units::format_size(least));
             return Err(values.refuse("limits.body_budget", expected));

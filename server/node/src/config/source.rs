@@ -1,4 +1,4 @@
-//! Where values come from, and which of them counts.
+//! The sources of option values, and their precedence.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,20 +9,18 @@ use std::time::Duration;
 use super::options::{self, Kind, OPTIONS};
 use super::{Error, units};
 
-/// Environment variables of ours start with this. Two underscores, because Kubernetes injects `BOSINGAK_PORT` for a
-/// Service of our name.
+/// The prefix of our environment variables. It has two underscores, because Kubernetes injects `BOSINGAK_PORT` for a
+/// Service named bosingak.
 const PREFIX: &str = "BOSINGAK__";
 
-/// Where a value was set.
+/// The place where a value was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// Nowhere: the default.
     Default,
-    /// In this file.
+    /// The path of the file.
     File(String),
-    /// In the environment, by this variable.
+    /// The name of the variable.
     Environment(String),
-    /// On the command line.
     Flag,
 }
 
@@ -37,28 +35,23 @@ impl fmt::Display for Origin {
     }
 }
 
-/// A value for every option, not checked yet. What is set later wins: file, then environment, then flags.
+/// An unchecked value for every option. A later source overrides an earlier one: file, then environment, then flags.
 #[derive(Clone, Debug)]
 pub struct Values(BTreeMap<String, (String, Origin)>);
 
 impl Values {
-    /// Every option at its default.
     pub fn defaults() -> Values {
         Values(OPTIONS.iter().map(|option| (option.key.into(), (option.default.into(), Origin::Default))).collect())
     }
 
-    /// Reads a TOML file over what is there.
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be read, is no TOML, or holds a key that is no option.
+    /// Reads a TOML file, whose values override the current ones. Fails on an unknown key.
     pub fn read_file(&mut self, file: &str) -> Result<(), Error> {
         let text =
             input::file::read(file).map_err(|error| Error::File { file: file.into(), reason: error.to_string() })?;
         self.read_text(file, &text)
     }
 
-    /// Like [`read_file`](Self::read_file), with the text of the file.
+    /// Does the same as [`read_file`](Self::read_file) with the file's text.
     pub fn read_text(&mut self, file: &str, text: &str) -> Result<(), Error> {
         let table: toml::Table = input::file::parse(text, str::parse)
             .map_err(|error: toml::de::Error| Error::File { file: file.into(), reason: error.to_string() })?;
@@ -96,11 +89,7 @@ impl Values {
         Ok(())
     }
 
-    /// Takes the variables that begin with `BOSINGAK__`.
-    ///
-    /// # Errors
-    ///
-    /// One of them names no option.
+    /// Reads the variables that begin with `BOSINGAK__`. Fails if one of them is not an option.
     pub fn read_environment(&mut self, variables: impl IntoIterator<Item = (String, String)>) -> Result<(), Error> {
         for (variable, value) in variables {
             let Some(name) = variable.strip_prefix(PREFIX) else { continue };
@@ -114,11 +103,7 @@ impl Values {
         Ok(())
     }
 
-    /// Sets an option of the command line, given as `section.key=value`.
-    ///
-    /// # Errors
-    ///
-    /// It has another shape, or names no option.
+    /// Sets an option from a flag of the form `section.key=value`. Fails on an unknown key.
     pub fn read_flag(&mut self, text: &str) -> Result<(), Error> {
         let (key, value) = text.split_once('=').unwrap_or((text, ""));
         if options::find(key).is_none() {
@@ -128,17 +113,13 @@ impl Values {
         Ok(())
     }
 
-    /// Sets one value.
-    ///
-    /// # Panics
-    ///
-    /// If there is no such option.
+    /// Sets one value. Panics if the option does not exist.
     pub fn set(&mut self, key: &str, value: String, origin: Origin) {
         assert!(options::find(key).is_some(), "no option {key}");
         self.0.insert(key.into(), (value, origin));
     }
 
-    /// The error that says a value is not the expected one.
+    /// Returns the error for an option whose value is not what was `expected`.
     pub fn refuse(&self, key: &str, expected: String) -> Error {
         let (value, origin) = self.raw(key);
         Error::Value { origin: origin.clone(), key: key.into(), value: format!("{value:?}"), expected }
@@ -177,7 +158,8 @@ impl Values {
         })
     }
 
-    /// A file of keys or certificates. A relative path is looked up in the working directory, then beside the file that sets it.
+    /// Returns the path of a key or certificate file. A relative path is looked up in the working directory, then
+    /// beside the file that sets it.
     pub(super) fn file(&self, key: &str) -> Result<Option<PathBuf>, Error> {
         let Some(path) = super::path(self, key)? else { return Ok(None) };
         let beside = match self.raw(key) {
@@ -187,11 +169,7 @@ impl Values {
         Ok(Some(beside.filter(|beside| beside.exists()).unwrap_or(path)))
     }
 
-    /// Returns the items of an option that is a list.
-    ///
-    /// # Errors
-    ///
-    /// The value is not a list.
+    /// Returns the items of a list option.
     pub fn list(&self, key: &str) -> Result<Vec<String>, Error> {
         self.parsed(key, |text, _| {
             Some(text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(String::from).collect())
@@ -203,7 +181,7 @@ impl Values {
         parse(&self.raw(key).0, kind).ok_or_else(|| self.refuse(key, kind.expectation()))
     }
 
-    /// Whether nobody has set an option.
+    /// Returns whether no source has set the option.
     pub fn is_default(&self, key: &str) -> bool {
         matches!(self.raw(key).1, Origin::Default)
     }

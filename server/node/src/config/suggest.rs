@@ -1,6 +1,6 @@
-//! How near two words are, for "did you mean".
+//! The edit distance between two words, for "did you mean" hints.
 
-/// Number of single-character insertions, removals and replacements between two words, ignoring ASCII case.
+/// Returns the number of single-character insertions, removals and replacements between two words, ignoring ASCII case.
 pub fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().map(|c| c.to_ascii_lowercase()).collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use super::{Error, Values};
 
-/// `tls.*` of a node that has TLS.
+/// The `tls.*` options of a node that uses TLS.
 #[derive(Clone, Debug)]
 pub struct TlsConfig {
-    /// Plain connections are accepted too, and made to nodes without TLS.
+    /// Whether the node also accepts plaintext, and connects in plaintext to nodes without TLS.
     pub migrate: bool,
     /// `tls.ca_file`.
     pub ca: PathBuf,
@@ -24,7 +24,6 @@ pub struct TlsConfig {
 pub struct PairFiles {
     /// The certificate, followed by those of intermediate CAs.
     pub certificate: PathBuf,
-    /// Its key.
     pub private_key: PathBuf,
 }
 

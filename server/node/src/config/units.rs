@@ -1,4 +1,4 @@
-//! Durations and sizes as people write them: "500ms", "64MiB".
+//! Parses and formats durations and sizes, such as "500ms" and "64MiB".
 
 use std::time::Duration;
 
@@ -6,28 +6,28 @@ const DURATION_UNITS: &[(&str, u64)] = &[("ms", 1), ("s", 1_000), ("m", 60_000),
 
 const SIZE_UNITS: &[(&str, u64)] = &[("B", 1), ("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40)];
 
-/// What a duration must look like.
+/// The syntax of a duration, for error messages.
 pub const DURATION_SHAPE: &str = "a duration in ms, s, m, h, d or w, such as \"500ms\" or \"1m30s\"";
 
-/// What a size must look like.
+/// The syntax of a size, for error messages.
 pub const SIZE_SHAPE: &str = "a whole number and one of B, KiB, MiB, GiB, TiB, such as \"64MiB\"";
 
-/// Reads a duration in whole milliseconds; `None` when the text is no such thing or too large.
+/// Parses a duration in whole milliseconds. Returns `None` if it is malformed or too large.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     input::duration::parse(text)
 }
 
-/// Reads a size in bytes; `None` when the text is no such thing or too large.
+/// Parses a size into bytes. Returns `None` if it is malformed or too large.
 pub fn parse_size(text: &str) -> Option<u64> {
     parse(text, SIZE_UNITS)
 }
 
-/// Writes a duration in the largest unit that divides it.
+/// Formats a duration in the largest unit that divides it.
 pub fn format_duration(duration: Duration) -> String {
     format(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX), DURATION_UNITS)
 }
 
-/// Writes a size in the largest unit that divides it.
+/// Formats a size in the largest unit that divides it.
 pub fn format_size(bytes: u64) -> String {
     format(bytes, SIZE_UNITS)
 }

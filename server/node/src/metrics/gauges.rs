@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 
-/// A page being written.
+/// A metrics page under construction.
 pub struct Page {
     text: String,
-    /// Of every line.
+    /// The labels that every sample has.
     labels: String,
     name: &'static str,
 }
@@ -15,17 +15,16 @@ impl Page {
         Page { text: String::new(), labels: written(labels), name: "" }
     }
 
-    /// Returns the finished page.
     pub fn into_text(self) -> String {
         self.text
     }
 
-    /// Begins a gauge.
+    /// Starts a gauge. `help` ends with its labels, if it has any: "Labels: partition, cause."
     pub fn gauge(&mut self, name: &'static str, help: &str) {
         self.begin(name, help, "gauge");
     }
 
-    /// Begins a counter.
+    /// Starts a counter, like [`gauge`](Self::gauge).
     pub fn counter(&mut self, name: &'static str, help: &str) {
         self.begin(name, help, "counter");
     }
@@ -36,7 +35,7 @@ impl Page {
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
 
-    /// A value of what was begun last.
+    /// Adds a sample to the metric that was started last.
     pub fn value(&mut self, labels: &[(&str, String)], value: f64) {
         let (name, of_all, own) = (self.name, &self.labels, written(labels));
         let comma = if own.is_empty() { "" } else { "," };
@@ -54,7 +53,7 @@ fn written(labels: &[(&str, String)]) -> String {
 mod tests {
     use super::*;
 
-    /// Turns red when `written` leaves quotes as they are.
+    /// Fails if quotes in label values are not escaped.
     #[test]
     fn a_page_is_what_prometheus_reads() {
         let mut page = Page::new(&[("cluster", "the \"old\\new\" one".into())]);

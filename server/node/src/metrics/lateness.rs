@@ -1,4 +1,4 @@
-//! Counts how late triggers were handed out, finely enough to say percentiles of any stretch of time.
+//! A histogram of dispatch lateness, fine enough to give percentiles for any period.
 
 use std::time::Duration;
 
@@ -6,15 +6,15 @@ use scheduler::dispatcher::Delivery;
 use scheduler::lane::Class;
 use scheduler::time::Timestamp;
 
-/// Upper bounds of the buckets, inclusive, in milliseconds: steps of a tenth to a fifth, up to ten minutes. One more
-/// bucket holds what was later than that.
+/// The inclusive upper bounds of the buckets, in milliseconds, up to ten minutes. One more bucket counts everything
+/// later.
 pub const BOUNDS_MS: [u32; 60] = [
     0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 14, 16, 18, 20, 25, 30, 35, 40, 45, 50, 60, 70, 80, 90, 100, 120, 140, 160,
     180, 200, 250, 300, 350, 400, 450, 500, 600, 700, 800, 900, 1_000, 1_250, 1_500, 2_000, 2_500, 3_000, 4_000, 5_000,
     6_000, 8_000, 10_000, 15_000, 20_000, 30_000, 60_000, 120_000, 300_000, 600_000,
 ];
 
-/// Deliveries by lateness.
+/// The number of deliveries in each bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lateness([u64; BOUNDS_MS.len() + 1]);
 
@@ -25,7 +25,7 @@ impl Default for Lateness {
 }
 
 impl Lateness {
-    /// Triggers were handed out at `now`. Only first attempts count: later ones are late on purpose.
+    /// Counts triggers that were dispatched at `now`. Only first attempts count, because retries are late on purpose.
     pub fn add(&mut self, now: Timestamp, deliveries: &[Delivery]) {
         for delivery in deliveries.iter().filter(|delivery| is_first(delivery)) {
             let late_ms = now.since(delivery.row.position.due).as_millis();
@@ -33,13 +33,13 @@ impl Lateness {
         }
     }
 
-    /// One count for each of [`BOUNDS_MS`], and one for what was later.
+    /// Returns one count for each of [`BOUNDS_MS`], and one for everything later.
     pub fn counts(&self) -> &[u64] {
         &self.0
     }
 }
 
-/// Whether it is handed out for the first time.
+/// Returns whether this is the trigger's first attempt.
 pub fn is_first(delivery: &Delivery) -> bool {
     delivery.lane.class() != Class::Retry && delivery.row.attempt <= 1
 }
@@ -48,7 +48,7 @@ fn bucket(late_ms: u64) -> usize {
     BOUNDS_MS.partition_point(|bound| u64::from(*bound) < late_ms)
 }
 
-/// The lateness that is measured at a moment: how long after its due time.
+/// Returns how long `now` is after `due`.
 pub fn lateness(now: Timestamp, due: Timestamp) -> Duration {
     Duration::from_millis(now.since(due).as_millis())
 }
@@ -57,7 +57,6 @@ pub fn lateness(now: Timestamp, due: Timestamp) -> Duration {
 mod tests {
     use super::*;
 
-    /// Turns red when a bound is counted in the bucket above it, or bounds are out of order.
     #[test]
     fn a_bound_belongs_to_its_bucket() {
         assert!(BOUNDS_MS.is_sorted_by(|a, b| a < b));

@@ -1,4 +1,4 @@
-//! What is checked before a node opens a port or its data directory.
+//! The checks before a node opens a port or its data directory.
 
 use super::api_keys::Keys;
 use super::payload_keys::Keyring;
@@ -6,11 +6,7 @@ use super::tls::Tls;
 use super::vault::Vault;
 use crate::config::{Config, Error};
 
-/// Reads the key and certificate files, and changes nothing.
-///
-/// # Errors
-///
-/// The first file that a node could not start with.
+/// Checks that the key and certificate files are usable, without changing anything.
 pub fn files(config: &Config) -> Result<(), Error> {
     let unusable = |error: anyhow::Error| Error::Unusable(format!("{error:#}"));
     Tls::open(config)?;
@@ -30,11 +26,8 @@ pub(crate) fn may_create_gift_key(config: &Config) -> bool {
     config.members.len() <= 1 && !config.join
 }
 
-/// Refuses to found a cluster that is open to the network by accident. Nodes of existing clusters pass, so that upgrades do not stop.
-///
-/// # Errors
-///
-/// It names the missing options.
+/// Rejects the bootstrap of a cluster that would be open to the network by accident. The error names the missing
+/// options. Nodes of existing clusters pass, so that an upgrade does not stop them.
 pub fn founding(config: &Config) -> Result<(), Error> {
     let mut missing = String::new();
     if is_exposed(config) && !config.tls_mode_is_set {
@@ -53,7 +46,7 @@ pub fn founding(config: &Config) -> Result<(), Error> {
     )))
 }
 
-/// Whether other machines may reach the client port or the peers' port.
+/// Returns whether other machines may reach the client port or the peer port.
 pub(crate) fn is_exposed(config: &Config) -> bool {
     is_client_port_exposed(config) || !config.listen_peers.ip().to_canonical().is_loopback()
 }

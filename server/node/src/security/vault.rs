@@ -1,8 +1,10 @@
-//! Secrets of gifts: codes and link tokens are stored sealed, and found by keyed hashes. All nodes of a cluster have one key.
+//! Encrypts and hashes secrets. Gift codes and link tokens are stored encrypted ("sealed"), and looked up by keyed
+//! hashes. All nodes of a cluster have the same key.
 //!
-//! Sealing is XChaCha20-Poly1305 with a random nonce of 24 bytes (draft-irtf-cfrg-xchacha), so that nonces need no counting; the
-//! names of the record are authenticated with it, so that one record's secret cannot be put into another's. Hashes and nonces of
-//! pages are HMAC-SHA-256 (RFC 2104), cut to 16 bytes. Each use has a key of its own, derived from the one in the file.
+//! Encryption is XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha) with a random 24-byte nonce, so that no nonce counter is
+//! needed. The names of the record are the associated data, so that a secret cannot be moved to another record. Hashes
+//! and page nonces are HMAC-SHA-256 (RFC 2104), truncated to 16 bytes. Each use has its own key, derived from the key
+//! in the file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -17,16 +19,13 @@ use hex::FromHex;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-/// Bytes of the key in the file.
 const KEY_BYTES: usize = 32;
-/// The one format of sealed texts there is so far.
+/// The first byte of sealed data. There is only one format.
 const FORMAT: u8 = 1;
-/// Bytes of a nonce.
 const NONCE_BYTES: usize = 24;
-/// Bytes of a hash.
 const HASH_BYTES: usize = 16;
 
-/// The keys of a cluster; cheap to clone. Shows nothing of them.
+/// The derived keys; cheap to clone. `Debug` does not print them.
 #[derive(Clone)]
 pub struct Vault(Arc<Keys>);
 
@@ -43,17 +42,14 @@ impl std::fmt::Debug for Vault {
     }
 }
 
-/// A sealed text that cannot be opened: another cluster's, another record's, or damaged.
+/// The error for sealed data that belongs to another cluster or record, or is damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot decrypt the data: it was encrypted with another key, or it is damaged")]
 pub struct Unreadable;
 
 impl Vault {
-    /// With the key in a file of 64 hexadecimal digits. `create` makes one when there is none, readable by nobody else.
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be read or made, or holds something else.
+    /// Reads the key from a file of 64 hexadecimal digits. With `create`, a missing file is created, readable only by
+    /// its owner.
     pub fn open(path: &Path, create: bool) -> anyhow::Result<Vault> {
         let told = |error: std::io::Error| anyhow::anyhow!("gift.key_file = {}: {error}", path.display());
         if create && !path.try_exists().map_err(told)? {
@@ -66,7 +62,6 @@ impl Vault {
         Ok(Vault::new(key))
     }
 
-    /// With this key.
     pub fn new(key: [u8; KEY_BYTES]) -> Vault {
         let key = keyed(&key);
         let derived = |name: &str| -> [u8; KEY_BYTES] { mac(&key, &[b"bosingak", name.as_bytes()]) };
@@ -78,13 +73,13 @@ impl Vault {
         }))
     }
 
-    /// Seals a text under the names of its record.
+    /// Encrypts a text, bound to the names of its record.
     pub fn seal(&self, names: &[&str], text: &str) -> Bytes {
         self.seal_with(rand::random(), names, text.as_bytes())
     }
 
-    /// Seals bytes so that the same names, id and bytes give the same result: the nonce is a keyed hash of them. The id is not needed to open
-    /// them; it hides that two records have the same content.
+    /// Encrypts deterministically: the nonce is a keyed hash of the names, the id and the bytes. Decryption does not
+    /// need the id, which only hides that two records have the same content.
     pub(crate) fn seal_repeatably(&self, names: &[&str], id: &str, bytes: &[u8]) -> Bytes {
         let hash = mac(&self.0.draw, &[b"repeatable nonce", &joined(names), id.as_bytes(), bytes]);
         self.seal_with(*hash.first_chunk().expect("24 of 32 bytes"), names, bytes)
@@ -93,21 +88,17 @@ impl Vault {
     fn seal_with(&self, nonce: [u8; NONCE_BYTES], names: &[&str], bytes: &[u8]) -> Bytes {
         let aad = joined(names);
         let payload = Payload { msg: bytes, aad: &aad };
-        // Fails for texts of 256 GiB only.
+        // This fails only for 256 GiB or more.
         let sealed = self.0.seal.encrypt(&XNonce::from(nonce), payload).unwrap_or_default();
         [&[FORMAT][..], &nonce, &sealed].concat().into()
     }
 
-    /// The text that was sealed under these names.
-    ///
-    /// # Errors
-    ///
-    /// It was not, or not with this key.
+    /// Decrypts a text that was sealed with this key and these names.
     pub fn open_sealed(&self, names: &[&str], sealed: &[u8]) -> Result<String, Unreadable> {
         String::from_utf8(self.open_bytes(names, sealed)?).map_err(|_| Unreadable)
     }
 
-    /// The bytes that were sealed under these names.
+    /// Decrypts bytes that were sealed with this key and these names.
     pub(crate) fn open_bytes(&self, names: &[&str], sealed: &[u8]) -> Result<Vec<u8>, Unreadable> {
         let (format, rest) = sealed.split_first().ok_or(Unreadable)?;
         let (nonce, rest) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(Unreadable)?;
@@ -118,35 +109,35 @@ impl Vault {
         self.0.seal.decrypt(&XNonce::from(*nonce), Payload { msg: rest, aad: &aad }).map_err(|_| Unreadable)
     }
 
-    /// Secret bytes that depend only on the key and these names.
+    /// Derives secret bytes from the key and these names.
     pub fn draw(&self, names: &[&str]) -> [u8; KEY_BYTES] {
         mac(&self.0.draw, &[&joined(names)])
     }
 
-    /// The hash a secret is found by.
+    /// Returns the keyed hash by which a secret is looked up.
     pub fn hash(&self, names: &[&str], text: &str) -> Bytes {
         let mac = mac(&self.0.find, &[&joined(names), text.as_bytes()]);
         Bytes::copy_from_slice(&mac[..HASH_BYTES])
     }
 
-    /// A word that only this cluster can have made for these names.
+    /// Returns a token for these names that only this cluster can generate.
     pub fn nonce(&self, names: &[&str]) -> String {
         hex::encode(&mac(&self.0.nonce, &[&joined(names)])[..HASH_BYTES])
     }
 
-    /// Whether this is the word of [`nonce`](Self::nonce); takes as long for any wrong one.
+    /// Returns whether `given` is the [`nonce`](Self::nonce) of these names. The comparison takes constant time.
     pub fn is_nonce(&self, names: &[&str], given: &str) -> bool {
         use subtle::ConstantTimeEq;
         self.nonce(names).as_bytes().ct_eq(given.as_bytes()).into()
     }
 }
 
-/// Names with zero bytes between them, which none of them holds.
+/// Joins the names with zero bytes, which no name contains.
 fn joined(names: &[&str]) -> Vec<u8> {
     names.join("\0").into_bytes()
 }
 
-/// A key that is worked in once, and not for every hash.
+/// Prepares an HMAC state once, so that each hash only has to clone it.
 fn keyed(key: &[u8; KEY_BYTES]) -> Hmac<Sha256> {
     <Hmac<Sha256> as KeyInit>::new_from_slice(key).expect("HMAC takes keys of any length")
 }
@@ -166,7 +157,7 @@ fn create_key(path: &Path) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
     let written = file.write_all(hex::encode(rand::random::<[u8; KEY_BYTES]>()).as_bytes());
     let placed = written.and_then(|()| file.sync_all()).and_then(|()| match fs::hard_link(&draft, path) {
-        // Unlike a rename, a link keeps the key of a node that was faster. Some file systems have no links.
+        // Unlike a rename, a link does not replace the key of a node that was faster. Some file systems have no links.
         Err(_) if !path.exists() => fs::rename(&draft, path),
         _ => Ok(()),
     });

@@ -1,4 +1,4 @@
-//! The one file that reads a clock.
+//! The clock of a node. No other module reads the wall clock.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,8 +10,8 @@ use tokio::sync::watch;
 
 use crate::config::Config;
 
-/// The clocks of a node: the real ones, perhaps running some time behind, or a virtual one that stands still until it is moved.
-/// Clones share it.
+/// A wall clock and a monotonic clock. They are either real, possibly with the wall clock running behind, or virtual
+/// and standing still until they are advanced. Clones share the same clock.
 #[derive(Clone, Debug)]
 pub struct Clock(Source);
 
@@ -24,9 +24,9 @@ enum Source {
 #[derive(Debug)]
 struct Real {
     started: Instant,
-    /// How far the wall side was behind the machine's to begin with.
+    /// The initial lag of the wall clock behind the system clock.
     behind_at_first: Delay,
-    /// How far it is now, in milliseconds. Never grows.
+    /// The current lag. It never grows.
     behind_ms: AtomicU64,
     moved: watch::Sender<()>,
 }
@@ -34,53 +34,51 @@ struct Real {
 #[derive(Debug)]
 struct Virtual {
     now: Mutex<Reading>,
-    /// By the machine's own clock.
+    /// The real time of the last advance.
     moved_at: Mutex<Instant>,
     moved: watch::Sender<()>,
 }
 
-/// The time of the machine, whatever the node's clock is. Certificates are judged by it.
+/// Returns the system time, whichever clock the node uses. Certificates are checked against it.
 pub fn machine_time() -> std::time::SystemTime {
     std::time::UNIX_EPOCH + Duration::from_millis(Clock::real().wall().as_millis())
 }
 
 impl Clock {
-    /// The clocks of the machine.
     pub fn real() -> Clock {
         Clock::behind(Delay::ZERO)
     }
 
-    /// The clocks of the machine, but with a wall side that says what it said so long ago, until it is [moved](Clock::catch_up). Its
-    /// monotonic side knows nothing of that, as with a clock that somebody sets.
+    /// Returns a real clock whose wall time lags behind the system's until it [catches up](Clock::catch_up). Catching
+    /// up does not affect the monotonic time, just as when an operator sets the system clock.
     pub fn behind(behind: Delay) -> Clock {
         let behind_ms = AtomicU64::new(behind.as_millis());
         let moved = watch::Sender::new(());
         Clock(Source::Real(Arc::new(Real { started: Instant::now(), behind_at_first: behind, behind_ms, moved })))
     }
 
-    /// A clock that says `start` until it is advanced. Its monotonic side moves along with its wall side.
+    /// Returns a virtual clock that shows `start` until it is advanced. Its monotonic time advances with its wall time.
     pub fn standing_at(start: Timestamp) -> Clock {
         let now = Mutex::new(Reading { wall: start, mono: Duration::ZERO });
         let moved_at = Mutex::new(Instant::now());
         Clock(Source::Virtual(Arc::new(Virtual { now, moved_at, moved: watch::Sender::new(()) })))
     }
 
-    /// The clock that options ask for.
+    /// Returns the clock that the configuration selects.
     pub fn of(config: &Config) -> Clock {
         if config.virtual_clock { Clock::standing_now() } else { Clock::behind(delay(config.clock_behind)) }
     }
 
-    /// A virtual clock that begins at the present.
+    /// Returns a virtual clock that starts at the current time.
     pub fn standing_now() -> Clock {
         Clock::standing_at(wall())
     }
 
-    /// Whether it can be moved.
     pub fn is_virtual(&self) -> bool {
         matches!(self.0, Source::Virtual(_))
     }
 
-    /// How far its wall side is behind the machine's, of a clock that began behind it; `None` of any other.
+    /// Returns the current lag behind the system clock, or `None` if this clock did not start with a lag.
     pub fn behind_machine(&self) -> Option<Delay> {
         match &self.0 {
             Source::Real(clock) if clock.behind_at_first > Delay::ZERO => Some(clock.behind_now()),
@@ -88,8 +86,8 @@ impl Clock {
         }
     }
 
-    /// Moves a clock that is behind the machine's forward by so much, at most to the machine's time, and wakes who sleeps by it. False
-    /// when it is not that far behind, and then nothing has changed.
+    /// Reduces the lag behind the system clock by `by`, and wakes sleepers. Returns false, and changes nothing, if the
+    /// lag is smaller than that.
     pub fn catch_up(&self, by: Delay) -> bool {
         let Source::Real(clock) = &self.0 else { return false };
         let less = |behind: u64| behind.checked_sub(by.as_millis());
@@ -100,7 +98,7 @@ impl Clock {
         caught_up
     }
 
-    /// Reads both sides.
+    /// Reads the wall time and the monotonic time.
     pub fn read(&self) -> Reading {
         match &self.0 {
             Source::Real(clock) => Reading { wall: clock.wall(), mono: clock.started.elapsed() },
@@ -108,24 +106,22 @@ impl Clock {
         }
     }
 
-    /// The wall side, in replicated units.
     pub fn wall(&self) -> Timestamp {
         self.read().wall
     }
 
-    /// The monotonic side.
     pub fn mono(&self) -> Duration {
         self.read().mono
     }
 
-    /// How long a virtual clock has been standing, by the machine's own; `None` on a real one.
+    /// Returns the real time since a virtual clock was last advanced, or `None` for a real clock.
     pub fn standing_for(&self) -> Option<Duration> {
         let Source::Virtual(clock) = &self.0 else { return None };
         Some(clock.moved_at.lock().expect("the clock's lock is never held over a panic").elapsed())
     }
 
-    /// Moves a virtual clock forward to a moment and wakes who sleeps by it; one in the past changes nothing. False on
-    /// a real clock.
+    /// Advances a virtual clock to `to`, and wakes sleepers. A time in the past changes nothing. Returns false for a
+    /// real clock.
     pub fn advance_to(&self, to: Timestamp) -> bool {
         let Source::Virtual(clock) = &self.0 else { return false };
         {
@@ -140,7 +136,7 @@ impl Clock {
         true
     }
 
-    /// Waits until the wall side is at or after a moment.
+    /// Waits until the wall time is at least `at`.
     pub async fn sleep_until(&self, at: Timestamp) {
         match &self.0 {
             Source::Real(clock) => {
@@ -150,8 +146,9 @@ impl Clock {
                     if left == Delay::ZERO {
                         return;
                     }
-                    // Asked again at least every minute, since the wall clock may be set. Tokio's timers are a millisecond
-                    // coarse and never early by the monotonic clock. The sender lives as long as the clock.
+                    // Check again at least once a minute, because the system clock may be set. Tokio's timers have a
+                    // resolution of one millisecond, and are never early by the monotonic clock. The sender lives as
+                    // long as the clock.
                     let left = Duration::from_millis(left.as_millis().min(60_000));
                     drop(tokio::time::timeout(left, moved.changed()).await);
                 }
@@ -167,7 +164,7 @@ impl Clock {
         }
     }
 
-    /// Waits until the monotonic side is at or after a moment.
+    /// Waits until the monotonic time is at least `at`.
     pub async fn sleep_until_mono(&self, at: Duration) {
         match &self.0 {
             Source::Real(clock) => tokio::time::sleep_until((clock.started + at).into()).await,
@@ -197,7 +194,7 @@ fn delay(length: Duration) -> Delay {
     Delay::from_millis(u64::try_from(length.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// What the machine says.
+/// Reads the system clock.
 fn wall() -> Timestamp {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Timestamp::from_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))

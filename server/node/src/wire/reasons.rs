@@ -4,11 +4,12 @@ use tonic::Code;
 
 macro_rules! reasons {
     ($($(#[doc = $doc:literal])+ $name:ident = $text:literal, $code:ident;)+) => {
-        /// Why a call failed, for programs.
+        /// The machine-readable reason why a call failed.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Reason { $($(#[doc = $doc])+ $name,)+ }
 
-        /// Every reason there is, with its gRPC code and its meaning.
+        /// Every reason, with its name, gRPC code and meaning. Users read the meaning, as the title of an HTTP problem
+        /// and in docs/reference/errors.md.
         pub const REASONS: &[(Reason, &str, Code, &str)] =
             &[$((Reason::$name, $text, Code::$code, concat!($($doc),+)),)+];
     };
@@ -118,12 +119,11 @@ reasons! {
 }
 
 impl Reason {
-    /// As it stands in `ErrorInfo`.
+    /// Returns the name that `ErrorInfo` carries.
     pub fn text(self) -> &'static str {
         self.entry().1
     }
 
-    /// The gRPC code it comes with.
     pub fn code(self) -> Code {
         self.entry().2
     }

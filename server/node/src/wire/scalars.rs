@@ -1,11 +1,11 @@
-//! Moments, lengths of time and tokens.
+//! Converts timestamps, durations and fencing tokens.
 
 use scheduler::command::Token;
 use scheduler::time::{Delay, Timestamp};
 
 use crate::validate::Violations;
 
-/// A moment as the protocol writes it.
+/// Converts a timestamp to its protocol type.
 pub fn moment(at: Timestamp) -> prost_types::Timestamp {
     let ms = at.as_millis();
     prost_types::Timestamp {
@@ -14,8 +14,8 @@ pub fn moment(at: Timestamp) -> prost_types::Timestamp {
     }
 }
 
-/// A moment as the core knows it: never earlier than given, so a part of a millisecond counts as a whole one. One
-/// before 1970 is the first moment of 1970.
+/// Converts a timestamp of a request. It rounds up to a whole millisecond, so the result is never early. A time before
+/// 1970 becomes the start of 1970.
 pub fn moment_of(violations: &mut Violations, field: &str, given: &prost_types::Timestamp) -> Timestamp {
     if !(0..1_000_000_000).contains(&given.nanos) {
         violations.push(field, format!("expected 0 to 999999999 nanos, got {}", given.nanos));
@@ -30,7 +30,7 @@ pub fn moment_of(violations: &mut Violations, field: &str, given: &prost_types::
     Timestamp::from_millis(seconds * 1_000 + (given.nanos as u64).div_ceil(1_000_000))
 }
 
-/// A length of time as the protocol writes it.
+/// Converts a duration to its protocol type.
 pub fn delay(delay: Delay) -> prost_types::Duration {
     let ms = delay.as_millis();
     prost_types::Duration {
@@ -39,11 +39,11 @@ pub fn delay(delay: Delay) -> prost_types::Duration {
     }
 }
 
-/// Bounds of a length of time, in milliseconds, inclusive.
+/// The inclusive bounds of a duration, in milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Range(pub u64, pub u64);
 
-/// A length of time as the core knows it, a part of a millisecond counting as a whole one.
+/// Converts a duration of a request, and rounds it up to a whole millisecond.
 pub fn delay_of(violations: &mut Violations, field: &str, given: &prost_types::Duration, range: Range) -> Delay {
     let ms = match (u64::try_from(given.seconds), u64::try_from(given.nanos)) {
         (Ok(seconds), Ok(nanos)) if nanos < 1_000_000_000 => {
@@ -61,12 +61,12 @@ pub fn delay_of(violations: &mut Violations, field: &str, given: &prost_types::D
     }
 }
 
-/// A fencing token as the protocol writes it.
+/// Converts a fencing token to its protocol type.
 pub fn token(token: Token) -> proto::v1::FencingToken {
     proto::v1::FencingToken { epoch: token.epoch, term: token.term, counter: token.counter }
 }
 
-/// A fencing token as the core knows it.
+/// Converts a fencing token of a request.
 pub fn token_of(token: proto::v1::FencingToken) -> Token {
     Token { epoch: token.epoch, term: token.term, counter: token.counter }
 }

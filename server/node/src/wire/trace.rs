@@ -10,7 +10,7 @@ use crate::validate::Violations;
 /// The name of the header, over HTTP and gRPC.
 pub const HEADER: &str = "traceparent";
 
-/// A trace, and the span in it that made a call. It is written as version 00.
+/// A trace id, and the span that made a call. It is always formatted as version 00.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TraceParent {
     trace: [u8; 16],
@@ -29,7 +29,8 @@ impl TraceParent {
         (is_whole && trace != [0; 16] && span != [0; 8]).then_some(TraceParent { trace, span, flags })
     }
 
-    /// That of a call. A broken header is ignored: libraries and proxies add it, and the caller may not know of it.
+    /// Returns the trace context of a call. A malformed header is ignored, because libraries and proxies add it without
+    /// the caller's knowledge.
     pub fn of(headers: &HeaderMap) -> Option<TraceParent> {
         TraceParent::parse(headers.get(HEADER)?.to_str().ok()?)
     }
@@ -43,7 +44,7 @@ impl fmt::Display for TraceParent {
 }
 
 impl Violations {
-    /// Takes the field `traceparent` of a request, in the form in which it is stored. Empty means there is none.
+    /// Checks the field `traceparent` of a request, and returns the form that is stored. Empty means none.
     pub fn traceparent(&mut self, text: &str) -> String {
         if text.is_empty() {
             return String::new();
@@ -56,14 +57,14 @@ impl Violations {
     }
 }
 
-/// As [`Violations::traceparent`], for a request whose other fields are checked elsewhere.
+/// Does the same as [`Violations::traceparent`], for a request whose other fields are checked elsewhere.
 pub fn checked(text: &str) -> Result<String, Error> {
     let mut v = Violations::new();
     let traceparent = v.traceparent(text);
     v.finish(traceparent)
 }
 
-/// So many bytes in hexadecimal digits.
+/// Decodes exactly `N` bytes from hexadecimal digits.
 fn digits<const N: usize>(text: &str) -> Option<[u8; N]> {
     if text.len() != 2 * N || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;

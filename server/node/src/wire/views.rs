@@ -1,4 +1,4 @@
-//! What the core knows becomes an answer here.
+//! Converts the scheduler's types into response messages.
 
 use domain::notification::Channel;
 use proto::admin::v1 as admin;
@@ -11,7 +11,6 @@ use scheduler::reply::{Outcome, Receipt, Reply};
 use super::{delay, moment, token};
 use crate::error::Error;
 
-/// A receipt.
 pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
     v1::Receipt {
         partition,
@@ -33,7 +32,7 @@ pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
     }
 }
 
-/// A trigger that was late in a partition this node led.
+/// Converts a trigger that was late in a partition that this node led.
 pub fn late_trigger(node: u64, partition: u32, late: &Late) -> admin::LateTrigger {
     let cause = match late.cause {
         LateCause::NoLeader => admin::LateCause::NoLeader,
@@ -57,7 +56,6 @@ pub fn late_trigger(node: u64, partition: u32, late: &Late) -> admin::LateTrigge
     }
 }
 
-/// How a local time was resolved.
 pub fn local_time(local: command::LocalTime) -> v1::LocalTime {
     v1::LocalTime {
         date_time: local.date_time,
@@ -67,11 +65,7 @@ pub fn local_time(local: command::LocalTime) -> v1::LocalTime {
     }
 }
 
-/// The answer to a Schedule that was not refused.
-///
-/// # Errors
-///
-/// The reply is that of another command.
+/// Converts the reply to an accepted Schedule. The reply of any other command is an internal error.
 pub fn schedule_response(
     partition: u32,
     namespace: String,
@@ -121,7 +115,7 @@ fn outcome(outcome: Outcome) -> v1::Outcome {
     }
 }
 
-/// A channel as the domain numbers it; one that is not known is none.
+/// Converts a channel number of the protocol. An unknown number becomes `Unspecified`.
 pub fn channel_of(number: i32) -> Channel {
     match gift::Channel::try_from(number).unwrap_or(gift::Channel::Unspecified) {
         gift::Channel::Unspecified => Channel::Unspecified,

@@ -1,29 +1,30 @@
-//! What each role may call: of declared calls as their .proto file says, of others as the table here. What is not listed is allowed to nobody but operators and nodes; a test knows every method there is.
+//! The methods that each role may call. A declared call lists its roles in its .proto file, and the table here covers
+//! the others. Only operators and nodes may call an unlisted method. A test checks that every method is listed.
 
 use Role::{Executor, Reader, Service, Shop};
 use proto::calls::CALLS;
 use serde::Deserialize;
 
-/// What a key is for.
+/// The role of an API key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Everything: runs the cluster, and decides what waits for a human.
+    /// Runs the cluster, handles manual reviews, and may call everything except the calls between nodes.
     Operator,
-    /// A business: schedules, cancels, reserves, asks.
+    /// A business service, which schedules, cancels, reserves and reads.
     Service,
-    /// Does the work.
+    /// Receives and completes work.
     Executor,
-    /// Takes codes of gifts.
+    /// Redeems gift codes and vouchers.
     Shop,
-    /// Reads what is about no person: states, counts, topics.
+    /// Reads data that is not personal: states, counts and topics.
     Reader,
-    /// Another node of the cluster, which asked its own caller already.
+    /// Another node of the cluster, which has already authorized its own caller.
     Node,
 }
 
 impl Role {
-    /// As it is written.
+    /// Returns the name that the keys file uses.
     pub fn name(self) -> &'static str {
         match self {
             Role::Operator => "operator",
@@ -35,7 +36,7 @@ impl Role {
         }
     }
 
-    /// Whether it may call a method, by its path `/package.Service/Method`.
+    /// Returns whether the role may call the method with the path `/package.Service/Method`.
     pub fn may_call(self, path: &str) -> bool {
         match self {
             Role::Node => true,
@@ -45,12 +46,12 @@ impl Role {
     }
 }
 
-/// Whether the declaration of a call lists a role.
+/// Returns whether the declaration of a call lists this role.
 pub fn is_declared_for(role: &str, path: &str) -> bool {
     CALLS.iter().any(|call| call.path == path && call.roles.contains(&role))
 }
 
-/// Whether a session token may call a method.
+/// Returns whether a session token may call a method.
 pub fn is_for_users(path: &str) -> bool {
     is_declared_for("user", path)
         || matches!(path.rsplit('/').next(), Some("WatchGift" | "WatchOrder" | "WatchPlace" | "Leaders"))
@@ -65,7 +66,7 @@ const EXECUTOR: &[Role] = &[Executor];
 /// The methods of a service, each with the roles that may call it.
 type Rows = (&'static str, &'static [(&'static str, &'static [Role])]);
 
-/// Who may call which method beside operators and nodes.
+/// The roles that may call each method, in addition to operators and nodes.
 #[rustfmt::skip]
 const METHODS: &[Rows] = &[
     ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", ALL)]),
@@ -85,7 +86,7 @@ const METHODS: &[Rows] = &[
     ("bosingak.sale.v1.SaleService", &[("WatchOrder", SERVICE), ("WatchPlace", SERVICE)]),
 ];
 
-/// The roles that may call a method; `None`: it is not known.
+/// Returns the roles that may call a method, or `None` if the table does not list it.
 fn allowed(path: &str) -> Option<&'static [Role]> {
     if path == "/metrics" {
         return Some(&[Reader]);
@@ -95,7 +96,8 @@ fn allowed(path: &str) -> Option<&'static [Role]> {
     methods.iter().find(|(name, _)| *name == method).map(|(_, roles)| *roles)
 }
 
-/// Whether a key with `namespaces` may call it: the method checks the caller's namespaces itself, or tells nothing about any.
+/// Returns whether a key with `namespaces` may call a method. Such a method checks the caller's namespaces itself, or
+/// reveals nothing about any namespace.
 pub fn checks_namespace(path: &str) -> bool {
     const BY_HAND: &[&str] = &[
         "BatchSchedule",
@@ -123,7 +125,7 @@ mod tests {
 
     use super::*;
 
-    /// Red when a method is added and nobody said who may call it, or one is listed that is not there.
+    /// Fails if a method has no roles, or if a listed method does not exist.
     #[test]
     fn every_method_has_its_roles() {
         let set = prost_types::FileDescriptorSet::decode(proto::DESCRIPTORS).expect("descriptors");

@@ -3,7 +3,7 @@
 use super::Role;
 use crate::validate::Violations;
 
-/// The limits of a key. An empty list does not limit.
+/// The limits of a key. An empty list allows everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scope {
     pub namespaces: Vec<String>,
@@ -12,7 +12,7 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// Checks the fields of a key's row. An error begins with the name of the field.
+    /// Validates the fields of a key's entry. An error begins with the name of the field.
     pub(super) fn new(
         role: Role,
         namespaces: Option<Vec<String>>,
@@ -46,7 +46,7 @@ impl Scope {
         self.topics.is_empty() || self.topics.iter().any(matches)
     }
 
-    /// Whether it allows everything that `other` allows.
+    /// Returns whether this scope allows everything that `other` allows.
     pub(super) fn covers(&self, other: &Scope) -> bool {
         (self.namespaces.is_empty() || !other.namespaces.is_empty())
             && (self.topics.is_empty() || !other.topics.is_empty())
@@ -55,7 +55,7 @@ impl Scope {
     }
 }
 
-/// The namespace that a request means.
+/// Returns the namespace, or the default one if it is empty.
 pub fn or_default(namespace: &str) -> &str {
     if namespace.is_empty() { "default" } else { namespace }
 }

@@ -8,10 +8,10 @@ use super::{Keys, Role};
 use crate::error::Error;
 use crate::validate::Violations;
 
-/// The longest name of a place where vouchers are used and gifts are redeemed, in characters.
+/// The maximum length of a shop's name, in characters.
 pub const SHOP_CHARS_MAX: usize = 64;
 
-/// Checks the field `shop` of a key's row, and returns it in the form that requests are compared in.
+/// Checks the field `shop` of a key's entry, and returns the normalized form that requests are compared with.
 pub(super) fn check(role: Role, shop: Option<String>) -> Result<String, String> {
     let Some(shop) = shop else { return Ok(String::new()) };
     let mut v = Violations::new();

@@ -1,6 +1,7 @@
 //! Sealed payloads: a leader encrypts them before it proposes, and nodes decrypt them for executors and readers.
 //!
-//! Keys are files that the operator places on every node. They are in no log, snapshot or backup, so deleting them destroys the payloads.
+//! The keys are files that the operator places on every node. No log, snapshot or backup contains them, so deleting
+//! them destroys the payloads.
 
 mod keyring;
 
@@ -27,18 +28,19 @@ impl Key {
         Key { namespace: namespace.into(), hash: vault.hash(&["payload key", namespace], ""), vault }
     }
 
-    /// Tells this key from others, and nothing about it.
+    /// Returns a hash that identifies the key without revealing it.
     pub fn hash(&self) -> &[u8] {
         &self.hash
     }
 
-    /// Seals the payload of the record `id`. It can be opened under any id of the namespace, because apply copies payloads into other
-    /// triggers. The same id and payload give the same bytes, so a repeated request has the same content.
+    /// Encrypts the payload of the record `id`. It can be decrypted under any id of the namespace, because apply copies
+    /// payloads into other triggers. The same id and payload give the same bytes, so a retried request has the same
+    /// content.
     pub fn seal(&self, id: &str, payload: &[u8]) -> Bytes {
         [&MARK[..], &self.vault.seal_repeatably(&["payload", &self.namespace], id, payload)].concat().into()
     }
 
-    /// The fingerprint that is stored for a request with this plain one.
+    /// Returns the keyed fingerprint that is stored instead of a request's plain one.
     pub fn fingerprint(&self, plain: u64) -> u64 {
         let hash = self.vault.hash(&["fingerprint", &self.namespace], &plain.to_string());
         u64::from_le_bytes(*hash.first_chunk().expect("a hash has 16 bytes"))

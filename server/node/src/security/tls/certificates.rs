@@ -1,4 +1,4 @@
-//! The certificates of a node, as configurations of its ports and of its connections to other nodes.
+//! Builds the TLS configurations of a node's ports and outgoing connections from its certificates.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -18,18 +18,18 @@ const CA: &str = "tls.ca_file";
 const CERTIFICATE: &str = "tls.certificate_file";
 const PUBLIC: &str = "tls.public_certificate_file";
 
-/// The node's own and the public certificate. A mistake in one does not hold up the renewal of the other.
+/// The node's own certificate and the public one. An invalid file for one does not block the renewal of the other.
 pub(super) struct Certificates {
     own: Watched<Own>,
     public: Option<Arc<Watched<Public>>>,
 }
 
-/// What is built from the CAs and the node's pair.
+/// The configurations that are built from the CAs and the node's own certificate.
 pub(super) struct Own {
     pub peers: TlsAcceptor,
     pub clients: TlsAcceptor,
     pub connector: Connector,
-    /// How errors name the file of the CAs.
+    /// The name of the CA file in error messages.
     pub trusted: String,
     expires: [(&'static str, i64); 2],
 }
@@ -60,12 +60,12 @@ impl Certificates {
         self.public.iter().for_each(|public| public.reload());
     }
 
-    /// What is wrong with changed files.
+    /// Returns the errors of changed files that were rejected.
     pub fn refused(&self) -> impl Iterator<Item = Error> {
         self.own.refused().into_iter().chain(self.public.as_ref().and_then(|public| public.refused()))
     }
 
-    /// For each option, the seconds until the first of its certificates in use expires.
+    /// Returns, for each option, the seconds until the first of its certificates expires.
     pub fn remaining(&self) -> impl Iterator<Item = (&'static str, i64)> {
         let public = self.public.as_ref().map(|public| (PUBLIC, public.get().expires));
         self.own().expires.into_iter().chain(public).map(|(file, expires)| (file, expires - now().as_secs() as i64))
@@ -84,7 +84,8 @@ impl Own {
         let verifier = WebPkiClientVerifier::builder_with_provider(ca.roots()?, provider());
         let of_peers = verifier.clone().build().map_err(|error| ca.error(error))?;
         let of_clients = match asks_clients {
-            // Pages and public calls need none, so a missing certificate is refused with the call.
+            // Pages and public calls need no certificate, so a missing one is rejected per call and not in the
+            // handshake.
             true => verifier.allow_unauthenticated().build().map_err(|error| ca.error(error))?,
             false => WebPkiClientVerifier::no_client_auth(),
         };
@@ -95,7 +96,7 @@ impl Own {
                 .with_client_cert_verifier(verifier)
                 .with_cert_resolver(Arc::new(Resolver { own: own.clone(), public }));
             config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-            // A resumed session would go on with certificates that were replaced or have expired.
+            // A resumed session would continue with certificates that were replaced or have expired.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
             Ok::<_, Error>(TlsAcceptor::from(Arc::new(config)))
@@ -118,7 +119,7 @@ impl Public {
     }
 }
 
-/// Chooses a certificate by the name that the caller asks for (SNI).
+/// Chooses a certificate by the host name that the caller requests (SNI).
 struct Resolver {
     own: Arc<CertifiedKey>,
     public: Option<Arc<Watched<Public>>>,

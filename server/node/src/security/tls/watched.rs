@@ -1,4 +1,4 @@
-//! A value that is built from files, and built again when they change.
+//! A value that is built from files, and rebuilt when they change.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -7,7 +7,7 @@ use tls::{Error, Pem};
 
 type Build<T> = Box<dyn Fn(&[Pem]) -> Result<T, Error> + Send + Sync>;
 
-/// See the module. Contents are compared, because copies and links may keep the time of a file.
+/// The value and its files. Contents are compared, because copies and links may keep a file's modification time.
 pub(super) struct Watched<T> {
     files: Vec<(&'static str, PathBuf)>,
     build: Build<T>,
@@ -22,7 +22,7 @@ struct State {
 }
 
 impl<T> Watched<T> {
-    /// Reads the files, each with the option that names it. `build` gets them in this order.
+    /// Reads the files, each given with the option that names it. `build` receives them in this order.
     pub fn open(
         files: &[(&'static str, &Path)],
         build: impl Fn(&[Pem]) -> Result<T, Error> + Send + Sync + 'static,
@@ -34,17 +34,18 @@ impl<T> Watched<T> {
         Ok(Watched { files, build: Box::new(build), current, state })
     }
 
-    /// The value of the last files that were right.
+    /// Returns the value that was built from the last valid files.
     pub fn get(&self) -> Arc<T> {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Why the files on disk are not the ones in use.
+    /// Returns the error if the files on disk were rejected.
     pub fn refused(&self) -> Option<Error> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).refused.clone()
     }
 
-    /// Reads the files. A change counts when it is seen twice, because the files of a pair are copied one after the other.
+    /// Reads the files. A change takes effect only when it is seen twice, because the files of a pair are copied one
+    /// after the other.
     pub fn reload(&self) {
         let found = read(&self.files);
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -55,7 +56,7 @@ impl<T> Watched<T> {
         if found.as_ref() == Ok(&state.used) {
             return;
         }
-        // Refused files are tried again each time: a certificate may become valid.
+        // Rejected files are tried again each time, because a certificate may become valid later.
         match found.and_then(|found| Ok(((self.build)(&found)?, found))) {
             Ok((value, found)) => {
                 tracing::info!(file = found[0].origin, "new connections use the changed certificates");
