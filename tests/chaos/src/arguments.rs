@@ -8,49 +8,60 @@ use clap::Parser;
 use crate::drill::Runbook;
 use crate::faults::Fault;
 
-/// How long a fault lasts on average, from before it until after it is healed.
+/// The average duration of a fault, from before its injection until the cluster has recovered.
 const FAULT_LASTS: Duration = Duration::from_secs(5);
-/// The same of a node that dies at a place and comes back.
+/// The average duration of a crash at a crash point, including the restart.
 const CRASH_LASTS: Duration = Duration::from_secs(3);
 
-/// Breaks a real cluster under load, and says which promises held.
+/// Injects faults into a real cluster under load, and reports which guarantees held.
 ///
-/// Three nodes, each in a network namespace and on an ext4 of its own. Needs root, TUN, loop devices and, for steps of clocks, a C
-/// compiler. Exit code 0: every promise held and every fault was injected; 1: a promise was broken, or the run proves too
-/// little; 2: wrong usage; 3: the platform does not permit it.
+/// Runs three nodes, each with its own network namespace and ext4 file system. Needs root, TUN and loop devices. Clock
+/// faults also need a C compiler.
+///
+/// Exit code 0: every guarantee held and every fault was injected.
+///
+/// Exit code 1: a guarantee was violated, the cluster did not recover, the run proves too little, or a drill failed.
+///
+/// Exit code 2: the arguments are invalid, or the run could not start or finish.
+///
+/// Exit code 3: this machine does not allow network namespaces, TUN or loop devices.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "bosingak-chaos", version)]
 pub struct Arguments {
-    /// How long faults are injected; every fault once takes about two minutes and a half, however short this is.
+    /// Duration of fault injection, in minutes. Every fault runs at least once, which takes about 2.5 minutes.
     #[arg(long, default_value_t = 10.0, value_parser = minutes)]
     pub minutes: f64,
-    /// Decides the order of faults, whom they hit and how long they last.
+    /// Random seed that selects the order, targets and durations of the faults.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Faults that need not be injected, separated by commas.
+    /// Comma-separated faults that may be skipped without failing the run.
     #[arg(long, value_delimiter = ',', value_parser = fault)]
     pub allow_skip: Vec<Fault>,
-    /// Only these faults, separated by commas; the others count as skipped on purpose.
+    /// Inject only these comma-separated faults. Leaving out the others does not fail the run.
     #[arg(long, value_delimiter = ',', value_parser = fault)]
     pub only: Vec<Fault>,
-    /// Instead of faults: nodes die at every place where they can be made to, killed or without power. Once each however short
-    /// --minutes is, then again the other way. Needs the binary bosingakd-next, which `./dev chaos` builds.
+    /// Crash nodes at every crash point instead of injecting faults.
+    ///
+    /// A node is killed or loses power at each point at least once, however short --minutes is. Each further pass
+    /// switches between the two. Needs the program bosingakd-next, which `./dev chaos` builds.
     #[arg(long, conflicts_with_all = ["only", "allow_skip", "lie_about_syncs"])]
     pub crash_points: bool,
-    /// Instead of faults: runs the commands of these runbooks, or of all, against a cluster on loopback. Needs no root.
+    /// Run the commands of these runbooks (default: all) against a cluster on loopback, instead of injecting faults.
+    /// Does not need root.
     #[arg(long, value_name = "NAME", num_args = 0.., value_delimiter = ',', ignore_case = true)]
     #[arg(conflicts_with_all = ["minutes", "seed", "only", "allow_skip", "crash_points", "lie_about_syncs", "report", "is_permitted"])]
     pub drill: Option<Vec<Runbook>>,
-    /// Syncs of the nodes do nothing: a power cut must then break a promise. Shows that a run can fail. There are no gifts or sales then.
+    /// Disable fsync on the nodes, to show that a run can fail: a power cut must then violate a guarantee. Runs without
+    /// gifts and sales.
     #[arg(long)]
     pub lie_about_syncs: bool,
-    /// Where disks and logs are kept meanwhile; needs some 2 GiB. What failed stays there.
+    /// Directory for disk images and logs. Needs about 2 GiB. The logs of a failed run stay there.
     #[arg(long, default_value = ".")]
     pub dir: PathBuf,
-    /// Writes the verdict and the table here as JSON.
+    /// Write the verdict and the table of faults to this file as JSON.
     #[arg(long)]
     pub report: Option<PathBuf>,
-    /// Breaks nothing: only finds out whether the platform permits it.
+    /// Only check whether this machine allows a chaos run.
     #[arg(long)]
     pub is_permitted: bool,
 }
@@ -70,14 +81,14 @@ fn fault(text: &str) -> Result<Fault, String> {
 }
 
 impl Arguments {
-    /// Faults to be injected, each of which must be.
+    /// Returns the faults that this run must inject.
     #[must_use]
     pub fn listed(&self) -> Vec<Fault> {
         let listed = |fault: &Fault| self.only.is_empty() || self.only.contains(fault);
         Fault::ALL.into_iter().filter(|fault| !self.crash_points && listed(fault)).collect()
     }
 
-    /// About how long things will break.
+    /// Returns the approximate duration of the fault injection.
     #[must_use]
     pub fn length(&self) -> Duration {
         let (each, once) = if self.crash_points {

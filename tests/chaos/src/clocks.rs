@@ -1,5 +1,5 @@
-//! Clocks of their own: a small library under each node adds to its wall clock what stands in a file. The same library can lie
-//! about syncs.
+//! A separate wall clock for each node. A preloaded library adds an offset, which it reads from a file, to the real
+//! time. The same library can turn syncs into no-ops.
 
 use std::fs::File;
 use std::io;
@@ -8,21 +8,17 @@ use std::path::{Path, PathBuf};
 
 use crate::os;
 
-/// See the file.
+/// The C source that shifts the wall clock.
 const CLOCK: &str = include_str!("../shim/clock.c");
-/// See the file.
+/// The C source that disables syncs.
 const LIE: &str = include_str!("../shim/lie.c");
 
-/// The library, compiled for this run.
+/// The preloaded library, compiled for this run.
 #[derive(Clone, Debug)]
 pub struct Shim(PathBuf);
 
 impl Shim {
-    /// Compiles it into `directory`; `lies` makes syncs do nothing.
-    ///
-    /// # Errors
-    ///
-    /// When there is no C compiler.
+    /// Compiles the library into `directory`. With `lies`, syncs do nothing. Fails if there is no C compiler.
     pub fn compile(directory: &Path, lies: bool) -> io::Result<Shim> {
         let (source, library) = (directory.join("shim.c"), directory.join("shim.so"));
         std::fs::write(&source, if lies { [CLOCK, LIE].concat() } else { CLOCK.to_owned() })?;
@@ -40,11 +36,7 @@ pub struct NodeClock {
 }
 
 impl NodeClock {
-    /// A clock that is right.
-    ///
-    /// # Errors
-    ///
-    /// When its file cannot be written.
+    /// Creates a clock with an offset of zero.
     pub fn new(shim: &Shim, directory: &Path, node: u8) -> io::Result<NodeClock> {
         let clock = NodeClock { shim: shim.clone(), file: directory.join(format!("clock-{node}")) };
         File::create(&clock.file)?;
@@ -52,17 +44,13 @@ impl NodeClock {
         Ok(clock)
     }
 
-    /// From now on it is so many seconds ahead, or behind.
-    ///
-    /// # Errors
-    ///
-    /// When its file cannot be written.
+    /// Sets the offset from the real time. A negative value puts the clock behind.
     pub fn set(&self, seconds: i64) -> io::Result<()> {
-        // Eight bytes of a page are seen whole or not at all.
+        // A reader sees eight bytes within one page either completely or not at all.
         File::options().write(true).open(&self.file)?.write_all_at(&(seconds * 1_000_000_000).to_ne_bytes(), 0)
     }
 
-    /// What a process needs in its environment to live by it. Its monotonic clock stays true.
+    /// Returns the environment variables that make a process use this clock. Its monotonic clock is not affected.
     #[must_use]
     pub fn environment(&self) -> Vec<(String, String)> {
         let text = |path: &Path| path.to_string_lossy().into_owned();
@@ -74,7 +62,7 @@ impl NodeClock {
 mod tests {
     use super::*;
 
-    /// Red when a step is not seen by a process that runs, or is taken twice.
+    /// Fails if a process does not see the offset, or applies it twice.
     #[test]
     fn a_process_lives_by_its_clock() {
         let directory = tempfile::tempdir().unwrap();

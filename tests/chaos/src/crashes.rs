@@ -1,6 +1,7 @@
-//! Nodes that die in the middle: at every place where the product can be made to (`raft::crash`), killed, or without power.
+//! Crashes nodes at every crash point of `raft::crash`, by a kill or by a power cut.
 //!
-//! A node is told where to die by a file; when it does depends on what it has to do, so each place says how to get there.
+//! A file tells a node at which point to crash. The node gets there only during certain work, so each point has a way
+//! to cause that work.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,40 +14,40 @@ use rand::rngs::StdRng;
 
 use crate::nemesis::{Attempt, MEMBERS, World, others};
 
-/// The build that can be told where to die.
+/// The server build that has crash points.
 pub const SERVER: &str = "bosingakd-next";
-/// How long it may take until a node comes by the place.
+/// The time that a node may take to reach a crash point.
 const REACHED_WITHIN: Duration = Duration::from_secs(12);
-/// How long it may take until a log is cut behind a node that is away: a checkpoint, and the next look at the log.
+/// The time that the others may take to purge the entries that a stopped node lacks: one checkpoint, and the next check
+/// of the log.
 const LEFT_BEHIND_WITHIN: Duration = Duration::from_secs(40);
 
-/// How a node dies.
+/// The kind of crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum How {
-    /// The process is gone; what it wrote is with the system, synced or not.
+    /// The process ends. The operating system keeps everything that it wrote, synced or not.
     Killed,
-    /// What it had not synced is gone too.
+    /// The process ends, and its unsynced writes are lost.
     PowerCut,
 }
 
-/// One place and one way to die there.
+/// A crash point and the kind of crash there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Crash {
-    /// Of `raft::crash::POINTS`.
+    /// One of `raft::crash::POINTS`.
     pub point: &'static str,
-    /// How.
     pub how: How,
 }
 
 impl Crash {
-    /// Every place once, each in a way the dice decide.
+    /// Returns every crash point once, each with a random kind of crash.
     #[must_use]
     pub fn deck(dice: &mut StdRng) -> Vec<Crash> {
         let how = |dice: &mut StdRng| if dice.random_bool(0.5) { How::Killed } else { How::PowerCut };
         raft::crash::POINTS.into_iter().map(|point| Crash { point, how: how(dice) }).collect()
     }
 
-    /// The same place, the other way.
+    /// Returns the same point with the other kind of crash.
     #[must_use]
     pub fn otherwise(self) -> Crash {
         let how = if self.how == How::Killed { How::PowerCut } else { How::Killed };
@@ -64,18 +65,18 @@ impl fmt::Display for Crash {
     }
 }
 
-/// What makes a node come by a place.
+/// The condition under which a node reaches a crash point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// Whatever it does under load.
+    /// Normal work under load.
     Load,
-    /// Another leader has to be elected.
+    /// The election of another leader.
     Election,
-    /// Files of the log have to get full.
+    /// Log segments that fill up.
     FullFiles,
-    /// It has to have been away for longer than log is kept.
+    /// The node was down so long that it needs a snapshot.
     Absence,
-    /// Another has to have been.
+    /// Another node was down so long that this one must send it a snapshot.
     AbsenceOfAnother,
 }
 
@@ -91,23 +92,20 @@ fn way(point: &str) -> Way {
     }
 }
 
-/// Whether somebody may be answered too early around a place.
+/// Returns whether a node could send an acknowledgement too early around this point.
 fn answers(point: &str) -> bool {
     point.starts_with("log-") || point.starts_with("vote-")
 }
 
-/// The file that tells a node where to die.
+/// Returns the path of the file that tells a node where to crash.
 #[must_use]
 pub fn order_file(directory: &Path, node: u8) -> PathBuf {
     directory.join(format!("crash-{node}"))
 }
 
 impl World {
-    /// Has a node die at a place, sees that the others go on, and brings it back.
-    ///
-    /// # Errors
-    ///
-    /// What did not go on, or did not come back.
+    /// Crashes a node at a point, checks that the others keep serving, and restarts it. Fails if the cluster stops
+    /// serving or does not recover.
     pub async fn crash(&mut self, crash: Crash) -> Result<Attempt> {
         self.progress("before a node dies").await?;
         let node = match way(crash.point) {
@@ -124,8 +122,8 @@ impl World {
                 Attempt::Survived
             }
             (true, How::PowerCut) => {
-                // Now, before the system writes out by itself what was not synced. What one node alone loses the others still have: where an
-                // answer may have come before a sync, it is all of them.
+                // Cut the power now, before the kernel writes back unsynced data. The other nodes would cover for the
+                // loss on one node, so cut all of them where an acknowledgement may have preceded a sync.
                 let off = if answers(crash.point) { &MEMBERS[..] } else { &[node] };
                 self.start_missing()?;
                 self.cut_power(off).await?;
@@ -136,7 +134,7 @@ impl World {
                 Attempt::Survived
             }
             (false, _) => {
-                // It may have come by at the last moment, and stand there.
+                // The node may have reached the point at the last moment and be suspended there.
                 self.cluster.kill(node.into())?;
                 Attempt::Skipped(format!("node {node} did not come by within {REACHED_WITHIN:?}"))
             }
@@ -146,7 +144,7 @@ impl World {
         Ok(attempt)
     }
 
-    /// Starts members that do not run.
+    /// Starts the members that are not running.
     fn start_missing(&mut self) -> Result<()> {
         for node in MEMBERS {
             if self.cluster.node(node.into()).pid().is_none() {
@@ -163,7 +161,7 @@ impl World {
         }
     }
 
-    /// Tells a node where to die, and does what makes it come by; whether it did.
+    /// Arms a crash point and makes the node reach it. Returns whether it did.
     async fn provoke(&mut self, node: u8, crash: Crash) -> Result<bool> {
         let order = format!("{} {}", crash.point, if crash.how == How::Killed { "kill" } else { "stop" });
         let file = order_file(&self.orders, node);
@@ -194,7 +192,7 @@ impl World {
                 let others = others(node);
                 let other = others[self.dice.random_range(0..others.len())];
                 let (away, sender) = if way(crash.point) == Way::Absence { (node, None) } else { (other, Some(node)) };
-                // Who leads meanwhile may be somebody else, whose log goes further back.
+                // Try several times, because another node with a longer log may lead in the meantime.
                 for _ in 0..3 {
                     let cut = self.leave_behind(away, sender).await;
                     if cut.is_ok() {
@@ -212,8 +210,8 @@ impl World {
         }
     }
 
-    /// Kills a node, and has so much written that what it missed is in nobody's log any more, or not in `sender`'s: whoever leads a
-    /// partition then has to send it a snapshot.
+    /// Kills a node, and writes until the entries that it missed are purged from a leader's log (that of `sender`, if
+    /// given). The leader must then send it a snapshot.
     async fn leave_behind(&mut self, node: u8, sender: Option<u8>) -> Result<()> {
         let before = self.purged(None).await?;
         let ends: BTreeMap<u32, u64> = before.into_iter().map(|(partition, (last, _))| (partition, last)).collect();
@@ -227,11 +225,12 @@ impl World {
         .await
     }
 
-    /// Where the logs of partitions end and where they are cut, as their leaders say, or this one of them.
+    /// Returns the last and the purged log index of each partition, as its leader reports them. With `of`, only that
+    /// node's partitions are included.
     async fn purged(&self, of: Option<u8>) -> Result<BTreeMap<u32, (u64, u64)>> {
         let mut found = BTreeMap::new();
         for node in MEMBERS.into_iter().filter(|node| of.is_none_or(|of| of == *node)) {
-            // One of them is away.
+            // One of the nodes is down.
             let Ok(status) = self.cluster.status(node.into()).await else { continue };
             for partition in status.partitions.iter().filter(|partition| partition.leader == u64::from(node)) {
                 found.insert(partition.partition, (partition.last_log_index, partition.purged_index));
@@ -240,7 +239,8 @@ impl World {
         if found.is_empty() { Err(Error::new("nobody leads anything")) } else { Ok(found) }
     }
 
-    /// Waits until a node has died the way it was told to, and there; false when it does not come by.
+    /// Waits until a node has crashed at the armed point in the requested way. Returns false if it does not reach the
+    /// point in time.
     async fn until_dead(&mut self, node: u8, crash: Crash) -> Result<bool> {
         let deadline = std::time::Instant::now() + REACHED_WITHIN;
         loop {
@@ -251,7 +251,7 @@ impl World {
             if dead {
                 let log = self.cluster.node(node.into()).directory.join("log");
                 let last = harness::process::tail(&log, 20);
-                // A process that ends for a reason of its own is a finding.
+                // A process that ends for any other reason has a bug.
                 let there = last.contains(&format!("crash point {} reached", crash.point));
                 return if there { Ok(true) } else { Err(Error(format!("node {node} died elsewhere:\n{last}"))) };
             }
@@ -269,7 +269,7 @@ mod tests {
 
     use super::*;
 
-    /// Red when a place is left out, or a second walk does not take the other way.
+    /// Fails if a point is missing, or if the second pass does not use the other kind of crash.
     #[test]
     fn two_walks_take_every_place_in_both_ways() {
         let first = Crash::deck(&mut StdRng::seed_from_u64(1));

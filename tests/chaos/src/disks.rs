@@ -1,4 +1,4 @@
-//! Disks of their own: an ext4 in a file for each node, that can lose its power or run full.
+//! A separate disk for each node: an ext4 image file that can lose power or fill up.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use crate::os;
 
-/// Size of a disk. The file is sparse; a node of a run needs some 300 MiB of it.
+/// The size of a disk. The file is sparse, and a node uses about 300 MiB of it.
 const BYTES: u64 = 1 << 30;
-/// Written at a time when a disk is filled.
+/// The size of each write that fills a disk.
 const CHUNK: usize = 1 << 20;
 
 /// One mounted disk. Dropping it unmounts it.
@@ -19,11 +19,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Makes one in `directory`, called `name`.
-    ///
-    /// # Errors
-    ///
-    /// When the platform does not permit it.
+    /// Creates and mounts the disk `name` in `directory`. Fails if the platform does not allow it.
     pub fn make(directory: &Path, name: &str) -> io::Result<Disk> {
         let (image, mounted) = (directory.join(format!("{name}.ext4")), directory.join(name));
         File::create(&image)?.set_len(BYTES)?;
@@ -42,26 +38,19 @@ impl Disk {
         os::command("umount", &[&*self.mounted.to_string_lossy()]).map(drop)
     }
 
-    /// Where a node keeps its data on it.
+    /// Returns the node's data directory on this disk.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.mounted.join("data")
     }
 
-    /// Loses whatever was not synced. Whoever uses the disk must stand still and be killed before [`Self::restore`].
-    ///
-    /// # Errors
-    ///
-    /// When the system refuses.
+    /// Discards all unsynced writes. The process that uses the disk must be suspended, and must be killed before
+    /// [`Self::restore`].
     pub fn cut_power(&self) -> io::Result<()> {
         os::cut_power(&self.mounted)
     }
 
-    /// The power is back: what is on the disk is what was on it.
-    ///
-    /// # Errors
-    ///
-    /// When somebody still uses it, or ext4 cannot be repaired.
+    /// Mounts the disk again after a power cut. Fails if a process still uses it, or if ext4 cannot recover.
     pub fn restore(&self) -> io::Result<()> {
         self.unmount()?;
         self.mount()
@@ -71,11 +60,7 @@ impl Disk {
         self.mounted.join("filler")
     }
 
-    /// Takes all room that is left.
-    ///
-    /// # Errors
-    ///
-    /// When it ends with anything but "no space".
+    /// Writes a filler file until the disk is full.
     pub fn fill(&self) -> io::Result<()> {
         let mut filler = File::create(self.filler())?;
         let chunk = vec![0xb5; CHUNK];
@@ -88,11 +73,7 @@ impl Disk {
         }
     }
 
-    /// Gives the room back.
-    ///
-    /// # Errors
-    ///
-    /// When the system refuses.
+    /// Deletes the filler file.
     pub fn empty(&self) -> io::Result<()> {
         std::fs::remove_file(self.filler())
     }
@@ -106,19 +87,15 @@ impl Drop for Disk {
     }
 }
 
-/// Writes rubbish behind the last thing that was written to the newest segment of a log, as a write does that was torn by a
-/// crash. The node must not run.
-///
-/// # Errors
-///
-/// When there is no log.
+/// Writes `rubbish` after the last record of the newest log segment, like a write that a crash has torn. The node must
+/// not be running.
 pub fn tear_tail(data: &Path, rubbish: &[u8]) -> io::Result<()> {
     use std::os::unix::fs::FileExt;
     let newest = newest_segment(&data.join("log"))?;
     let file = File::options().read(true).write(true).open(&newest)?;
     let bytes = std::fs::read(&newest)?;
     let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    // The last frame may end in a number whose highest bytes are zero: it stays whole.
+    // Leave a gap, because the last frame may end in a number whose high bytes are zero.
     let at = (end + 8).min(bytes.len().saturating_sub(rubbish.len()));
     file.write_all_at(rubbish, at as u64)?;
     file.sync_all()

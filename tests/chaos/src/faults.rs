@@ -1,35 +1,35 @@
-//! What can be broken.
+//! The list of faults.
 
 use std::fmt;
 
 /// A fault the nemesis can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Fault {
-    /// SIGKILL to the node that leads most.
+    /// SIGKILL to the node that leads the most partitions.
     KillLeader,
-    /// SIGKILL to a node that leads little.
+    /// SIGKILL to one of the other nodes.
     KillFollower,
     /// SIGKILL to all nodes at once.
     KillAll,
-    /// An executor dies with what it holds.
+    /// An executor dies while it holds deliveries.
     KillExecutor,
-    /// The leading node stands still longer than an election takes, and goes on.
+    /// The leading node is suspended for longer than an election takes, and then resumes.
     Pause,
-    /// What one node had not synced is gone.
+    /// One node loses its unsynced writes.
     PowerCut,
-    /// What no node had synced is gone, everywhere at once.
+    /// All nodes lose their unsynced writes at once.
     PowerCutAll,
     /// A node's log ends in a torn write.
     TornTail,
-    /// The leading node hears nobody, and is heard.
+    /// The leading node can send to its peers but receives nothing from them.
     DeafLeader,
-    /// The leading node is cut off from the others, in both directions; callers still reach it.
+    /// The leading node is cut off from its peers in both directions. Callers can still reach it.
     CutLeader,
-    /// A node that leads little is cut off from everybody.
+    /// Another node is cut off from its peers and from callers.
     CutFollower,
-    /// Packets between nodes are late, overtake each other, and some are lost.
+    /// Packets between nodes are delayed, reordered and lost.
     BadNetwork,
-    /// Every sync of one node takes long.
+    /// Every sync of one node is slow.
     SlowDisk,
     /// One node's disk is full.
     FullDisk,
@@ -39,12 +39,11 @@ pub enum Fault {
     KillDuringAdd,
     /// The leader dies while a node is being removed.
     KillDuringRemove,
-    /// A node dies while it takes a snapshot.
+    /// A node dies while it receives a snapshot.
     KillDuringSnapshot,
 }
 
 impl Fault {
-    /// All of them.
     pub const ALL: [Fault; 18] = [
         Fault::KillLeader,
         Fault::KillFollower,
@@ -66,7 +65,7 @@ impl Fault {
         Fault::KillDuringSnapshot,
     ];
 
-    /// As it is written on the command line and in the table.
+    /// Returns the name used on the command line and in the result table.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -91,7 +90,7 @@ impl Fault {
         }
     }
 
-    /// The fault of that name.
+    /// Returns the fault with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<Fault> {
         Fault::ALL.into_iter().find(|fault| fault.name() == name)
@@ -108,7 +107,7 @@ impl fmt::Display for Fault {
 mod tests {
     use super::*;
 
-    /// Red when two faults share a name or one cannot be named.
+    /// Fails if two faults share a name, or if a name cannot be parsed.
     #[test]
     fn every_fault_has_a_name_of_its_own() {
         for fault in Fault::ALL {

@@ -1,8 +1,8 @@
-//! A gift business beside the triggers: gifts fall due together every few seconds while everything breaks, executors die while they send, and
-//! some senders change their minds at the last moment.
+//! The gift workload. A batch of gifts becomes due every few seconds during the faults, executors are killed while they
+//! send, and some senders cancel at the last moment.
 //!
-//! Gifts are reserved at least ten minutes ahead. So the nodes begin behind the machine's time, and are moved on to it when everything is
-//! reserved.
+//! A gift must be reserved at least ten minutes ahead. So the nodes' clocks start behind the real time, and are
+//! advanced to it once all gifts are reserved.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -23,39 +23,40 @@ use rand::{RngExt, SeedableRng};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// How far the nodes begin behind the machine's time: ten minutes, and as long as it may take to reserve.
+/// The initial offset of the nodes' clocks: ten minutes, plus time to make the reservations.
 const BEHIND: Duration = Duration::from_secs(15 * 60);
-/// Gifts that are due at one moment.
+/// The number of gifts in a batch, which share one due time.
 const TOGETHER: usize = 20;
-/// Of those, how many are taken back around that moment.
+/// The number of gifts in each batch that are cancelled around their due time.
 const TAKEN_BACK: usize = 3;
-/// Between two such moments, unless that would make more of them than [`MOMENTS_MAX`].
+/// The interval between batches. It is longer if the run would have more than [`MOMENTS_MAX`] batches.
 const EVERY: Duration = Duration::from_secs(4);
 const MOMENTS_MAX: u32 = 450;
-/// Until the first of them: about as long as it takes to reserve.
+/// The delay before the first batch, which is about the time that the reservations take.
 const UNTIL_FIRST: Duration = Duration::from_secs(10);
-/// The provider has taken a message, and says so only after so many milliseconds: time to die in.
+/// The delay between the provider's acceptance of a message and its response, during which an executor can be killed.
 const SLOW_MS: u64 = 700;
-/// The timeout of calls to the provider. The executors' `settle_ms` covers it, as sending only once requires.
+/// The timeout of calls to the provider. The executors' `settle_ms` must cover it, or a gift could be sent twice.
 const SOLAPI_TIMEOUT: Duration = Duration::from_secs(4);
 /// The folder of a run that has the executors' logs and the messages that the providers delivered.
 const RECORDS: &str = "gifts";
-/// Executors, and what each does at a time.
+/// The number of executors, and the concurrency of each.
 const EXECUTORS: usize = 3;
 const CONCURRENCY: usize = 8;
-/// How long everything may take to end once all is healed and due: leases, retries with their pauses, and questions to the provider.
+/// The time that due gifts may take to end after the last fault. It covers leases, retry backoffs and status queries to
+/// the provider.
 const ENDED_WITHIN: Duration = Duration::from_secs(240);
-/// Between two looks at all of them.
+/// The interval between checks of all gifts.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// Gifts that are reserved, and those who send them.
+/// The workload before the faults: reserved gifts and their executors.
 pub struct Gifts {
     world: World,
     midnight: Arc<Midnight>,
     moments: Vec<Timestamp>,
 }
 
-/// Gifts that fall due.
+/// The workload during the faults, while gifts become due.
 pub struct Falling {
     midnight: Arc<Midnight>,
     moments: Vec<Timestamp>,
@@ -64,7 +65,7 @@ pub struct Falling {
     senders: JoinHandle<()>,
 }
 
-/// Gifts after the last fault, of which some may still be on their way.
+/// The workload after the last fault. Some gifts may still be in flight.
 pub struct Healed {
     midnight: Arc<Midnight>,
     moments: Vec<Timestamp>,
@@ -73,22 +74,19 @@ pub struct Healed {
     seen: Seen,
 }
 
-/// What there was to see.
+/// The counts of the gift workload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
-    /// Gifts that were reserved.
+    /// The number of reserved gifts.
     pub gifts: usize,
-    /// Of those, sent before the last fault was healed.
+    /// The number of gifts that were sent before the last fault ended.
     pub meanwhile: usize,
-    /// Executors that were killed shortly after gifts fell due.
+    /// The number of executors that were killed shortly after a batch became due.
     pub executors_killed: u32,
 }
 
-/// The settings that nodes need for gifts; the first start of each also needs [`behind`].
-///
-/// # Errors
-///
-/// When the key cannot be written.
+/// Writes the gift key, and returns the settings that nodes need for gifts. The first start of each node also needs
+/// [`behind`].
 pub fn settings(directory: &Path) -> Result<Vec<(String, String)>> {
     let key = gifts::write_key(directory).map_err(wrong)?;
     Ok(vec![
@@ -97,17 +95,14 @@ pub fn settings(directory: &Path) -> Result<Vec<(String, String)>> {
     ])
 }
 
-/// For the first start of a node only: one that comes back is where the others have been moved to.
+/// Returns the setting that starts a node's clock behind. Use it only for the first start: a restarted node must have
+/// the real time, like the others.
 #[must_use]
 pub fn behind() -> (&'static str, String) {
     ("clock.behind", format!("\"{}s\"", BEHIND.as_secs()))
 }
 
 /// Copies the executors' logs and the providers' messages from the directory of a run to `kept`.
-///
-/// # Errors
-///
-/// When a file cannot be copied.
 pub fn keep(directory: &Path, kept: &Path) -> Result<()> {
     // A run without gifts has no such folder.
     for entry in std::fs::read_dir(directory.join(RECORDS)).into_iter().flatten() {
@@ -133,22 +128,18 @@ fn wrong(error: anyhow::Error) -> Error {
     Error(format!("gifts: {error:#}"))
 }
 
-/// When gifts fall due in a run of this length that begins now.
+/// Returns the due times of the batches for a run of this length that starts now.
 fn moments(now: Timestamp, run: Duration) -> Vec<Timestamp> {
     let every = EVERY.max(run / MOMENTS_MAX);
     let count = run.as_millis().div_ceil(every.as_millis()).max(1) as u32;
-    // Whole milliseconds, which is what moments of gifts are.
+    // The due times of gifts are whole milliseconds.
     let first = now.as_millisecond() + UNTIL_FIRST.as_millis() as i64;
     let at = |turn: u32| first + (every * turn).as_millis() as i64;
     (0..count).filter_map(|turn| Timestamp::from_millisecond(at(turn)).ok()).collect()
 }
 
 impl Gifts {
-    /// Starts executors and providers, and has gifts reserved that fall due while a run of this length lasts.
-    ///
-    /// # Errors
-    ///
-    /// When one is refused.
+    /// Starts the executors and providers, and reserves gifts that become due during a run of this length.
     pub async fn reserve(addresses: Vec<SocketAddr>, run: Duration, directory: &Path) -> Result<Gifts> {
         let records = directory.join(RECORDS);
         std::fs::create_dir_all(&records)?;
@@ -169,11 +160,7 @@ impl Gifts {
         Ok(Gifts { world, midnight: Arc::new(midnight), moments })
     }
 
-    /// Moves the nodes on to the machine's time, and lets the gifts fall due.
-    ///
-    /// # Errors
-    ///
-    /// When a node's clock was not moved.
+    /// Advances the nodes' clocks to the real time, and starts the tasks that cancel gifts and kill executors.
     pub async fn fall_due(self, seed: u64) -> Result<Falling> {
         let Gifts { world, midnight, moments } = self;
         let moved = world.addresses().into_iter().map(|address| async move {
@@ -191,11 +178,7 @@ impl Gifts {
 }
 
 impl Falling {
-    /// The last fault was healed: no executor is killed any more, and what was sent until now was sent while things broke.
-    ///
-    /// # Errors
-    ///
-    /// When an executor could not be killed or started.
+    /// Stops killing executors, and counts the gifts that were sent during the faults. Call it after the last fault.
     pub async fn healed(self) -> Result<Healed> {
         self.stop.send_replace(true);
         let (world, executors_killed) = self.executors.await.map_err(ended)??;
@@ -211,11 +194,8 @@ fn ended(error: tokio::task::JoinError) -> Error {
 }
 
 impl Healed {
-    /// Waits until every gift has ended, and has the checkers look. `clock_error_us`: how far the nodes' clocks may have been off.
-    ///
-    /// # Errors
-    ///
-    /// When some do not end, or cannot be read.
+    /// Waits until every gift has ended, and runs the checkers. `clock_error_us` is the largest error that the nodes'
+    /// clocks may have had. Fails if a gift does not end or cannot be read.
     pub async fn end(self, clock_error_us: i64) -> Result<(Seen, Vec<Violation>)> {
         let (world, gifts) = (self.world, self.seen.gifts);
         self.senders.await.map_err(ended)?;
@@ -237,7 +217,7 @@ impl Healed {
     }
 }
 
-/// At every other moment an executor dies with what it is sending, and another takes its place.
+/// Kills and replaces an executor shortly after every second batch becomes due, while it is sending.
 async fn kill_executors(
     mut world: World,
     moments: Vec<Timestamp>,
@@ -258,14 +238,14 @@ async fn kill_executors(
     Ok((world, killed))
 }
 
-/// Some take back a gift at the moment at which it is to be sent: whoever is told that it was in time must be right.
+/// Cancels some gifts right at their due time. A gift whose cancellation is accepted must not be sent.
 async fn change_minds(midnight: Arc<Midnight>, client: client::Client, moments: Vec<Timestamp>) {
     let mut calls = tokio::task::JoinSet::new();
     for (turn, moment) in moments.into_iter().enumerate() {
         for number in 0..TAKEN_BACK {
             let (midnight, client) = (midnight.clone(), client.clone());
             calls.spawn(async move {
-                // One before, one at, one after it.
+                // One call comes before the due time, one at it, and one after it.
                 until(moment.as_millisecond() + 50 * (number as i64 - 1)).await;
                 midnight.cancel(&client, turn * TOGETHER + number).await;
             });
@@ -282,7 +262,7 @@ async fn until(moment_ms: i64) {
 mod tests {
     use super::*;
 
-    /// Red when gifts fall due after the run, or a long run reserves without end.
+    /// Fails if gifts become due after the run, or if a long run reserves an unlimited number of gifts.
     #[test]
     fn gifts_fall_due_all_the_time() {
         let now = Timestamp::from_second(1_802_530_800).unwrap();

@@ -1,4 +1,4 @@
-//! What the disks say in the end: every member is stopped, and `bosingakd verify` looks through what it left.
+//! The final check of the data directories with `bosingakd verify`.
 
 use std::process::Command;
 
@@ -7,11 +7,8 @@ use harness::{Error, Result, binary};
 
 use crate::nemesis::MEMBERS;
 
-/// Stops all members and returns, as this build of the server says, what is wrong with their data, which should be nothing.
-///
-/// # Errors
-///
-/// When a member does not stop, or its data cannot be looked at.
+/// Stops all members, and returns the damage that the program `server` finds in their data. Fails if a member does not
+/// stop or its data cannot be checked.
 pub fn verify(cluster: &mut Cluster, server: &str) -> Result<Vec<String>> {
     let verifier = binary::find(server)?;
     let mut wrong = Vec::new();

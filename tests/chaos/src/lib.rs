@@ -1,8 +1,19 @@
-//! Chaos on real processes: three `bosingakd`, each in a network namespace and on a disk of its own, real executors, callers
-//! who schedule, cancel, move and read, a gift business, sales, and a nemesis that breaks one thing after the other.
+//! Chaos tests on real processes. Three `bosingakd` nodes, each with its own network namespace and disk, serve
+//! triggers, gifts and sales while a nemesis injects one fault after another.
 //!
-//! Every fault is put in, held, and taken out again; in the end everything is healed, and the checkers decide over the history
-//! of what callers and executors saw. A fault that is listed and was never injected proves nothing: the run says NOT PROVEN.
+//! Every fault is injected, held for a while, and healed. At the end, the checkers verify the history that callers and
+//! executors recorded. If a listed fault was never injected, the verdict is NOT PROVEN.
+//!
+//! Modules, in reading order:
+//!
+//! - [`arguments`], [`run`], [`outcome`]: the command line, the phases of a run, and its verdict.
+//! - [`faults`], [`nemesis`]: the list of faults, and their injection.
+//! - [`overlap`]: background faults that overlap the main one.
+//! - [`crashes`]: crashes at the crash points of the Raft layer.
+//! - [`workload`], `gifts`, [`sales`]: the load.
+//! - [`network`], [`switch`], [`disks`], [`clocks`], [`os`]: the environment of each node.
+//! - [`leftovers`], `threads`: the final check of the data directories, and thread dumps of stuck nodes.
+//! - [`drill`]: runbook drills, which use a separate cluster on loopback.
 
 pub mod arguments;
 pub mod clocks;

@@ -1,4 +1,5 @@
-//! `bosingak-chaos`: see the library.
+//! The program `bosingak-chaos`. It parses the arguments, starts a run or the drills, and maps the result to an exit
+//! code. The library has the module map.
 
 use std::process::ExitCode;
 
@@ -7,9 +8,9 @@ use chaos::outcome::{LastWord, Outcome};
 use chaos::run::{self, Ground};
 use clap::Parser;
 
-/// Wrong usage, or the cluster could not be started at all.
+/// The exit code for invalid arguments, or for a run that could not start or finish.
 const EXIT_USAGE: u8 = 2;
-/// The platform does not permit it.
+/// The exit code for a machine that does not allow namespaces, TUN or loop devices.
 const EXIT_NOT_PERMITTED: u8 = 3;
 
 fn main() -> ExitCode {
@@ -27,7 +28,7 @@ fn main() -> ExitCode {
             }
         };
     }
-    // Before there are threads: they stay in the namespace they are started in.
+    // This must precede the first thread, because a thread stays in the network namespace in which it starts.
     let ground = match Ground::prepare(&arguments) {
         Ok(ground) => ground,
         Err(error) => {
@@ -63,7 +64,7 @@ fn until_signal<T>(work: impl Future<Output = harness::Result<T>>) -> harness::R
     runtime.block_on(async {
         let mut interrupted = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::interrupt())?;
         let mut terminated = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
-        // Dropped on a signal, and with it processes, mounts and namespaces.
+        // A signal drops this future, which removes its processes, mounts and namespaces.
         let ran = std::pin::pin!(work);
         tokio::select! {
             outcome = ran => outcome,

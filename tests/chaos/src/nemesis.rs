@@ -1,4 +1,4 @@
-//! Breaks one thing, holds it broken, and heals it. Each fault says what must go on meanwhile.
+//! Injects a fault, holds it, and heals it. Each fault defines what must keep working meanwhile.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,52 +18,45 @@ use crate::network::{CALLERS, Network};
 use crate::switch::Line;
 use crate::workload::Workload;
 
-/// The first members; others come and go.
+/// The initial members. Other nodes are added and removed during a run.
 pub const MEMBERS: [u8; 3] = [1, 2, 3];
-/// Calls that must succeed before something is believed to go on.
+/// The number of successful calls that counts as progress.
 const PROGRESS: usize = 40;
-/// How long that may take while a majority is well; elections and broken connections included.
+/// The time limit for progress while a majority is healthy, including elections and reconnects.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How long a healed cluster may take to agree on leaders.
 const HEALED_WITHIN: Duration = Duration::from_secs(60);
-/// A line so slow that something can be seen on its way.
+/// A link so slow that a snapshot transfer can be observed.
 const SLOW: Line = Line { cut: false, delay: Duration::from_millis(150), jitter: Duration::ZERO, loss_per_mille: 0 };
 
-/// Everything that can be broken.
+/// The system under test, with everything that faults act on.
 pub struct World {
-    /// Processes.
     pub cluster: Cluster,
-    /// Callers and executors.
     pub workload: Workload,
-    /// Wires.
     pub network: Network,
-    /// One for each node that ever will be.
+    /// One disk for each node, including those that join later.
     pub disks: Vec<Disk>,
-    /// One for each of the first members; none where there is no compiler for them.
+    /// One clock for each initial member. Empty if there is no C compiler.
     pub clocks: Vec<NodeClock>,
-    /// Where nodes are told where to die.
+    /// The directory with the files that arm crash points.
     pub orders: PathBuf,
-    /// Decides.
+    /// The source of all random choices of the nemesis.
     pub dice: StdRng,
 }
 
-/// What came of an attempt.
+/// The result of an attempt to inject a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Attempt {
-    /// It was injected and healed.
+    /// The fault was injected and healed.
     Survived,
-    /// It could not be injected; why.
+    /// The fault could not be injected, for this reason.
     Skipped(String),
 }
 
 impl World {
-    /// Injects one fault and heals it.
-    ///
-    /// # Errors
-    ///
-    /// What did not go on, or did not come back.
+    /// Injects one fault and heals it. Fails if the cluster stops serving or does not recover.
     pub async fn inject(&mut self, fault: Fault) -> Result<Attempt> {
-        // What breaks in an idle moment proves nothing.
+        // A fault in an idle cluster proves nothing.
         self.progress("before anything is broken").await?;
         let attempt = match fault {
             Fault::KillLeader => {
@@ -116,23 +109,20 @@ impl World {
         Ok(attempt)
     }
 
-    /// Waits until all nodes agree on leaders.
-    ///
-    /// # Errors
-    ///
-    /// When they do not within a minute, or one of them has exited.
+    /// Waits until all nodes agree on the leaders. Fails after a minute, or if a node has exited.
     pub async fn healed(&mut self) -> Result<()> {
         self.cluster.ready_within(HEALED_WITHIN).await
     }
 
-    /// The member that leads most partitions, once the members agree. Whoever joins or has left is not asked.
+    /// Returns the initial member that leads the most partitions, once the initial members agree. Other nodes are not
+    /// queried.
     pub(crate) async fn leader(&self) -> Result<u8> {
         let counts = wait::until("agreement of the members on leaders", HEALED_WITHIN, || self.leaders()).await?;
         let most = counts.into_iter().max_by_key(|(node, count)| (*count, std::cmp::Reverse(*node)));
         most.map(|(node, _)| node).ok_or_else(|| Error::new("nobody leads anything"))
     }
 
-    /// How many partitions each member leads, if all say the same.
+    /// Returns the number of partitions that each member leads. Fails unless all members agree.
     async fn leaders(&self) -> Result<BTreeMap<u8, usize>, String> {
         let mut agreed: Option<Vec<u64>> = None;
         for node in MEMBERS {
@@ -145,7 +135,7 @@ impl World {
         }
         let mut counts: BTreeMap<u8, usize> = MEMBERS.into_iter().map(|node| (node, 0)).collect();
         for leader in agreed.unwrap_or_default() {
-            // A joiner that leads is nobody we kill.
+            // A node that joined later is never chosen as a target.
             if let Some(count) = u8::try_from(leader).ok().and_then(|leader| counts.get_mut(&leader)) {
                 *count += 1;
             }
@@ -163,11 +153,7 @@ impl World {
         MEMBERS[self.dice.random_range(0..MEMBERS.len())]
     }
 
-    /// Waits until calls succeed.
-    ///
-    /// # Errors
-    ///
-    /// When they do not within half a minute.
+    /// Waits until more calls have succeeded. Fails after 30 seconds.
     pub async fn progress(&self, when: &str) -> Result<()> {
         let before = self.workload.succeeded();
         let what = format!("{PROGRESS} calls that succeed {when}");
@@ -212,7 +198,8 @@ impl World {
         went_on.map(|()| Attempt::Survived)
     }
 
-    /// The processes stand still before the power goes, so that none tells anybody of a sync that the cut overtook.
+    /// Suspends the nodes and then cuts their power. In this order, no node can acknowledge a sync that the cut has
+    /// discarded.
     pub(crate) async fn cut_power(&mut self, nodes: &[u8]) -> Result<()> {
         for node in nodes {
             self.cluster.pause((*node).into())?;
@@ -256,7 +243,7 @@ impl World {
         Ok(Attempt::Survived)
     }
 
-    /// `node` hears none of `unheard`, and is heard by none of `deaf`.
+    /// Drops all packets from `unheard` to `node`, and from `node` to `deaf`.
     fn cut(&self, node: u8, unheard: &[u8], deaf: &[u8]) {
         let cut = Line { cut: true, ..Line::default() };
         unheard.iter().for_each(|other| self.network.switch().set(*other, node, cut));
@@ -328,7 +315,7 @@ impl World {
         Ok(Attempt::Survived)
     }
 
-    /// Adds a node and removes it again; the leader dies on the way there or back.
+    /// Adds a node and removes it again. The leader can be killed during either change.
     async fn change_members(&mut self, die_adding: bool, die_removing: bool) -> Result<Attempt> {
         if self.cluster.nodes().len() >= self.disks.len() {
             return Ok(Attempt::Skipped("no host is left for one more node".into()));
@@ -354,7 +341,7 @@ impl World {
         Ok(Attempt::Survived)
     }
 
-    /// Asks for a change until it is made; whoever leads most may die while it is under way.
+    /// Requests a membership change until it is done. With `die`, the leading node is killed during the change.
     async fn change<T, F>(&mut self, die: bool, ask: impl Fn(tonic::transport::Channel) -> F) -> Result<()>
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
@@ -376,10 +363,10 @@ impl World {
         });
         killed?;
         if changed.is_err() {
-            // What was under way when the leader died may have been finished meanwhile, or be in its way for a moment.
+            // The interrupted change may have finished by now, or may block a new one for a short time.
             self.leader().await?;
             match caller.call(&ask).await {
-                // An earlier try was carried out: there is nobody left to remove.
+                // An earlier attempt has already removed the node.
                 Err(problem) if problem.reason == "UNKNOWN_NODE" => {}
                 again => drop(again.map_err(|problem| Error(format!("change of members: {problem}")))?),
             }
@@ -387,12 +374,12 @@ impl World {
         Ok(())
     }
 
-    /// A follower misses more log than is kept, comes back over a slow line, and dies with the snapshot half there.
+    /// Stops a follower until it needs a snapshot, restarts it over a slow link, and kills it during the transfer.
     async fn kill_during_snapshot(&mut self) -> Result<Attempt> {
         let node = self.follower().await?;
         let data = self.disk(node).data();
         let mut seen = Err(Error::new("not tried"));
-        // How long it takes until log is cut depends on how much there is to do.
+        // The time until the log is purged depends on the load.
         for longer in 0..3 {
             self.cluster.kill(node.into())?;
             self.hold(9_000 + longer * 6_000, 11_000 + longer * 6_000).await;
@@ -415,19 +402,19 @@ impl World {
     }
 }
 
-/// The other members.
+/// Returns the initial members other than `node`.
 pub(crate) fn others(node: u8) -> Vec<u8> {
     MEMBERS.into_iter().filter(|other| *other != node).collect()
 }
 
-/// Whether a partition has a snapshot that is being received.
+/// Returns whether any partition is receiving a snapshot.
 fn has_incoming(data: &std::path::Path) -> bool {
     let list = |path: &std::path::Path| -> Vec<std::path::PathBuf> {
         std::fs::read_dir(path)
             .map_or_else(|_| Vec::new(), |all| all.filter_map(|one| Some(one.ok()?.path())).collect())
     };
     let mut level = vec![data.to_owned()];
-    // data/…/PARTITION/incoming, wherever the partitions are.
+    // Search for data/…/PARTITION/incoming without assuming its depth.
     for _ in 0..4 {
         if level.iter().any(|path| path.file_name().is_some_and(|name| name == "incoming") && !list(path).is_empty()) {
             return true;

@@ -1,4 +1,4 @@
-//! Network namespaces, one for each node and one for those who call, connected by nothing but the [`Switch`].
+//! Network namespaces, one for each node and one for the callers, connected only by the [`Switch`].
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use crate::os;
 use crate::switch::{MTU, Switch};
 
-/// Last byte of the callers' address.
+/// The last byte of the callers' address.
 pub const CALLERS: u8 = 254;
 
 /// The namespaces. Dropping this deletes them.
@@ -16,18 +16,15 @@ pub struct Network {
     switch: Switch,
 }
 
-/// The address behind a port of the switch.
+/// Returns the IP address of the switch port with this last byte.
 #[must_use]
 pub fn address(last: u8) -> IpAddr {
     Ipv4Addr::new(10, 77, 0, last).into()
 }
 
 impl Network {
-    /// Makes namespaces for `nodes` nodes and the callers, and puts the calling thread into that of the callers.
-    ///
-    /// # Errors
-    ///
-    /// When the platform does not permit it.
+    /// Creates the namespaces for `nodes` nodes and for the callers, and moves the calling thread into the callers'
+    /// namespace. Fails if the platform does not allow it.
     pub fn start(nodes: u8, seed: u64) -> io::Result<Network> {
         let mut names = Names(Vec::new());
         let mut ports = Vec::new();
@@ -42,13 +39,12 @@ impl Network {
         Ok(Network { names: std::mem::take(&mut names.0), switch })
     }
 
-    /// Where packets go.
     #[must_use]
     pub fn switch(&self) -> &Switch {
         &self.switch
     }
 
-    /// The namespace of a node.
+    /// Returns the name of a node's namespace.
     #[must_use]
     pub fn namespace(&self, node: u8) -> &str {
         self.names.get(usize::from(node).wrapping_sub(1)).map_or("", String::as_str)
@@ -61,7 +57,7 @@ impl Drop for Network {
     }
 }
 
-/// Namespaces that are deleted also when not all could be made.
+/// A guard that deletes its namespaces, even if creating a later one fails.
 struct Names(Vec<String>);
 
 impl Drop for Names {
@@ -74,7 +70,7 @@ impl Drop for Names {
     }
 }
 
-/// Makes and raises the interface in the namespace of the calling thread.
+/// Creates and enables the TUN interface in the calling thread's namespace.
 fn interface(last: u8) -> io::Result<std::fs::File> {
     let file = os::tun("bs0")?;
     let (address, mtu) = (format!("{}/24", address(last)), MTU.to_string());

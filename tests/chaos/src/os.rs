@@ -1,34 +1,28 @@
-//! The three things that only the system can do and the standard library has no form for.
+//! System calls that the standard library lacks: entering a network namespace, creating a TUN interface, and shutting
+//! down ext4.
 
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
-/// Header of every packet read or written: flags and the protocol (linux/if_tun.h, without `IFF_NO_PI`).
+/// `IFF_NO_PI` in linux/if_tun.h: packets are read and written without the header of flags and protocol.
 const NO_HEADER: libc::c_short = 0x1000;
 const TUN: libc::c_short = 0x0001;
 /// `_IOW('T', 202, int)`.
 const SET_INTERFACE: libc::c_ulong = 0x4004_54ca;
 /// `_IOR('X', 125, __u32)`: ext4 stops writing at once.
 const EXT4_SHUTDOWN: libc::c_ulong = 0x8004_587d;
-/// Nothing that is not on disk gets there any more, the journal included (`EXT4_GOING_FLAGS_NOLOGFLUSH`).
+/// `EXT4_GOING_FLAGS_NOLOGFLUSH`: nothing more is written to the disk, not even the journal.
 const WITHOUT_FLUSH: u32 = 2;
 
-/// Puts the calling thread, and every thread and process it starts from now on, into a network namespace made with `ip netns`.
-///
-/// # Errors
-///
-/// When there is none of that name, or this needs rights we lack.
+/// Moves the calling thread into a network namespace from `ip netns`. Threads and processes that it starts later
+/// inherit the namespace. Fails if the namespace does not exist, or without the privilege.
 pub fn enter(namespace: &str) -> io::Result<()> {
     enter_file(&File::open(Path::new("/run/netns").join(namespace))?)
 }
 
-/// Runs something on a thread in another network namespace.
-///
-/// # Errors
-///
-/// As [`enter`], and whatever `work` says.
+/// Runs `work` on a thread in another network namespace.
 pub fn within<T: Send>(namespace: &str, work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     std::thread::scope(|scope| {
         let inside = scope.spawn(|| {
@@ -45,12 +39,9 @@ fn enter_file(namespace: &File) -> io::Result<()> {
     if entered == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Makes a TUN interface in the calling thread's namespace: what the system sends through it is read from the file, packet by
-/// packet, and what is written there arrives. Gone when the file is closed.
-///
-/// # Errors
-///
-/// When the kernel has no TUN or this needs rights we lack.
+/// Creates a TUN interface in the calling thread's namespace. Each read of the file returns one outgoing packet, and
+/// each write injects an incoming one. Closing the file removes the interface. Fails without TUN support or the
+/// privilege.
 pub fn tun(name: &str) -> io::Result<File> {
     #[repr(C)]
     struct Request {
@@ -66,11 +57,8 @@ pub fn tun(name: &str) -> io::Result<File> {
     if set == 0 { Ok(file) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Cuts the power of a mounted ext4: what was not synced is lost, every later write fails.
-///
-/// # Errors
-///
-/// When it is no ext4 or this needs rights we lack.
+/// Simulates a power cut on a mounted ext4: unsynced writes are lost, and every later write fails. Fails on another
+/// file system, or without the privilege.
 pub fn cut_power(mounted: &Path) -> io::Result<()> {
     let directory = File::open(mounted)?;
     let mut flags = WITHOUT_FLUSH;
@@ -79,11 +67,7 @@ pub fn cut_power(mounted: &Path) -> io::Result<()> {
     if cut == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Runs a command and gives what it printed.
-///
-/// # Errors
-///
-/// When it cannot be started or fails, with what it said.
+/// Runs a command and returns its standard output. If the command fails, the error contains its standard error.
 pub fn command(program: &str, arguments: &[&str]) -> io::Result<String> {
     let output = std::process::Command::new(program)
         .args(arguments)

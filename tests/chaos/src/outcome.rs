@@ -1,4 +1,4 @@
-//! What a run says in the end: the promises, the faults, and whether it proves anything.
+//! The result of a run: the guarantees that held, the faults that were injected, and the verdict.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,17 +12,17 @@ use crate::overlap::Beside;
 use crate::sales;
 use crate::switch::Counts;
 
-/// Of each kind of fault.
+/// The counts for one fault or crash point.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Injected and healed.
+    /// The number of times that it was injected and healed.
     pub survived: u32,
-    /// Why it was not injected, the last time.
+    /// The reason why it was last skipped.
     pub skipped: Option<String>,
 }
 
 impl Tally {
-    /// One more.
+    /// Records one attempt.
     pub fn count(&mut self, attempt: Attempt) {
         match attempt {
             Attempt::Survived => self.survived += 1,
@@ -34,49 +34,48 @@ impl Tally {
     }
 }
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Outcome {
-    /// Which seed.
     pub seed: u64,
-    /// By fault; listed ones are all there.
+    /// The counts for every listed fault.
     pub faults: BTreeMap<Fault, Tally>,
-    /// Where nodes died, by place; empty unless that was asked for.
+    /// The counts for every crash point. Empty without `--crash-points`.
     pub crashes: BTreeMap<&'static str, Tally>,
-    /// What went on beside faults, and how often.
+    /// The number of times that each background fault was active.
     pub beside: BTreeMap<Beside, u32>,
-    /// Faults that need not have been injected.
+    /// The faults that may be skipped.
     pub allowed: Vec<Fault>,
-    /// What did not go on or did not come back.
+    /// The error, if the cluster stopped serving or did not recover.
     pub stuck: Option<String>,
-    /// What is wrong with data directories.
+    /// The damage found in data directories.
     pub damage: Vec<String>,
-    /// Of the checkers; none when the cluster did not come back.
+    /// The checkers' verdict, or `None` if the cluster did not recover.
     pub verdict: Option<Verdict>,
-    /// Of the switch.
+    /// The packet counts of the switch.
     pub packets: Counts,
-    /// Gifts that were sent meanwhile; none when there was no gift business.
+    /// The counts of the gift workload, or `None` if there was none.
     pub gifts: Option<Seen>,
-    /// The orders, uses and refunds that were checked; none when there were no sales.
+    /// The orders, uses and refunds that were checked, or `None` if there were no sales.
     pub sales: Option<sales::Checked>,
 }
 
-/// The last word.
+/// The overall verdict of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LastWord {
-    /// Every promise held under every listed fault.
+    /// Every guarantee held under every listed fault.
     Proven,
-    /// Every promise held, and something listed was never injected, or too little happened.
+    /// Every guarantee held, but a listed fault was never injected or there was too little load.
     NotProven,
-    /// A promise was broken, or the cluster did not come back.
+    /// A guarantee was violated, or the cluster did not recover.
     Broken,
 }
 
-/// Answered calls and deliveries below which a run shows nothing.
+/// The minimum number of answered calls, of deliveries and of completions for a run to prove anything.
 const ENOUGH: usize = 200;
 
 impl Outcome {
-    /// Faults that had to be injected and were not, and places where no node died.
+    /// Returns the required faults that were never injected, and the crash points that no node reached.
     #[must_use]
     pub fn missing(&self) -> Vec<&'static str> {
         let faults = self.faults.iter().filter(|(fault, _)| !self.allowed.contains(fault));
@@ -85,7 +84,7 @@ impl Outcome {
         all.filter(|(_, tally)| tally.survived == 0).map(|(name, _)| name).collect()
     }
 
-    /// See [`LastWord`].
+    /// Returns the overall verdict.
     #[must_use]
     pub fn last_word(&self) -> LastWord {
         let fine = self.stuck.is_none() && self.damage.is_empty();
@@ -94,13 +93,13 @@ impl Outcome {
         };
         let checked = &verdict.checked;
         let enough = checked.answered >= ENOUGH && checked.deliveries >= ENOUGH && checked.completions >= ENOUGH;
-        // Gifts that were sent when all was well again say nothing.
+        // Gifts that were sent after the last fault prove nothing.
         let enough = enough && self.gifts.is_none_or(|seen| seen.meanwhile >= seen.gifts / 4);
         let enough = enough && self.sales.is_none_or(sales::Checked::is_enough);
         if enough && self.missing().is_empty() { LastWord::Proven } else { LastWord::NotProven }
     }
 
-    /// For machines.
+    /// Returns the result as JSON, for `--report`.
     #[must_use]
     pub fn json(&self) -> serde_json::Value {
         let value = |tally: &Tally| serde_json::json!({"survived": tally.survived, "skipped": tally.skipped});
@@ -142,7 +141,7 @@ impl Outcome {
 }
 
 impl LastWord {
-    /// As it is printed.
+    /// Returns the verdict as it is printed.
     #[must_use]
     pub fn text(self) -> &'static str {
         match self {
@@ -229,7 +228,7 @@ mod tests {
         }
     }
 
-    /// Red when gifts that nobody sent while things broke count.
+    /// Fails if gifts that were sent only after the faults count as proof.
     #[test]
     fn gifts_that_were_sent_afterwards_prove_nothing() {
         let sent = |meanwhile| Some(Seen { gifts: 100, meanwhile, executors_killed: 5 });
@@ -250,7 +249,7 @@ mod tests {
         }
     }
 
-    /// Red when a listed fault that never happened counts as survived.
+    /// Fails if a listed fault that was never injected counts as survived.
     #[test]
     fn what_was_not_injected_is_not_proven() {
         assert_eq!(outcome(1).last_word(), LastWord::Proven);
@@ -259,7 +258,7 @@ mod tests {
         assert_eq!(allowed.last_word(), LastWord::Proven);
     }
 
-    /// Red when a place where no node died counts.
+    /// Fails if a crash point that no node reached counts as survived.
     #[test]
     fn a_place_nobody_came_by_is_not_proven() {
         let died = Outcome { crashes: [("log-synced", Tally { survived: 1, skipped: None })].into(), ..outcome(1) };
@@ -268,20 +267,19 @@ mod tests {
         assert_eq!((went_on.last_word(), went_on.missing()), (LastWord::NotProven, vec!["log-synced"]));
     }
 
-    /// Red when a run in which nothing happened proves something.
     #[test]
     fn an_idle_run_proves_nothing() {
         let idle = Outcome { verdict: Some(Verdict::default()), ..outcome(1) };
         assert_eq!(idle.last_word(), LastWord::NotProven);
     }
 
-    /// Red when a cluster that did not come back, or was not judged, passes.
+    /// Fails if a run passes although the cluster did not recover or the checkers did not run.
     #[test]
     fn a_cluster_that_is_stuck_is_broken() {
         let stuck = Outcome { stuck: Some("no leader".into()), ..outcome(1) };
         assert_eq!(stuck.last_word(), LastWord::Broken);
         assert_eq!(Outcome { verdict: None, ..outcome(1) }.last_word(), LastWord::Broken);
-        // Nor one whose disks are damaged.
+        // A damaged data directory fails the run too.
         assert_eq!(Outcome { damage: vec!["a table".into()], ..outcome(1) }.last_word(), LastWord::Broken);
     }
 }

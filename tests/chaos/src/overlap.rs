@@ -1,4 +1,4 @@
-//! What goes on beside a fault, from before it until after it is healed: faults seldom come alone.
+//! Background faults, which start before the main fault and end after it is healed. Real faults seldom come alone.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,19 +11,20 @@ use crate::faults::Fault;
 use crate::nemesis::{MEMBERS, World, others};
 use crate::switch::Line;
 
-/// Something that is wrong meanwhile, and that nobody has to be brought back from.
+/// A background fault. No node needs a restart to recover from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Beside {
-    /// All lines between members are late and lose packets.
+    /// All links between members delay and lose packets.
     BadWeather,
-    /// An executor is gone with what it held.
+    /// An executor has died while it held deliveries.
     NoExecutor,
     /// One member's wall clock is off by up to a minute.
     WrongClock,
 }
 
 impl Beside {
-    /// One that is not of the same kind as the fault, and no wrong clock where none can be set; now and then none.
+    /// Picks a random background fault, or sometimes none. It is never of the same kind as `fault`, and never a wrong
+    /// clock unless `clocks` is true.
     #[must_use]
     pub fn draw(fault: Fault, clocks: bool, dice: &mut StdRng) -> Option<Beside> {
         let drawn = match dice.random_range(0..4) {
@@ -35,13 +36,13 @@ impl Beside {
         let same = match drawn {
             Beside::BadWeather => fault == Fault::BadNetwork,
             Beside::NoExecutor => fault == Fault::KillExecutor,
-            // A majority of clocks has to be right.
+            // A majority of the clocks must stay correct.
             Beside::WrongClock => fault == Fault::ClockStep || !clocks,
         };
         (!same).then_some(drawn)
     }
 
-    /// As it is written in the table.
+    /// Returns the name used in the result table.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -59,11 +60,7 @@ impl fmt::Display for Beside {
 }
 
 impl World {
-    /// Begins.
-    ///
-    /// # Errors
-    ///
-    /// When a clock cannot be set.
+    /// Starts a background fault.
     pub fn begin(&mut self, beside: Beside) -> Result<()> {
         match beside {
             Beside::BadWeather => {
@@ -87,11 +84,7 @@ impl World {
         Ok(())
     }
 
-    /// Ends.
-    ///
-    /// # Errors
-    ///
-    /// When a clock cannot be set, or no executor can be started.
+    /// Ends a background fault.
     pub async fn end(&mut self, beside: Beside) -> Result<()> {
         match beside {
             Beside::BadWeather => self.set_weather(Line::default()),
@@ -108,8 +101,11 @@ impl World {
     }
 }
 
-/// By how many seconds the clock of a member is off: so far that no leader believes it, however long it is without the others. No two members are ever
-/// off alike: what the others said of the last one counts for two seconds more, and two clocks that agree are a majority.
+/// Returns a random error for a member's clock, in seconds. It is so large that no leader accepts it, however long the
+/// leader is cut off.
+///
+/// No two members ever get the same error. The readings of the previous wrong clock stay valid for two more seconds,
+/// and two clocks that agree are a majority.
 fn wrong_by(node: u8, dice: &mut StdRng) -> i64 {
     let far = 20 + 13 * (i64::from(node) - 1) + dice.random_range(0..12);
     if dice.random_bool(0.5) { far } else { -far }
@@ -123,7 +119,7 @@ mod tests {
 
     use super::*;
 
-    /// Red when two clocks can be wrong alike: a leader then believes them, and what is due later fires early.
+    /// Fails if two clocks can have the same error. A leader would then trust them, and triggers would fire early.
     #[test]
     fn no_two_clocks_are_wrong_alike() {
         let mut dice = StdRng::seed_from_u64(1);

@@ -1,4 +1,4 @@
-//! A run from its beginning to its verdict.
+//! The phases of a run, from setup to verdict.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,32 +26,30 @@ use crate::sales::{self, Sales, Selling};
 use crate::threads;
 use crate::workload::Workload;
 
-/// Hosts for nodes that come and go, beside those of the first members.
+/// The number of hosts for nodes that join later, in addition to the initial members.
 const SPARE_HOSTS: u8 = 8;
-/// How long everything that is due may take to end once all is healed.
+/// The time that all due triggers may take to end after the last fault.
 const SETTLED_WITHIN: Duration = Duration::from_secs(90);
-/// How early the recorder may see a delivery when clocks are stepped. What a leader stamps without a majority gains a tenth of the
-/// time it lasts and 50 ms, here 350 ms at most; what a majority confirms is within half a second of theirs (scheduler/leader/src/time_rules.rs).
+/// The time by which a delivery may be early when clocks are stepped. Without a majority, a leader's entry time can
+/// gain a tenth of the elapsed time plus 50 ms, here at most 350 ms. A time that a majority confirms is within half a
+/// second of their clocks (scheduler/leader/src/time_rules.rs).
 const CLOCK_ERROR_US: i64 = 500_000;
 
-/// A leader may stand still, or be cut off with a delivery in its buffers, for as long as a fault is held: five seconds, and until
-/// calls have succeeded without it.
+/// The time for which a suspended or cut-off leader may hold a delivery in its buffers. A fault lasts five seconds,
+/// plus the time until calls succeed without that node.
 const HELD_BACK_US: i64 = 35_000_000;
 
-/// The machine's part: what must be there before a runtime is.
+/// The namespaces and disks of a run. They must exist before the async runtime starts.
 pub struct Ground {
     network: Network,
     disks: Vec<Disk>,
-    // Last: unmounted before it is removed.
+    // This field comes last, so that the disks are unmounted before it is removed.
     directory: tempfile::TempDir,
 }
 
 impl Ground {
-    /// Makes namespaces and disks, and moves the calling thread, and all it will start, to the callers' namespace.
-    ///
-    /// # Errors
-    ///
-    /// When the platform does not permit it; what was made is gone again.
+    /// Creates the namespaces and disks, and moves the calling thread, with everything that it starts later, into the
+    /// callers' namespace. If the platform does not allow it, removes what was created and returns an error.
     pub fn prepare(arguments: &Arguments) -> io::Result<Ground> {
         let directory = tempfile::Builder::new().prefix("bosingak-chaos-").tempdir_in(&arguments.dir)?;
         let hosts = MEMBERS.len() as u8 + SPARE_HOSTS;
@@ -62,11 +60,8 @@ impl Ground {
     }
 }
 
-/// Injects faults until time is up and each was injected once, heals, and asks the checkers.
-///
-/// # Errors
-///
-/// When the cluster cannot be started at all.
+/// Injects faults until the time is up and each fault has run once, then heals the cluster and runs the checkers. Fails
+/// if the cluster cannot be started.
 pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     let Ground { network, disks, directory } = ground;
     let clocks = clocks_of(directory.path(), arguments.lie_about_syncs)?;
@@ -152,7 +147,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         keep(&world, arguments, directory.path(), &dumps)?;
     }
     let World { cluster, workload, network, disks, .. } = world;
-    // In this order: nobody may use what is taken away.
+    // Drop each user of a resource before the resource.
     drop(workload);
     drop(cluster);
     drop(disks);
@@ -161,7 +156,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Starts the nodes, has gifts reserved that fall due from now on, and opens the sales.
+/// Starts the nodes, reserves gifts that become due during the run, and opens the sales.
 async fn open(
     mut cluster: Cluster,
     arguments: &Arguments,
@@ -186,8 +181,8 @@ async fn open(
     Ok((cluster, Some(falling), Some(sales.open(arguments.seed, arguments.length()))))
 }
 
-/// One deck after the other, each with every fault once, in an order the seed decides. From the second on something else
-/// may be wrong meanwhile.
+/// Injects the faults in rounds. Each round has every fault once, in an order that the seed selects. From the second
+/// round on, a background fault may overlap.
 async fn inject_all(world: &mut World, arguments: &Arguments, outcome: &mut Outcome) -> Result<()> {
     let began = Instant::now();
     let until = Duration::from_secs_f64(arguments.minutes * 60.0);
@@ -218,7 +213,7 @@ async fn inject_all(world: &mut World, arguments: &Arguments, outcome: &mut Outc
     Ok(())
 }
 
-/// Walks through all places where nodes can die, in an order the seed decides; the next walk takes the other way to die.
+/// Visits all crash points in an order that the seed selects. Each further pass uses the other kind of crash.
 async fn crash_everywhere(
     world: &mut World,
     arguments: &Arguments,
@@ -238,7 +233,7 @@ async fn crash_everywhere(
             let wrong = |error: Error| Error(format!("{crash}: {error}"));
             let mut attempt = world.crash(crash).await.map_err(wrong)?;
             if matches!(attempt, Attempt::Skipped(_)) {
-                // On a busy machine a node may take longer to come by.
+                // On a busy machine a node may take longer to reach the point.
                 attempt = world.crash(crash).await.map_err(wrong)?;
             }
             tallies.entry(crash.point).or_default().count(attempt);
@@ -249,7 +244,7 @@ async fn crash_everywhere(
     Ok(())
 }
 
-/// The gifts as they are after the last fault, when everything else has ended.
+/// Waits until all triggers have ended, and returns the gift workload in its state after the last fault.
 async fn settled(world: &mut World, injected: Result<()>, falling: Option<Falling>) -> Result<Option<Healed>> {
     injected?;
     let healed = match falling {
@@ -285,7 +280,7 @@ fn judge(world: &World, clock_error_us: i64) -> checkers::Verdict {
     checkers::check(&world.workload.recorder().history(), &allowed)
 }
 
-/// Keeps what somebody will want to look at.
+/// Saves the history, logs and thread dumps of a failed run.
 fn keep(world: &World, arguments: &Arguments, directory: &Path, dumps: &[(u64, String)]) -> Result<()> {
     let kept = arguments.dir.join(format!("chaos-{}-{}", arguments.seed, harness::clock::now_ms()));
     std::fs::create_dir_all(&kept)?;
@@ -305,7 +300,8 @@ fn keep(world: &World, arguments: &Arguments, directory: &Path, dumps: &[(u64, S
     Ok(())
 }
 
-/// None where there is no compiler: the fault is then skipped, and the run says so.
+/// Returns a clock for each member. Without a C compiler it returns none, and the run reports the clock fault as
+/// skipped.
 fn clocks_of(directory: &Path, lies: bool) -> Result<Vec<NodeClock>> {
     match Shim::compile(directory, lies) {
         Ok(shim) => MEMBERS.into_iter().map(|node| Ok(NodeClock::new(&shim, directory, node)?)).collect(),
@@ -321,7 +317,8 @@ fn hosts(network: &Network, disks: &[Disk], clocks: &[NodeClock], orders: &Path)
     (1u8..)
         .zip(disks)
         .map(|(node, disk)| {
-            // Only the network: a mount namespace of its own would keep a disk in use after its power is cut.
+            // Enter only the network namespace. A separate mount namespace would keep a disk in use after its power is
+            // cut.
             let namespace = format!("--net=/run/netns/{}", network.namespace(node));
             let clock = clocks.get(usize::from(node) - 1);
             let mut environment = clock.map(NodeClock::environment).unwrap_or_default();
@@ -337,8 +334,10 @@ fn hosts(network: &Network, disks: &[Disk], clocks: &[NodeClock], orders: &Path)
         .collect()
 }
 
-/// Small disks, and so little log kept that whoever was away for ten seconds needs a snapshot. Where nodes are to die among files of the
-/// log, these are small too; elsewhere not, because a torn write is made behind the last one, where there must be room.
+/// Returns settings for small disks, with a log so short that a node needs a snapshot after ten seconds of downtime.
+///
+/// `small_files` also makes the log segments small, so that their crash points are reached. Other runs keep large
+/// segments, because a torn write needs free space after the last record.
 fn settings(small_files: bool) -> Vec<(String, String)> {
     let log = [("storage.log_segment", "\"1MiB\""), ("proposer.entry_bytes_max", "\"64KiB\"")];
     let log = log.into_iter().filter(|_| small_files);
@@ -347,7 +346,7 @@ fn settings(small_files: bool) -> Vec<(String, String)> {
         ("storage.checkpoint_log", "\"32KiB\""),
         ("storage.checkpoint_age", "\"2s\""),
         ("storage.log_max", "\"96KiB\""),
-        // The last to stop finds nobody to hand over to.
+        // The last node to stop has no peer to transfer leadership to.
         ("shutdown.grace", "\"1s\""),
     ];
     all.into_iter().chain(log).map(|(key, value)| (key.to_owned(), value.to_owned())).collect()

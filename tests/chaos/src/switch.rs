@@ -1,6 +1,6 @@
-//! The wire between the namespaces: takes every packet out of one and puts it into another, late, not at all, or only one way.
+//! A user-space switch between the namespaces. It forwards, delays or drops each packet, separately for each direction.
 //!
-//! Kernels without netem have no other way to delay and to lose.
+//! It exists because kernels without netem cannot delay or drop packets themselves.
 
 use std::collections::BinaryHeap;
 use std::fs::File;
@@ -14,35 +14,35 @@ use rand::{RngExt, SeedableRng};
 /// The largest packet the interfaces send.
 pub const MTU: usize = 8_000;
 
-/// What happens to packets from one port to another.
+/// The behaviour of the link from one port to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Line {
-    /// None arrives.
+    /// Whether all packets are dropped.
     pub cut: bool,
-    /// They arrive so much later.
+    /// The delay of every packet.
     pub delay: Duration,
-    /// And up to so much later still, so that they overtake each other.
+    /// The maximum additional random delay, which reorders packets.
     pub jitter: Duration,
-    /// So many of 1,000 are lost.
+    /// The number of packets lost per 1,000.
     pub loss_per_mille: u32,
 }
 
-/// Packets that did not simply pass.
+/// Packet counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Passed on, sooner or later.
+    /// Packets that were forwarded, with or without delay.
     pub passed: u64,
-    /// Of those, later.
+    /// Forwarded packets that were delayed.
     pub delayed: u64,
-    /// Lost by chance.
+    /// Packets that were dropped at random.
     pub lost: u64,
-    /// Lost because the line was cut.
+    /// Packets that were dropped because the link was cut.
     pub cut: u64,
 }
 
 struct State {
     lines: Vec<Vec<Line>>,
-    /// What lines are when nothing is broken.
+    /// The baseline state of each link, which healing restores.
     weather: Vec<Vec<Line>>,
     dice: StdRng,
     counts: Counts,
@@ -72,7 +72,7 @@ impl PartialOrd for Late {
 }
 
 impl Ord for Late {
-    /// The earliest is the greatest, as the heap wants it.
+    /// Orders the earliest packet as the greatest, because `BinaryHeap` is a max-heap.
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         (other.at, other.order).cmp(&(self.at, self.order))
     }
@@ -94,7 +94,7 @@ impl std::fmt::Debug for Switch {
     }
 }
 
-/// What becomes of a packet.
+/// The switch's decision for a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Now,
@@ -103,7 +103,7 @@ enum Fate {
 }
 
 impl Switch {
-    /// Connects TUN files; each is known by the last byte of the IPv4 address behind it. The seed decides what is lost.
+    /// Connects TUN files, each identified by the last byte of its IPv4 address. The seed selects the lost packets.
     #[must_use]
     pub fn start(ports: Vec<(u8, File)>, seed: u64) -> Switch {
         let lines = vec![vec![Line::default(); ports.len()]; ports.len()];
@@ -125,14 +125,14 @@ impl Switch {
         switch
     }
 
-    /// Sets the line from one port to another, in that direction only.
+    /// Sets the link from one port to another, in that direction only.
     pub fn set(&self, from: u8, to: u8, line: Line) {
         if let (Some(from), Some(to)) = (self.0.port(from), self.0.port(to)) {
             self.0.lock().lines[from][to] = line;
         }
     }
 
-    /// Sets what the line from one port to another is now, and again whenever it is healed.
+    /// Sets the link from one port to another, and makes that its baseline state.
     pub fn set_weather(&self, from: u8, to: u8, line: Line) {
         if let (Some(from), Some(to)) = (self.0.port(from), self.0.port(to)) {
             let mut state = self.0.lock();
@@ -141,13 +141,13 @@ impl Switch {
         }
     }
 
-    /// All lines are as new, but for the weather.
+    /// Resets all links to their baseline state.
     pub fn heal(&self) {
         let state = &mut *self.0.lock();
         state.lines.clone_from(&state.weather);
     }
 
-    /// What happened to packets so far.
+    /// Returns the packet counts so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
         self.0.lock().counts
@@ -166,7 +166,7 @@ impl Shared {
     fn forward(&self, from: usize) {
         let mut buffer = vec![0; MTU + 100];
         loop {
-            // An interface that is taken down says so; the namespace is about to go.
+            // The read fails when the interface is removed with its namespace.
             let Ok(length) = (&self.ports[from].1).read(&mut buffer) else { return };
             let packet = &buffer[..length];
             let Some(to) = destination(packet).and_then(|last| self.port(last)) else { continue };
@@ -186,7 +186,7 @@ impl Shared {
     }
 
     fn put(&self, to: usize, packet: &[u8]) {
-        // A full queue of the interface loses packets, as a switch does.
+        // If the interface's queue is full, the packet is lost, as on a real switch.
         drop((&self.ports[to].1).write(packet));
     }
 
@@ -231,7 +231,7 @@ impl State {
     }
 }
 
-/// The last byte of the address an IPv4 packet goes to.
+/// Returns the last byte of an IPv4 packet's destination address.
 fn destination(packet: &[u8]) -> Option<u8> {
     (packet.first()? >> 4 == 4).then(|| packet.get(19).copied())?
 }
@@ -251,7 +251,7 @@ mod tests {
         }
     }
 
-    /// Red when a cut works in both directions, or not at all.
+    /// Fails if a cut affects both directions, or neither.
     #[test]
     fn a_cut_is_one_way() {
         let mut state = state(Line { cut: true, ..Line::default() });
@@ -259,7 +259,7 @@ mod tests {
         assert_eq!(state.counts, Counts { passed: 1, cut: 1, ..Counts::default() });
     }
 
-    /// Red when loss is not about what was asked for, or nothing is late.
+    /// Fails if the loss rate is far from the requested one, or if packets are not delayed.
     #[test]
     fn packets_are_lost_and_late_as_asked() {
         let delay = Duration::from_millis(20);
@@ -272,7 +272,6 @@ mod tests {
         assert_eq!(state.counts.delayed, 10_000 - lost as u64);
     }
 
-    /// Red when the heap gives the latest first.
     #[test]
     fn the_earliest_comes_first() {
         let begin = Instant::now();

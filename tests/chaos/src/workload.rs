@@ -1,4 +1,4 @@
-//! Who calls and who executes while things break.
+//! The trigger workload: the callers and executors that run during the faults.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,20 +16,20 @@ use tokio::task::JoinSet;
 
 /// The only topic.
 pub const TOPIC: &str = "chaos";
-/// Callers, each making one call after the other.
+/// The number of callers. Each makes one call at a time.
 const CALLERS: u64 = 12;
-/// Between two calls of a caller. The point is what a call meets, not how many there are.
+/// The pause between a caller's rounds of calls. The test needs calls that meet faults, not a high call rate.
 const BREATH: Duration = Duration::from_millis(40);
-/// Triggers due at one millisecond, and how often.
+/// The number of triggers in a burst, which share one due time, and the interval between bursts.
 const BURST: u64 = 200;
 const BURST_EVERY: Duration = Duration::from_secs(15);
-/// A load of log: so many triggers with so large a payload.
+/// The number and the payload size of the triggers that fill the log.
 const HEAVY: usize = 60;
 const HEAVY_BYTES: usize = 48 << 10;
-/// Executors at work.
+/// The number of executors.
 const EXECUTORS: usize = 3;
 
-/// What runs.
+/// The running callers and executors.
 pub struct Workload {
     endpoints: Vec<String>,
     recorder: Recorder,
@@ -41,11 +41,7 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Starts callers and executors.
-    ///
-    /// # Errors
-    ///
-    /// When no node answers.
+    /// Starts the callers and executors. Fails if no node responds.
     pub async fn start(endpoints: Vec<String>, seed: u64) -> Result<Workload> {
         let mut workload = Workload {
             endpoints,
@@ -81,11 +77,7 @@ impl Workload {
         Ok(caller)
     }
 
-    /// Starts one more executor, under a name nobody had.
-    ///
-    /// # Errors
-    ///
-    /// When no node answers.
+    /// Starts another executor with a new name. Fails if no node responds.
     pub async fn start_executor(&mut self) -> Result<()> {
         self.started += 1;
         let worker = Worker::begin(Setup {
@@ -101,30 +93,26 @@ impl Workload {
         Ok(())
     }
 
-    /// The executor that has worked the longest dies with what it holds.
+    /// Kills the oldest executor without releasing its deliveries.
     pub fn kill_executor(&mut self) {
         if !self.executors.is_empty() {
             drop(self.executors.remove(0));
         }
     }
 
-    /// What was seen so far.
+    /// Returns the recorder with the history so far.
     #[must_use]
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
     }
 
-    /// Calls that were answered with success so far.
+    /// Returns the number of successful calls so far.
     #[must_use]
     pub fn succeeded(&self) -> usize {
         self.recorder.look(succeeded)
     }
 
-    /// Schedules what takes almost three MiB of log, whoever leads; what is refused is left.
-    ///
-    /// # Errors
-    ///
-    /// Never for endpoints that were good before.
+    /// Schedules triggers that add almost 3 MiB to the logs. Rejected calls are not repeated.
     pub async fn fill_log(&mut self) -> Result<()> {
         let caller = self.caller()?;
         self.filled += 1;
@@ -139,19 +127,20 @@ impl Workload {
         Ok(())
     }
 
-    /// Lets callers end what they are at; executors go on.
+    /// Stops the callers after their current calls. The executors keep running.
     pub async fn quiet(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         while self.callers.join_next().await.is_some() {}
     }
 }
 
-/// Operations that did what they were asked, or were answered by a rule.
+/// Counts the operations whose outcome is `Ok`.
 fn succeeded(history: &History) -> usize {
     history.operations.iter().filter(|operation| matches!(operation.outcome, Outcome::Ok(_))).count()
 }
 
-/// Most succeed; a few are to be tried again, fewer are given up. By the generation, so that it does not matter who is asked.
+/// Chooses an outcome: mostly success, sometimes a retry, and rarely a permanent failure. The choice depends on the
+/// generation, so every executor makes the same one.
 fn act(delivery: &v1::Delivery) -> Act {
     match delivery.generation % 97 {
         0 | 1 if delivery.attempt < 3 => Act::Retry(Some(Duration::from_millis(150))),
@@ -170,7 +159,7 @@ async fn call(session: &Session<'_>, mut dice: StdRng, stop: &AtomicBool) {
         let due_ms = clock::now_ms() + dice.random_range(0..5_000);
         drop(session.schedule(record::request(&id, TOPIC, due_ms)).await);
         made.push(id.clone());
-        // Of the newest, or of one that may have ended long ago.
+        // The second call is for the newest trigger, or for any earlier one, which may have ended long ago.
         let about = if dice.random_bool(0.7) { id } else { made[dice.random_range(0..made.len())].clone() };
         match dice.random_range(0..6) {
             0 => drop(session.cancel("default", &about).await),

@@ -1,18 +1,14 @@
-//! The short form of a chaos run: every fault once, whatever time that takes; and what the program says to nonsense.
+//! Short chaos runs, with each fault or crash point once, and the handling of invalid arguments.
 
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// What the program exits with where namespaces, TUN or disks of its own are not permitted.
+/// The exit code on a machine that does not allow namespaces, TUN or loop devices.
 const NOT_PERMITTED: i32 = 3;
-/// `skip` where that is all right.
+/// The variable whose value `skip` allows skipping these tests on such a machine.
 const WHERE: &str = "BOSINGAK_CHAOS";
 
-/// Nothing was broken.
-///
-/// # Panics
-///
-/// If nobody said that this is all right.
+/// Reports that a test was skipped. Panics unless `BOSINGAK_CHAOS` is `skip`.
 fn skipped(said: &str) {
     let may = std::env::var_os(WHERE).is_some_and(|value| value == "skip");
     assert!(may, "this machine does not permit it; `./dev test` sees to that, or set {WHERE} to \"skip\": {said}");
@@ -20,13 +16,14 @@ fn skipped(said: &str) {
 }
 
 fn chaos(arguments: &[&str], directory: &Path) -> Output {
-    // Found beside the other binaries, as the servers are.
+    // The program finds the servers in its own directory.
     let mut command = Command::new(env!("CARGO_BIN_EXE_bosingak-chaos"));
     command.args(arguments).arg("--dir").arg(directory);
     command.output().unwrap()
 }
 
-/// The report of a run that proves what it is about; `None` where the platform does not permit it.
+/// Runs the program, requires the verdict PROVEN, and returns the report. Returns `None` if the platform does not allow
+/// the run.
 fn proven(arguments: &[&str]) -> Option<serde_json::Value> {
     let directory = tempfile::tempdir().unwrap();
     let report = directory.path().join("report.json");
@@ -43,10 +40,10 @@ fn proven(arguments: &[&str]) -> Option<serde_json::Value> {
     Some(report)
 }
 
-/// Every fault that is listed, once, under load, with a fixed seed: every promise holds.
+/// Injects every fault once, under load and with a fixed seed. Every guarantee must hold.
 ///
-/// Red when an append is acknowledged before its sync (a power cut loses it), when a leader that was cut off goes on delivering,
-/// or when a change of members cannot be finished after the leader died.
+/// Fails if an append is acknowledged before its sync (a power cut then loses it), if a cut-off leader keeps
+/// delivering, or if a membership change cannot finish after the leader died.
 #[test]
 fn every_fault_once() {
     let Some(report) = proven(&["--minutes", "0", "--seed", "7"]) else { return };
@@ -61,9 +58,9 @@ fn every_fault_once() {
     );
 }
 
-/// Nodes whose syncs do nothing lose what they acknowledged when the power goes everywhere, and the run says so.
+/// With syncs disabled, a power cut on all nodes loses acknowledged writes, and the run must report that.
 ///
-/// Red when a power cut takes nothing, or a loss is not seen.
+/// Fails if a power cut loses nothing, or if the checkers miss the loss.
 #[test]
 fn a_disk_that_lies_is_found_out() {
     let directory = tempfile::tempdir().unwrap();
@@ -77,7 +74,7 @@ fn a_disk_that_lies_is_found_out() {
     assert!(said.contains("BROKEN (seed 1)"), "{said}");
 }
 
-/// Red when nonsense is taken, or starts anything.
+/// Fails if an invalid argument is accepted or starts anything.
 #[test]
 fn nonsense_is_refused() {
     let directory = tempfile::tempdir().unwrap();
@@ -87,23 +84,23 @@ fn nonsense_is_refused() {
         assert!(String::from_utf8_lossy(&output.stderr).contains(nonsense[1]));
     }
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
-    // Not taken for a platform that permits nothing, which would skip the run.
+    // A missing directory must not look like an unsupported platform, which would skip the run.
     let nowhere = chaos(&["--minutes", "0"], &directory.path().join("nowhere"));
     assert_eq!(nowhere.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&nowhere.stderr).contains("nowhere: expected a directory that is there"));
 }
 
-/// A node dies at every place between a write and what follows it, in one of two ways each, and comes back.
+/// Crashes and restarts a node at every crash point, with one of the two kinds of crash each.
 ///
-/// Red when an entry is answered before its sync, when the log is cut before a checkpoint is in files, when a torn write is taken for a whole
-/// one, or when a snapshot that is half taken over is taken for rows.
+/// Fails if an entry is acknowledged before its sync, if the log is purged before a checkpoint is on disk, if a torn
+/// write is read as complete, or if a partly installed snapshot is used as state.
 #[test]
 fn a_death_at_every_place() {
     let Some(report) = proven(&["--crash-points", "--minutes", "0", "--seed", "5"]) else { return };
     assert!(report["crashes"].as_object().unwrap().len() > 20, "{report:#}");
 }
 
-/// The commands of one runbook stop a midnight. `./dev chaos --drill` runs all runbooks.
+/// The commands of one runbook stop a midnight burst. `./dev chaos --drill` runs all runbooks.
 #[test]
 fn the_drill_of_a_pause_passes() {
     let directory = tempfile::tempdir().unwrap();

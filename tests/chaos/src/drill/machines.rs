@@ -1,4 +1,4 @@
-//! Three nodes with the files of `bosingak setup`, started and stopped as systemd would do it.
+//! Three nodes with the files from `bosingak setup`, started and stopped as systemd would.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,22 +17,22 @@ pub const NODES: [usize; 3] = [1, 2, 3];
 /// How long a node may take to start or stop.
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// Dropping it kills the nodes.
+/// The nodes of a drill. Dropping this value kills them.
 pub struct Machines {
     /// Each process, and the socket on which it reports that it is ready.
     running: BTreeMap<usize, (Process, UnixDatagram)>,
     server: PathBuf,
-    /// How far behind the clock of a node starts.
+    /// The offset by which a node's clock is behind when the node starts.
     pub behind: Duration,
     /// The folder of the drill.
     pub place: PathBuf,
-    /// For clients, peers and metrics, node 1 first.
+    /// The client, peer and admin addresses of each node, starting with node 1.
     pub addresses: Vec<[SocketAddr; 3]>,
     _ports: Ports,
 }
 
 impl Machines {
-    /// Founds the cluster `shop`.
+    /// Bootstraps the cluster `shop`.
     pub async fn found(place: &Path, server: &str, behind: Duration) -> Result<Machines> {
         let (mut ports, mut addresses) = (Ports::reserve()?, Vec::new());
         let mut setup = tokio::process::Command::new(binary::find("bosingak")?);
@@ -55,17 +55,17 @@ impl Machines {
         Ok(machines)
     }
 
-    /// A file or folder on the machine of a node.
+    /// Returns the path of a file or folder on a node's machine.
     pub fn path(&self, node: usize, name: &str) -> PathBuf {
         self.place.join(format!("machine-{node}/{name}"))
     }
 
-    /// The operator's access file.
+    /// Returns the path of the operator's access file.
     pub fn access(&self) -> PathBuf {
         self.place.join("shop/operator.access")
     }
 
-    /// The variables of a page that differ between nodes.
+    /// Returns the runbook variables that differ between nodes.
     pub fn variables(&self, node: usize) -> Vec<(String, String)> {
         let paths = [("DATA", "data"), ("NEW_DATA", "larger"), ("ETC", "etc"), ("CONFIG", "etc/bosingakd.toml")];
         let paths = paths.map(|(name, path)| (name.into(), self.path(node, path).display().to_string()));
@@ -73,7 +73,7 @@ impl Machines {
         paths.into_iter().chain([("NODE".into(), node.to_string()), ("ADDRESS".into(), address)]).collect()
     }
 
-    /// Carries out `systemctl ARGUMENTS` on a node.
+    /// Emulates `systemctl ARGUMENTS` on a node.
     pub async fn systemctl(&mut self, node: usize, arguments: &str) -> Result<()> {
         let Some((verb @ ("start" | "stop" | "restart"), "bosingakd")) = arguments.split_once(' ') else {
             bail!("systemctl {arguments}: expected start, stop or restart of bosingakd");
@@ -114,7 +114,7 @@ impl Machines {
         let ready = UnixDatagram::bind_addr(&net::SocketAddr::from_abstract_name(&socket)?)?;
         ready.set_nonblocking(true)?;
         let behind = format!("--set=clock.behind={}s", self.behind.as_secs());
-        // Canaries move the time of the books on, and small log files make a start quick.
+        // Frequent canaries advance the ledger's time, and small log segments make the start fast.
         let arguments = ["serve", &behind, "--set=canary.interval=1s", "--set=storage.log_segment=4MiB", "--config"];
         let config = self.path(node, "etc/bosingakd.toml");
         let process = Process::start(Program {

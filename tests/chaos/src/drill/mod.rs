@@ -1,6 +1,10 @@
-//! Drills of the runbooks. Each one causes the trouble on real processes, runs the commands of its page, and checks the outcome.
+//! Runbook drills. Each drill causes an incident on real processes, runs the commands of its runbook, and checks the
+//! result.
 //!
-//! docs/runbooks/README.md says how such a page is written.
+//! docs/runbooks/README.md describes the format of such a runbook.
+//!
+//! `stories` has the drills, and `scene` their common setup. `page` parses a runbook, `shell` runs its commands, and
+//! `machines` manages the nodes.
 
 mod machines;
 mod page;
@@ -19,15 +23,15 @@ use self::scene::Scene;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "verbatim")]
 pub enum Runbook {
-    /// A wrong midnight is stopped.
+    /// A midnight burst of wrong gifts is stopped.
     PauseDelivery,
-    /// The provider of messages is down at midnight.
+    /// The message provider is down at midnight.
     ProviderDown,
-    /// All nodes refuse writes with DISK_LOW.
+    /// All nodes reject writes with DISK_LOW.
     DiskFull,
     /// All nodes get new certificates.
     RenewCertificates,
-    /// All nodes lose their data after a midnight.
+    /// All nodes lose their data after the gifts were sent.
     Restore,
     /// Two of three nodes lose their data.
     QuorumLost,
@@ -35,11 +39,8 @@ pub enum Runbook {
     PoisonEntry,
 }
 
-/// Runs these drills, or all if none is named. The files of one that fails stay in `directory`.
-///
-/// # Errors
-///
-/// Names the drills that failed.
+/// Runs these drills, or all if none is named. The files of a failed drill stay in `directory`, and the error names the
+/// failed drills.
 pub async fn run(runbooks: &[Runbook], directory: &Path) -> harness::Result<()> {
     let mut failed = Vec::new();
     for &runbook in if runbooks.is_empty() { Runbook::value_variants() } else { runbooks } {

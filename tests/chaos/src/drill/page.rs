@@ -1,4 +1,4 @@
-//! The commands of a runbook.
+//! Parses the commands of a runbook.
 
 use std::collections::VecDeque;
 
@@ -17,12 +17,12 @@ pub struct Page {
     pub steps: VecDeque<Step>,
 }
 
-/// One block on one machine.
+/// One block of commands, to be run on one machine.
 #[derive(Debug)]
 pub struct Step {
-    /// The heading above it.
+    /// The heading above the block.
     pub heading: String,
-    /// `None` is the operator's machine.
+    /// The node that runs the block, or `None` for the operator's machine.
     pub node: Option<usize>,
     pub script: String,
 }

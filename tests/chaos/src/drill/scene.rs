@@ -1,4 +1,4 @@
-//! What every drill starts from: three nodes with TLS and keys, an executor, the fake providers, and paid gifts.
+//! The starting state of every drill: three nodes with TLS and keys, an executor, the fake providers, and paid gifts.
 
 use std::path::Path;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub struct Scene {
     pub world: World,
     pub machines: Machines,
     pub gifts: Midnight,
-    /// When the gifts are due.
+    /// The due time of the gifts.
     pub due: Timestamp,
     page: Page,
     variables: Vec<(String, String)>,
@@ -41,34 +41,34 @@ impl Scene {
         Ok(scene)
     }
 
-    /// Gives a variable of the page its value.
+    /// Sets a variable of the runbook.
     pub fn set(&mut self, name: &str, value: impl ToString) {
         self.variables.push((name.into(), value.to_string()));
     }
 
-    /// Lets the gifts fall due.
+    /// Advances the clocks so that the gifts become due.
     pub async fn midnight(&mut self) -> Result<()> {
         self.world.move_clocks(std::mem::take(&mut self.machines.behind)).await
     }
 
-    /// Runs commands that are not on the page, and returns what they printed.
+    /// Runs commands that are not in the runbook, and returns their output.
     pub async fn run(&mut self, node: Option<usize>, script: &str) -> Result<String> {
         let variables = self.variables_on(node);
         shell::run(&mut self.machines, node, variables, script).await
     }
 
-    /// Follows the page, and stops before this heading.
+    /// Runs the runbook's commands up to this heading, excluding those under it.
     pub async fn follow_to(&mut self, heading: &str) -> Result<String> {
         let count = self.page.steps.iter().position(|step| step.heading == heading);
         self.follow(count.with_context(|| format!("expected commands under the heading {heading:?}"))?).await
     }
 
-    /// Follows the rest of the page.
+    /// Runs the remaining commands of the runbook.
     pub async fn follow_to_end(&mut self) -> Result<String> {
         self.follow(self.page.steps.len()).await
     }
 
-    /// How many gifts have reached their recipients.
+    /// Returns the number of gifts that have reached their recipients.
     pub fn arrived(&self) -> usize {
         self.gifts.all_arrived(&self.world)
     }
@@ -89,7 +89,8 @@ impl Scene {
         Ok(())
     }
 
-    /// After every drill, three healthy nodes take writes, no gift is lost or doubled, and the books agree with the provider's.
+    /// Checks the end state of every drill: three healthy nodes accept writes, no gift is lost or duplicated, and the
+    /// ledger matches the provider's.
     pub async fn judge(&mut self) -> Result<()> {
         ensure!(self.page.steps.is_empty(), "a part of the page was not run");
         let status = self.run(None, "until bosingak cluster status >status; do sleep 1; done; cat status").await?;
@@ -104,7 +105,7 @@ impl Scene {
         let mut printed = String::new();
         for step in self.page.steps.drain(..count).collect::<Vec<_>>() {
             eprintln!("## {}", step.heading);
-            // A reader has only the variables that the page names.
+            // A reader has only the variables that the runbook defines.
             let mut variables = self.variables_on(step.node);
             variables.retain(|(name, _)| self.page.variables.contains(name));
             printed +=

@@ -1,4 +1,4 @@
-//! For each runbook: what goes wrong, and what must be true after its commands.
+//! One drill per runbook: the incident, and the state that the runbook's commands must reach.
 
 use std::fs;
 use std::time::Duration;
@@ -10,7 +10,8 @@ use fakes::{solapi, toss};
 use super::machines::NODES;
 use super::scene::{GIFTS, Scene};
 
-/// A midnight is stopped after its first gift. The rest is refunded. Of another topic, some work is moved and some cancelled.
+/// Stops a midnight burst after its first gift, and refunds the remaining gifts. In another topic, one trigger is moved
+/// and one is cancelled.
 pub async fn pause_delivery(scene: &mut Scene) -> Result<()> {
     let later = scene.due + Duration::from_secs(3_600);
     scene.set("TOPIC", "gift.send");
@@ -21,7 +22,7 @@ pub async fn pause_delivery(scene: &mut Scene) -> Result<()> {
         let schedule = format!("bosingak trigger schedule --id {id} --topic mail --label campaign={id} --at {later}");
         scene.run(None, &schedule).await?;
     }
-    // Four gifts at a time and a slow provider make the midnight last nine seconds.
+    // With four gifts at a time and a slow provider, the burst lasts nine seconds.
     scene.run(None, "bosingak topic update gift.send --max-concurrency 4").await?;
     let all_told = || scene.world.fakes().inbox().all().len() >= GIFTS;
     scene.until("news for all senders", all_told).await?;
@@ -43,7 +44,7 @@ pub async fn pause_delivery(scene: &mut Scene) -> Result<()> {
     scene.ends_with(sent).await
 }
 
-/// The provider refuses every call at midnight. When it is back, every gift arrives.
+/// The provider rejects every call at midnight. After it recovers, every gift arrives.
 pub async fn provider_down(scene: &mut Scene) -> Result<()> {
     let switches = scene.world.fakes().switches().clone();
     scene.until("news for all senders", || scene.world.fakes().inbox().all().len() >= GIFTS).await?;
@@ -62,7 +63,8 @@ pub async fn provider_down(scene: &mut Scene) -> Result<()> {
     scene.follow_to_end().await.map(drop)
 }
 
-/// Every node is below `storage.free_space_min` at midnight. The mark is raised for that; the fault `full-disk` fills a real disk.
+/// Every node is below `storage.free_space_min` at midnight. The drill raises that setting, whereas the fault
+/// `full-disk` fills a real disk.
 pub async fn disk_full(scene: &mut Scene) -> Result<()> {
     const WRITE: &str = "bosingak --timeout 3s trigger schedule --id write --topic mail --in 1h";
     scene.set("TOPIC", "gift.send");
@@ -103,7 +105,7 @@ pub async fn renew_certificates(scene: &mut Scene) -> Result<()> {
     scene.ends_with(GIFTS).await
 }
 
-/// The backup is from the evening, and all data is lost after the gifts were sent. None is sent again.
+/// The backup is taken before midnight, and all data is lost after the gifts were sent. No gift is sent twice.
 pub async fn restore(scene: &mut Scene) -> Result<()> {
     scene.set("BACKUP", "backup");
     scene.set("SETUP", "shop");
@@ -113,7 +115,7 @@ pub async fn restore(scene: &mut Scene) -> Result<()> {
     recover(scene, &NODES, "Resume").await
 }
 
-/// Two nodes are lost in the evening. The gifts wait for the resume, and then all arrive.
+/// Two nodes are lost before midnight. The gifts wait until the operator resumes delivery, and then all arrive.
 pub async fn quorum_lost(scene: &mut Scene) -> Result<()> {
     // A node that leads a partition has all its entries, so the survivor lacks no gift.
     let lead = "for partition in 0 1 2 3; do bosingak cluster transfer-leader $partition --to 1; done";
@@ -140,7 +142,7 @@ pub async fn poison_entry(scene: &mut Scene) -> Result<()> {
     scene.ends_with(GIFTS).await
 }
 
-/// Loses these nodes and follows the page. No gift may move before the heading `resume`.
+/// Deletes the data of these nodes and follows the runbook. No gift may be sent before the heading `resume`.
 async fn recover(scene: &mut Scene, lost: &[usize], resume: &str) -> Result<()> {
     lost.iter().try_for_each(|node| scene.machines.lose(*node))?;
     // The new cluster starts after midnight.

@@ -14,7 +14,7 @@ use super::customer::Customer;
 pub(super) const SALE: &str = "cards";
 const ITEM: &str = "card";
 const FACE_WON: u64 = 10_000;
-/// The visits of one user.
+/// The number of visits that each user makes.
 const VISITS_PER_USER: u32 = 4;
 
 pub(super) fn sale() -> Sale {
@@ -70,7 +70,7 @@ struct Card<'a> {
 }
 
 impl Card<'_> {
-    /// Makes a call about the card, and records it. Calls with the same `name` carry the same request id.
+    /// Makes a call for the card, and records it. Calls with the same `name` carry the same request id.
     async fn call(&self, name: &str, action: CardAction) -> Result<()> {
         let Card { holder, order, voucher } = *self;
         let code = order.vouchers.get(voucher).context("a complete order lacks a voucher")?.code.clone();

@@ -15,7 +15,7 @@ use super::{FANS, HOLD};
 pub(super) const SALE: &str = "concert";
 const CLASSES: [(&str, u64); 2] = [("adult", 44_000), ("youth", 22_000)];
 const SEATS: u32 = 5_000;
-/// The visits of one user, who thereby reaches the limit.
+/// The number of visits that each user makes, which is enough to reach the user limit.
 const VISITS_PER_USER: u32 = 4;
 
 pub(super) fn sale() -> Sale {
@@ -33,7 +33,7 @@ pub(super) fn sale() -> Sale {
     Sale { id: SALE.into(), items: CLASSES.map(item).into(), line: Some(line), ..Sale::default() }
 }
 
-/// Joins the line, orders seats, and pays, cancels or walks away.
+/// Joins the line, orders seats, and then pays, cancels or abandons the order.
 pub(super) async fn visit(fan: &mut Customer, visit: u32) -> Result<()> {
     let user = format!("fan-{}-{}", fan.number, visit / VISITS_PER_USER);
     if enter(fan, &user).await? {
@@ -60,7 +60,7 @@ async fn enter(fan: &Customer, user: &str) -> Result<bool> {
 }
 
 async fn buy(fan: &mut Customer, user: &str, visit: u32) -> Result<()> {
-    // All fans choose among the same few seats, which move on through the hall.
+    // All fans choose among the same few seats. That range moves through the hall with each visit.
     let first = 3 * visit + fan.rng.random_range(0..8);
     let seats = (first..first + fan.rng.random_range(1..=2)).map(|seat| (seat % SEATS + 1).to_string()).collect();
     let request = PlaceOrderRequest {

@@ -1,4 +1,4 @@
-//! A caller that orders, pays and cancels. It repeats each request, with the same ids, until it has a final answer.
+//! A caller that orders, pays and cancels. It retries each request, with the same ids, until it gets a final response.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,15 +21,15 @@ use super::HOLD;
 pub(super) const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// The time after which a request without a final answer fails the run.
 pub(super) const ANSWERED_WITHIN: Duration = Duration::from_secs(180);
-/// The sum that each wallet is charged with, once.
+/// The amount that is added to each wallet, once.
 const CHARGE_WON: u64 = 100_000;
 
-/// The answers that the callers of a sale got.
+/// The responses that the callers of a sale received.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Record {
     pub sale: &'static str,
     pub seen: Seen,
-    /// The sum that each user's wallet was charged with.
+    /// The amount that was added to each user's wallet.
     pub charged: BTreeMap<String, u64>,
 }
 
@@ -53,7 +53,7 @@ impl SharedRecord {
     }
 }
 
-/// One sequential caller, who acts for one user after the other.
+/// A sequential caller that acts for one user after another.
 pub(super) struct Customer {
     pub number: u64,
     pub rng: StdRng,
@@ -86,7 +86,7 @@ impl Customer {
             if let Some(refusal) = error.refusal().filter(|refusal| expected.contains(&refusal.reason.as_str())) {
                 return Ok(Err(refusal.clone()));
             }
-            // Faults cause these, and their end heals them.
+            // Faults cause these errors, which end when the fault is healed.
             let is_passing = matches!(error.reason(), Some(Reason::DiskLow | Reason::ClockHeld | Reason::Internal));
             if !(error.is_retryable() || is_passing) || began.elapsed() > ANSWERED_WITHIN {
                 bail!("{request:?}: {error}");
@@ -95,7 +95,7 @@ impl Customer {
         }
     }
 
-    /// Records an order that was shown.
+    /// Records an order from a response.
     pub fn saw(&self, order: Option<Order>) -> Result<Order> {
         let order = order.context("a response has no order")?;
         self.record.with(|record| record.seen.order(&order));
@@ -138,7 +138,7 @@ impl Customer {
         Ok(())
     }
 
-    /// Cancels so many units of an order; 0: all.
+    /// Cancels `units` units of an order, or all of them if `units` is 0.
     pub async fn cancel(&self, order: &Order, units: u32, in_full: bool) -> Result<()> {
         let (sale_id, order_id, request_id) = (order.sale_id.clone(), order.id.clone(), format!("cancel-{}", order.id));
         let request = CancelOrderRequest { sale_id, order_id, units, in_full, request_id, ..Default::default() };
@@ -148,13 +148,13 @@ impl Customer {
         Ok(())
     }
 
-    /// Leaves an order to the end of its hold.
+    /// Abandons an order, so that its hold expires.
     pub fn walk_away(&mut self, order: Order) {
         self.unpaid.retain(|(since, _)| since.elapsed() < HOLD);
         self.unpaid.push((Instant::now(), order));
     }
 
-    /// Cancels the orders that it left, so that the run does not wait for the end of their holds.
+    /// Cancels the abandoned orders, so that the run does not wait for their holds to expire.
     pub async fn cancel_unpaid(&self) -> Result<()> {
         for (_, order) in &self.unpaid {
             self.cancel(order, 0, false).await?;

@@ -18,7 +18,7 @@ const SETTLED_WITHIN: Duration = Duration::from_secs(180);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 const PAGE_SIZE: u32 = 1_000;
 
-/// Returns the verdict as soon as every promise holds, or the last one when the time is up.
+/// Returns the verdict as soon as every guarantee holds, or the last verdict when the time is up.
 pub(super) async fn at_rest(world: &World, records: &[Record]) -> Result<(Checked, Vec<Violation>)> {
     let began = Instant::now();
     loop {
@@ -81,7 +81,7 @@ fn read_provider(world: &World, sale: &str, seen: &mut Seen) {
     }
 }
 
-/// Records what a wallet has paid and got back, and returns its balance.
+/// Records a wallet's payments and refunds, and returns its balance.
 async fn read_wallet(world: &World, user: &str, charged_won: u64, seen: &mut Seen) -> Result<i64> {
     let request = ListMovementsRequest { user_id: user.into(), page_size: PAGE_SIZE, ..Default::default() };
     let page = world.client().send(request).await.context("list the movements of a wallet")?;

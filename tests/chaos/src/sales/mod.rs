@@ -1,7 +1,7 @@
-//! Sales beside the gifts: a concert with a line and seats, and gift cards, paid by card and from wallets.
+//! The sales workload: a concert with a line and seats, and gift cards, paid by card and from wallets.
 //!
-//! They have a namespace, a provider and an executor of their own, so that their ledger is separate from that of the
-//! gifts. The executor is killed every few seconds.
+//! The sales have their own namespace, provider and executor, so that their ledger is separate from that of the gifts.
+//! The executor is killed every few seconds.
 
 mod cards;
 mod concert;
@@ -22,29 +22,30 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use customer::{Customer, Record, SharedRecord};
 
-/// The promises that a run checks. The line's own promises need a look after every entry, as the simulation has.
+/// The guarantees that a run checks. Those of the line need a check after every entry, which only the simulation can
+/// do.
 pub const PROMISES: [&str; 8] =
     [sales::STOCK, sales::SEAT, sales::KEPT, sales::MONEY, sales::CARD, sales::REPEAT, sales::LEDGER, sales::SETTLED];
 
 const NAMESPACE: &str = "sales";
-/// The number of sequential callers at the concert, and with gift cards.
+/// The numbers of sequential callers for the concert and for gift cards.
 const FANS: u64 = 3;
 const CARD_HOLDERS: u64 = 2;
-/// The pause of a caller between two visits. It is longer in a run that would have more than [`VISITS_MAX`] of them.
+/// The pause of a caller between two visits. It is longer if the run would have more than [`VISITS_MAX`] visits.
 const PAUSE: Duration = Duration::from_secs(1);
 const VISITS_MAX: u32 = 1_000;
 /// The time for which orders hold their units. It outlasts a fault and the lease of a killed executor.
 const HOLD: Duration = Duration::from_secs(120);
-/// The delay of the provider's answers, in which the executor can be killed.
+/// The delay of the provider's responses, during which the executor can be killed.
 const SLOW_MS: u64 = 100;
 const KILL_EVERY: Duration = Duration::from_secs(15);
 
-/// Sales that are announced.
+/// Sales that exist but have no callers yet.
 pub struct Sales {
     world: World,
 }
 
-/// Sales with callers at work.
+/// Sales whose callers are running.
 pub struct Selling {
     stop: watch::Sender<bool>,
     executors: JoinHandle<anyhow::Result<World>>,
@@ -65,14 +66,14 @@ pub struct Checked {
 }
 
 impl Checked {
-    /// Returns whether there was some of each.
+    /// Returns whether there was at least one order, one use and one refund.
     #[must_use]
     pub fn is_enough(self) -> bool {
         self.orders > 0 && self.uses > 0 && self.refunds > 0
     }
 }
 
-/// Returns the setting that nodes need for sales, beside those for gifts.
+/// Returns the setting that nodes need for sales, in addition to those for gifts.
 #[must_use]
 pub fn setting() -> (String, String) {
     ("wallet.enabled".to_owned(), "true".to_owned())
@@ -84,10 +85,6 @@ fn wrong(error: anyhow::Error) -> Error {
 
 impl Sales {
     /// Starts the provider and the executor, and creates the sales.
-    ///
-    /// # Errors
-    ///
-    /// When the executor does not start, or a sale is rejected.
     pub async fn announce(addresses: Vec<SocketAddr>) -> Result<Sales> {
         let options = Options { executors: 0, namespace: Some(NAMESPACE.to_owned()), ..Options::default() };
         let mut world = World::around(addresses, &options).await.map_err(wrong)?;
@@ -133,16 +130,13 @@ impl Sales {
 }
 
 impl Selling {
-    /// Lets the callers finish their visits, and kills no more executors.
+    /// Lets the callers finish their current visits, and stops killing executors.
     pub fn stop(&self) {
         self.stop.send_replace(true);
     }
 
-    /// Waits until the sales have come to rest, and runs the checkers.
-    ///
-    /// # Errors
-    ///
-    /// When a call got no answer or an unexpected one, or the sales cannot be read.
+    /// Waits until all payments and refunds have ended, and runs the checkers. Fails if a call got no response or an
+    /// unexpected one, or if the sales cannot be read.
     pub async fn end(mut self) -> Result<(Checked, Vec<Violation>)> {
         self.stop();
         let began = Instant::now();
