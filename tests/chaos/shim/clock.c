@@ -1,6 +1,6 @@
-/* A wall clock that can be stepped for one process: loaded before the C library (LD_PRELOAD), it adds the nanoseconds that stand
- * in the file named by BOSINGAK_CHAOS_CLOCK to CLOCK_REALTIME. Other clocks are left as they are. It calls nothing that
- * allocates, so that an allocator may ask for the time before anything else runs; that is where libfaketime gives up. */
+/* A wall clock that can be stepped for one process. Loaded with LD_PRELOAD, it adds an offset to CLOCK_REALTIME and
+ * leaves other clocks unchanged. The offset, in nanoseconds, is in the file that BOSINGAK_CHAOS_CLOCK names.
+ * It never allocates, so an allocator can read the time before anything else runs. libfaketime fails in that case. */
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
