@@ -134,7 +134,7 @@ impl Workload {
     }
 }
 
-/// Counts the operations whose outcome is `Ok`.
+/// Counts the operations that got a definite response, which may be a rejection by the state machine.
 fn succeeded(history: &History) -> usize {
     history.operations.iter().filter(|operation| matches!(operation.outcome, Outcome::Ok(_))).count()
 }
