@@ -8,7 +8,7 @@ const MOVED: &[(&str, &str)] = &[
     ("server::dispatch", "server_node::leadership::dispatch"),
     ("server::feed", "server_node::replica::feed"),
     ("server::grpc", "server::router"),
-    ("server::http", "server_rpc::http::api"),
+    ("server::http", "server_rpc::http::sse"),
     ("server::http::exchange", "server_rpc::http::exchange"),
     ("server::http::page", "server_commerce::gift::page"),
     ("server::internal", "server_node::leadership::internal_executor"),

@@ -1,18 +1,14 @@
 //! `/v1/namespaces/{namespace}/gifts/{id}/watch`: a gift as it is and then every change, as server-sent events.
 
-use std::convert::Infallible;
-
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::Event;
 use axum::response::{IntoResponse, Response};
-use futures::{StreamExt, stream};
-use node::error::Error;
+use futures::TryStreamExt;
 use proto::gift::v1;
 use rpc::auth::caller::Caller;
-use rpc::http::api::{failed, with_json};
 use rpc::http::json::{Path, Query};
-use rpc::http::{Api, Problem};
+use rpc::http::{Api, Problem, sse};
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
@@ -64,33 +60,18 @@ async fn watch(
     caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let place = api.place_to_watch()?;
+    let permit = api.watch_permit()?;
     let seen = headers.get("last-event-id").and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     let path = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
     let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
     caller.claim(&mut message.sender_id)?;
-    let told = api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_fields(of_path))?;
-    let mut told = Box::pin(told);
-    // What is wrong from the beginning is an answer of its own.
-    let first = match told.next().await {
-        None => None,
-        Some(Err(error)) => return Err(error.into()),
-        Some(Ok(first)) => first.gift,
-    };
-    let is_seen = first.as_ref().is_some_and(|gift| seen == Some(gift.version));
-    if is_seen && first.as_ref().is_some_and(|gift| gift.ended) {
+    let changes = api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_fields(of_path))?;
+    let (mut first, rest) = permit.start(changes.map_ok(|change| change.gift.unwrap_or_default())).await?;
+    let already_seen = first.take_if(|gift| seen == Some(gift.version));
+    if already_seen.is_some_and(|gift| gift.ended) {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let first = first.filter(|_| !is_seen).map(|gift| Ok(v1::WatchGiftResponse { gift: Some(gift) }));
-    let events = stream::iter(first).chain(told).map(move |answer: Result<_, Error>| {
-        // It lives as long as the stream does.
-        let _ = &place;
-        Ok::<Event, Infallible>(match answer {
-            Ok(answer) => event(answer),
-            Err(error) => failed(Problem::from(error).about(&path, "")),
-        })
-    });
-    Ok(api.events(events))
+    Ok(api.events(path, first, rest, to_event))
 }
 
 /// The id of the gift is what the path calls the id.
@@ -98,10 +79,7 @@ fn of_path(field: &str) -> String {
     if field == "giftId" { "id".to_owned() } else { field.to_owned() }
 }
 
-fn event(answer: v1::WatchGiftResponse) -> Event {
-    let gift = answer.gift.unwrap_or_default();
-    with_json(
-        Event::default().event("gift").id(gift.version.to_string()),
-        &protojson::answer(&gift).unwrap_or_default(),
-    )
+fn to_event(gift: v1::Gift) -> Event {
+    let data = protojson::answer(&gift).unwrap_or_default();
+    Event::default().event("gift").id(gift.version.to_string()).data(data.to_string())
 }

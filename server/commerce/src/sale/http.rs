@@ -1,24 +1,20 @@
 //! Orders and places in a line, as they are and then every change: as server-sent events, and places also over WebSocket.
 
-use std::time::Duration;
-
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocketUpgrade};
 use axum::http::{HeaderMap, StatusCode, Uri};
-use axum::response::sse::Event;
 use axum::response::{IntoResponse, Response};
 use futures::stream::{self, BoxStream};
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, StreamExt};
 use node::error::Error;
 use proto::sale::v1;
 use rpc::auth::caller::Caller;
 use rpc::authenticate::streams::cut_off;
-use rpc::http::api::with_json;
 use rpc::http::json::{Path, Query};
-use rpc::http::{Api, LineToken, Problem, origins, socket};
+use rpc::http::{Api, LineToken, Problem, origins, socket, sse};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -49,26 +45,8 @@ struct Whose {
     seen: Option<u32>,
 }
 
-/// One thing that a stream tells.
-struct Told {
-    name: &'static str,
-    data: Value,
-    is_last: bool,
-    /// The close frame that follows a problem on a WebSocket.
-    close: Option<Message>,
-}
-
-impl Told {
-    fn problem(error: Error, uri: &Uri) -> Told {
-        let close = Some(socket::close_after(&error));
-        Told { name: "problem", data: json!(Problem::from(error).about(uri.path(), "")), is_last: false, close }
-    }
-
-    fn into_messages(self) -> impl Stream<Item = Message> {
-        let text = Message::text(json!({ self.name: self.data }).to_string());
-        stream::iter(std::iter::once(text).chain(self.close))
-    }
-}
+/// The first state of a record, and its later changes.
+type Started<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
 
 /// Watches an order.
 ///
@@ -98,7 +76,8 @@ async fn watch_order(
 ) -> Result<Response, Problem> {
     api.handler.check_buyer(&caller, &sale_id, &order_id).await?;
     let orders = api.handler.orders(v1::WatchOrderRequest { namespace, sale_id, order_id })?;
-    Ok(events(&api, &headers, begin(&api, "order", uri, orders).await?))
+    let started = api.watch_permit()?.start(orders).await?;
+    Ok(events(&api, "order", &uri, &headers, started))
 }
 
 /// Watches a place in a line.
@@ -129,7 +108,8 @@ async fn watch_place(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    Ok(events(&api, &headers, places(&api, &caller, sale, whose, uri, &headers).await?))
+    let started = places(&api, &caller, sale, whose, &uri, &headers).await?;
+    Ok(events(&api, "place", &uri, &headers, started))
 }
 
 /// Watches a place in a line over WebSocket.
@@ -165,16 +145,17 @@ async fn place_socket(
     if !origins::is_allowed(&headers, &config.allowed_origins) {
         return Err(Problem::field("Origin", "expected a site of api.allowed_origins"));
     }
-    let (mut told, heartbeat) =
-        (places(&api, &caller, sale, whose, uri.clone(), &headers).await?, config.event_heartbeat);
+    let (first, rest) = places(&api, &caller, sale, whose, &uri, &headers).await?;
+    let mut changes = stream::iter(first.map(Ok)).chain(rest).boxed();
     if let Some(revoked) = api.gateway.revocation(&caller) {
-        told = cut_off(told, async move { Told::problem(revoked.await, &uri) }).boxed();
+        changes = cut_off(changes, revoked.map(Err)).boxed();
     }
+    let messages = changes.flat_map(move |change| stream::iter(to_messages(change, &uri))).boxed();
     let upgrade = upgrade
         .read_buffer_size(INCOMING_BYTES_MAX)
         .max_frame_size(INCOMING_BYTES_MAX)
         .max_message_size(INCOMING_BYTES_MAX);
-    let (messages, open) = (told.flat_map(Told::into_messages).boxed(), api.sockets.token());
+    let (heartbeat, open) = (config.event_heartbeat, api.sockets.token());
     Ok(upgrade.on_upgrade(move |upgraded| async move {
         socket::serve(upgraded, messages, heartbeat).await;
         drop(open);
@@ -186,49 +167,43 @@ async fn places(
     caller: &Caller,
     (namespace, sale_id): (String, String),
     whose: Whose,
-    uri: Uri,
+    uri: &Uri,
     headers: &HeaderMap,
-) -> Result<BoxStream<'static, Told>, Problem> {
+) -> Result<Started<v1::Place>, Problem> {
     if api.watches.available_permits() <= STREAMS_RESERVED {
-        let retry_after = Duration::from_secs(1);
-        return Err(Error::Overloaded { what: "the number of watches over HTTP", retry_after }.into());
+        return Err(sse::too_many_watches());
     }
-    let token = LineToken::of(headers, &uri).0.or(whose.token).unwrap_or_default();
+    let token = LineToken::of(headers, uri).0.or(whose.token).unwrap_or_default();
     let (mut user_id, seen) = (whose.user_id.unwrap_or_default(), whose.seen);
     caller.claim(&mut user_id)?;
     let places = api.handler.places(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen })?;
-    begin(api, "place", uri, places).await
+    api.watch_permit()?.start(places).await
 }
 
-/// Takes one of the node's streams. What is wrong from the beginning is an answer of its own.
-async fn begin<T: Watched + prost::Name>(
+/// Returns the WebSocket messages for one change. A problem is followed by a close frame.
+fn to_messages(change: Result<v1::Place, Error>, uri: &Uri) -> Vec<Message> {
+    match change {
+        Ok(place) => vec![Message::text(json!({ "place": protojson::answer(&place).unwrap_or_default() }).to_string())],
+        Err(error) => {
+            let close = socket::close_after(&error);
+            vec![Message::text(json!({ "problem": Problem::from(error).about(uri.path(), "") }).to_string()), close]
+        }
+    }
+}
+
+/// Responds with events called `name`, or with 204 if the client has already received the last one.
+fn events<T: Watched + prost::Name>(
     api: &Api<SaleHandler>,
     name: &'static str,
-    uri: Uri,
-    changes: impl Stream<Item = Result<T, Error>> + Send + 'static,
-) -> Result<BoxStream<'static, Told>, Problem> {
-    let permit = api.place_to_watch()?;
-    let mut changes = Box::pin(changes);
-    let first = changes.next().await.transpose()?;
-    let told = stream::iter(first.map(Ok)).chain(changes).map(move |change| {
-        // It lives as long as the stream does.
-        let _ = &permit;
-        match change {
-            Ok(now) => {
-                Told { name, data: protojson::answer(&now).unwrap_or_default(), is_last: now.is_last(), close: None }
-            }
-            Err(error) => Told::problem(error, &uri),
-        }
-    });
-    Ok(told.boxed())
-}
-
-fn events(api: &Api<SaleHandler>, headers: &HeaderMap, told: BoxStream<'static, Told>) -> Response {
+    uri: &Uri,
+    headers: &HeaderMap,
+    (first, rest): Started<T>,
+) -> Response {
     if headers.get("last-event-id").is_some_and(|id| id == LAST) {
         return StatusCode::NO_CONTENT.into_response();
     }
-    api.events(told.map(|told| {
-        let event = with_json(Event::default().event(told.name), &told.data);
-        Ok(if told.is_last { event.id(LAST) } else { event })
-    }))
+    api.events(uri.path().to_owned(), first, rest, move |record| {
+        let event = sse::event(name, &protojson::answer(&record).unwrap_or_default());
+        if record.is_last() { event.id(LAST) } else { event }
+    })
 }

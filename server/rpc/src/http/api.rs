@@ -1,14 +1,10 @@
 //! The state of HTTP handlers.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
-use axum::response::IntoResponse;
-use axum::response::sse::{Event, KeepAlive, Sse};
-use futures::Stream;
 use node::call::Call;
 use node::error::Error;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
 use super::Problem;
@@ -54,34 +50,4 @@ impl<H> Api<H> {
         let call = Call::within(deadline.or(self.gateway.node.config().call_timeout));
         calls::answer_call(method, message, call, handle).await.map_err(Problem::from)
     }
-
-    /// Answers with server-sent events, and with a comment when none has come for a while.
-    pub fn events(
-        &self,
-        events: impl Stream<Item = Result<Event, Infallible>> + Send + 'static,
-    ) -> axum::response::Response {
-        let heartbeat = KeepAlive::new().interval(self.gateway.node.config().event_heartbeat).text("");
-        let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
-        (headers, Sse::new(events).keep_alive(heartbeat)).into_response()
-    }
-
-    /// One of the [`WATCHES_MAX`] places, given back when dropped.
-    pub fn place_to_watch(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        self.watches.clone().try_acquire_owned().map_err(|_| {
-            let retry_after = std::time::Duration::from_secs(1);
-            // Users of a line ask by the thousand, and poll when they are refused.
-            tracing::debug!(max = WATCHES_MAX, "a watch over HTTP was refused");
-            Error::Overloaded { what: "the number of watches over HTTP", retry_after }.into()
-        })
-    }
-}
-
-/// Why a stream ends.
-pub fn failed(problem: Problem) -> Event {
-    with_json(Event::default().event("problem"), &problem)
-}
-
-/// Nothing here fails to be JSON; if it did, an event without data would not even be told.
-pub fn with_json(event: Event, data: &impl serde::Serialize) -> Event {
-    event.data(serde_json::to_string(data).unwrap_or_default())
 }

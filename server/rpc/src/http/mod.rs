@@ -17,6 +17,7 @@ mod prefix;
 mod problem;
 mod security;
 pub mod socket;
+pub mod sse;
 
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, Response, StatusCode};

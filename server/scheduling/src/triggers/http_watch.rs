@@ -1,16 +1,12 @@
 //! `/v1/namespaces/{namespace}/watch`: triggers as they are and then every change, as server-sent events.
 
-use std::convert::Infallible;
-
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event;
-use futures::StreamExt;
 use proto::v1;
-use rpc::http::api::{failed, with_json};
 use rpc::http::json::{Path, Query};
-use rpc::http::{Api, Problem};
+use rpc::http::{Api, Problem, sse};
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
@@ -81,29 +77,21 @@ async fn watch(
         filter: Some(filter),
         cursor: resumed.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
     };
-    let place = api.place_to_watch()?;
+    let permit = api.watch_permit()?;
     let begun = api.handler.begin_watch(message).map_err(|error| Problem::from(error).with_fields(of_query))?;
     // An EventSource gives up for good after any other status than 200.
     let begun = begun.or_anew();
     let path = format!("/v1/namespaces/{}/watch", begun.namespace());
-    let events = begun.stream().map(move |event| {
-        // It lives as long as the stream does.
-        let _ = &place;
-        Ok::<Event, Infallible>(match event {
-            Ok(event) => told(event),
-            Err(status) => failed(Problem::from(status).about(&path, "")),
-        })
-    });
-    Ok(api.events(events))
+    Ok(api.events(path, None, permit.hold(begun.stream()), to_event))
 }
 
-fn told(event: v1::WatchResponse) -> Event {
-    let name = match event.kind() {
+fn to_event(change: v1::WatchResponse) -> Event {
+    let name = match change.kind() {
         v1::WatchEventKind::Listed => "listed",
         v1::WatchEventKind::Synced => "synced",
         v1::WatchEventKind::Changed => "changed",
         v1::WatchEventKind::Unspecified => "unspecified",
     };
-    let told = with_json(Event::default().event(name), &protojson::answer(&event).unwrap_or_default());
-    if event.cursor.is_empty() { told } else { told.id(event.cursor) }
+    let event = sse::event(name, &protojson::answer(&change).unwrap_or_default());
+    if change.cursor.is_empty() { event } else { event.id(change.cursor) }
 }

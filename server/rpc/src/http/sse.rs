@@ -1,0 +1,72 @@
+//! Watches over HTTP: their limit, and their delivery as server-sent events.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures::stream::{self, BoxStream, Stream, StreamExt};
+use node::error::Error;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::{Api, Problem, WATCHES_MAX};
+
+/// The right to keep one of the node's [`WATCHES_MAX`] watches open.
+pub struct Permit(OwnedSemaphorePermit);
+
+impl Permit {
+    /// Returns the same items, as a stream that holds the permit until it is dropped.
+    pub fn hold<T>(self, items: impl Stream<Item = T> + Send + 'static) -> BoxStream<'static, T> {
+        Box::pin(items.inspect(move |_| {
+            let _held = &self.0;
+        }))
+    }
+
+    /// Waits for the first item, so that an error at the start becomes an HTTP error and not an event. Returns the
+    /// first item, and the rest as [`hold`](Self::hold) does.
+    pub async fn start<T>(
+        self,
+        items: impl Stream<Item = Result<T, Error>> + Send + 'static,
+    ) -> Result<(Option<T>, BoxStream<'static, Result<T, Error>>), Problem> {
+        let mut items = self.hold(items);
+        Ok((items.next().await.transpose()?, items))
+    }
+}
+
+impl<H> Api<H> {
+    /// Takes a permit, or rejects the watch with OVERLOADED.
+    pub fn watch_permit(&self) -> Result<Permit, Problem> {
+        self.watches.clone().try_acquire_owned().map(Permit).map_err(|_| {
+            // Only at debug level: thousands of users in a waiting line are rejected, and they poll instead.
+            tracing::debug!(max = WATCHES_MAX, "rejected a watch over HTTP: too many are open");
+            too_many_watches()
+        })
+    }
+
+    /// Responds with an event for `first` and for each item of `rest`. An error becomes a `problem` event about `path`.
+    /// An idle stream gets a comment as a heartbeat.
+    pub fn events<T, E: Into<Problem>>(
+        &self,
+        path: String,
+        first: Option<T>,
+        rest: impl Stream<Item = Result<T, E>> + Send + 'static,
+        to_event: impl Fn(T) -> Event + Send + 'static,
+    ) -> Response {
+        let problem = move |error: E| event("problem", &error.into().about(&path, ""));
+        let events =
+            stream::iter(first.map(&to_event)).chain(rest.map(move |item| item.map_or_else(&problem, &to_event)));
+        let heartbeat = KeepAlive::new().interval(self.gateway.node.config().event_heartbeat).text("");
+        let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
+        (headers, Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(heartbeat)).into_response()
+    }
+}
+
+/// Returns the error for a watch that gets no permit.
+pub fn too_many_watches() -> Problem {
+    Error::Overloaded { what: "the number of watches over HTTP", retry_after: Duration::from_secs(1) }.into()
+}
+
+/// Returns an event with JSON data. None of our types fails to serialize; a browser would ignore the empty event.
+pub fn event(name: &str, data: &impl serde::Serialize) -> Event {
+    Event::default().event(name).data(serde_json::to_string(data).unwrap_or_default())
+}
