@@ -1,4 +1,4 @@
-//! Whose request it is, as far as an address tells.
+//! Finds the client's IP address, also behind trusted proxies.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -7,37 +7,37 @@ use node::Node;
 use node::config::Networks;
 use tonic::transport::server::TcpConnectInfo;
 
-/// Where a proxy says for whom it asks. Each adds the address it was asked from at the end.
+/// Each proxy appends the address of its own client to this header.
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// The address of whoever sent a request.
+/// Returns the client address of a request.
 pub(crate) fn address_of(node: &Node, extensions: &Extensions, headers: &HeaderMap) -> Option<IpAddr> {
     let connection = extensions.get::<TcpConnectInfo>()?.remote_addr()?;
     Some(address(connection.ip(), headers, &node.config().trusted_proxies))
 }
 
-/// The address of the client: that of the connection, unless it is a proxy that is trusted. Of what trusted proxies say the last address
-/// that is not one of them counts: what stands before it, anybody may have written.
+/// Returns the client's address: that of the connection, unless it is a trusted proxy. Behind trusted proxies, it is
+/// the last address in `X-Forwarded-For` that is not one of them. The addresses before that one can be forged.
 pub fn address(connection: IpAddr, headers: &HeaderMap, trusted: &Networks) -> IpAddr {
     let mut found = connection;
-    let said = headers.get_all(FORWARDED_FOR).iter().rev().filter_map(|value| value.to_str().ok());
-    for hop in said.flat_map(|value| value.rsplit(',')) {
+    let forwarded = headers.get_all(FORWARDED_FOR).iter().rev().filter_map(|value| value.to_str().ok());
+    for hop in forwarded.flat_map(|value| value.rsplit(',')) {
         if !trusted.contain(found) {
             break;
         }
-        // What is none was not written by a proxy that is worth its trust; whoever wrote it is all that is known.
+        // A reliable proxy does not write an invalid address. Use the address of the hop that sent it.
         let Some(address) = parse(hop.trim()) else { break };
         found = address;
     }
     found.to_canonical()
 }
 
-/// Whether somebody who is not trusted says for whom it asks: a proxy that nobody named, or somebody who tries.
+/// Returns whether an untrusted peer sent `X-Forwarded-For`: either a proxy that is not configured, or an attacker.
 pub fn is_forwarded_by_a_stranger(connection: IpAddr, headers: &HeaderMap, trusted: &Networks) -> bool {
     headers.contains_key(FORWARDED_FOR) && !trusted.contain(connection)
 }
 
-/// An address, in brackets and with a port or not.
+/// Parses an address, with or without brackets and a port.
 fn parse(text: &str) -> Option<IpAddr> {
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     bare.parse().ok().or_else(|| text.parse::<SocketAddr>().ok().map(|socket| socket.ip()))
@@ -48,19 +48,19 @@ mod tests {
     use super::*;
     use node::config::networks;
 
-    fn client(connection: &str, said: &[&str]) -> String {
+    fn client(connection: &str, forwarded: &[&str]) -> String {
         let trusted: Networks = ["10.0.0.0/8", "fd00::/8"].iter().filter_map(|text| networks::parse(text)).collect();
         let mut headers = HeaderMap::new();
-        for value in said {
+        for value in forwarded {
             headers.append(FORWARDED_FOR, value.parse().expect("a value"));
         }
         address(connection.parse().expect("an address"), &headers, &trusted).to_string()
     }
 
-    /// Turns red when what a stranger says is believed: with a new address for every request there would be no limit.
+    /// Fails if the header of an untrusted peer is used: a new address for each request would evade the rate limits.
     #[test]
     fn only_trusted_proxies_are_believed_and_only_what_they_saw_themselves() {
-        for (connection, said, expected) in [
+        for (connection, forwarded, expected) in [
             ("203.0.113.9", &[][..], "203.0.113.9"),
             ("203.0.113.9", &["198.51.100.1"], "203.0.113.9"),
             ("10.0.0.1", &["198.51.100.1"], "198.51.100.1"),
@@ -76,7 +76,7 @@ mod tests {
             ("10.0.0.1", &[""], "10.0.0.1"),
             ("10.0.0.1", &["10.0.0.3, 10.0.0.2"], "10.0.0.3"),
         ] {
-            assert_eq!(client(connection, said), expected, "{connection} {said:?}");
+            assert_eq!(client(connection, forwarded), expected, "{connection} {forwarded:?}");
         }
     }
 }

@@ -1,30 +1,30 @@
-//! Codes of gifts and vouchers at the edge: drawn to be typed, and read as people and scanners send them.
+//! Generates gift and voucher codes that are easy to type, and parses them as people and scanners send them.
 
 use domain::gifticon::{self, Code, CodeError, Dice};
 use domain::product::CodeForm;
 use node::error::Error;
 
-/// Draws a code that ends in a letter or digit: people take a last `*` for a footnote.
+/// Generates a code that ends in a letter or digit, because people mistake a final `*` for a footnote mark.
 pub fn draw(form: CodeForm, slot: u16) -> String {
     draw_with(form, slot, rand::random)
 }
 
-/// As [`draw`], from these numbers.
-pub fn draw_with(form: CodeForm, slot: u16, mut dice: impl FnMut() -> u64) -> String {
+/// Works like [`draw`], with the given random number generator.
+pub fn draw_with(form: CodeForm, slot: u16, mut random: impl FnMut() -> u64) -> String {
     loop {
-        let code = gifticon::code(form, slot, Dice(dice()));
+        let code = gifticon::code(form, slot, Dice(random()));
         if code.ends_with(|last: char| last.is_ascii_alphanumeric()) {
             return code;
         }
     }
 }
 
-/// Reads the field `code` of a request.
+/// Parses the field `code` of a request.
 pub fn read(given: &str) -> Result<Code, Error> {
     parse(given).map_err(|error| Error::invalid("code", error.to_string()))
 }
 
-/// Reads a code.
+/// Parses a code after normalizing its characters.
 pub fn parse(given: &str) -> Result<Code, CodeError> {
     gifticon::parse(&input::text::plain(given))
 }

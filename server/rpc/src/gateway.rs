@@ -19,7 +19,7 @@ use crate::auth::customers::Customers;
 use crate::auth::user_rates::Rates;
 use crate::calls::{Handler, Served};
 
-/// The work that needs the link of a gift.
+/// The topics whose executors need the link of a gift.
 const NEED_LINKS: &[&str] = &[GIFT_SEND, GIFT_FIND, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
 
 /// The state that all calls on the client port share.
@@ -32,11 +32,8 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Serves `calls` and those of the audit log.
-    ///
-    /// # Panics
-    ///
-    /// If a declared call is missing, because no [`handler!`](crate::handler) names its service.
+    /// Returns a gateway for `calls` and the calls of the audit log. Panics if a declared call is missing, because no
+    /// [`handler!`](crate::handler) names its service.
     pub fn new(node: Node, customers: Arc<dyn Customers>, mut calls: Vec<Arc<Served>>) -> Arc<Gateway> {
         let audit = AuditLog { node: node.clone(), customers: customers.clone() };
         calls.extend(audit.calls());
@@ -77,7 +74,7 @@ impl Gateway {
         answer
     }
 
-    /// Resolves when the caller has lost its rights. `None`: it cannot lose them.
+    /// Returns a future that resolves when the caller loses its rights, or `None` if it cannot lose them.
     pub fn revocation(&self, caller: &Caller) -> Option<BoxFuture<'static, Error>> {
         match caller {
             Caller::Key(key) => {
@@ -90,7 +87,7 @@ impl Gateway {
     }
 }
 
-/// Refuses a declared call that is beyond the caller's namespaces and topics.
+/// Rejects a declared call outside the caller's namespaces and topics.
 fn check_scope(caller: &Caller, served: &Served, message: &Bytes) -> Result<(), Error> {
     if caller.scope().is_none() && !caller.is_customer() {
         return Ok(());
@@ -100,7 +97,7 @@ fn check_scope(caller: &Caller, served: &Served, message: &Bytes) -> Result<(), 
         "BeginSend" => caller.check_any_topic(&[GIFT_SEND])?,
         "BatchBeginSend" => {
             caller.check_any_topic(&[GIFT_SEND])?;
-            // What cannot be read is refused by whoever answers it.
+            // The handler rejects a message that cannot be decoded.
             let batch = BatchBeginSendRequest::decode(message.clone()).unwrap_or_default();
             return batch.items.iter().try_for_each(|item| caller.check_namespace(&item.namespace));
         }

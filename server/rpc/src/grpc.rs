@@ -1,4 +1,4 @@
-//! Declared calls over gRPC: messages stay bytes here.
+//! Serves declared calls over gRPC. Messages are not decoded here.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::calls::Served;
 use crate::gateway::Gateway;
 use crate::gzip;
 
-/// A route for each declared call.
+/// Returns a router with a route for each declared call.
 pub fn router(gateway: &Arc<Gateway>) -> Router {
     let size = gateway.node.config().message_bytes_max;
     gateway.calls.iter().fold(Router::new(), |router, served| {
@@ -27,7 +27,7 @@ pub fn router(gateway: &Arc<Gateway>) -> Router {
     })
 }
 
-/// Where a declared call is answered.
+/// The HTTP service of one declared call.
 #[derive(Clone)]
 struct Endpoint {
     gateway: Arc<Gateway>,
@@ -59,7 +59,7 @@ impl Service<HttpRequest> for Endpoint {
     }
 }
 
-/// The same for tonic, with the request taken apart.
+/// The inner service, which tonic calls with the message and metadata of a request.
 struct Unary(Endpoint);
 
 impl Service<Request<Bytes>> for Unary {

@@ -1,7 +1,7 @@
 //! Everything that is the same for all calls, from the socket to the handler. The handlers are in the crates above.
 //!
-//! A request passes [`listener`], [`authenticate`], then [`grpc`] or [`http`], then the [`gateway`], and reaches a handler
-//! through [`calls`]. If another node leads the partition, `calls` forwards the request there.
+//! A request passes [`listener`], [`authenticate`], then [`grpc`] or [`http`], then the [`gateway`], and reaches a
+//! handler through [`calls`]. If another node leads the partition, `calls` forwards the request there.
 //!
 //! # Invariants
 //!

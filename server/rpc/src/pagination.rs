@@ -1,4 +1,4 @@
-//! Pages of lists that go from partition to partition: which one, and behind what.
+//! Paginates lists that span partitions. A page token has a partition and a position in it.
 
 use node::Node;
 use node::call::Call;
@@ -10,20 +10,19 @@ use scheduler::time::Timestamp;
 
 use crate::response_size::Room;
 
-/// Rows that one page passes over.
+/// The maximum number of non-matching rows that one page skips.
 const SKIPPED_MAX: usize = 20_000;
 
-/// Where a list goes on.
+/// The start of a page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
-    /// In which partition.
     pub partition: u32,
-    /// Behind this, in the list's own words; empty: from the beginning.
+    /// The key of the last row before the page, in a form that the list chooses. Empty at the start of a partition.
     pub after: String,
 }
 
 impl Page {
-    /// Reads a token; empty is the beginning.
+    /// Parses a page token. An empty token means the first page.
     pub fn read(v: &mut Violations, field: &str, token: &str, partitions: usize) -> Page {
         if token.is_empty() {
             return Page::default();
@@ -33,19 +32,20 @@ impl Page {
             Some(Page { partition, after: after.to_owned() })
         });
         if page.is_none() {
-            v.push(field, "expected next_page_token of the page before");
+            v.push(field, "expected the next_page_token of the previous page");
         }
         page.unwrap_or_default()
     }
 }
 
-/// The token of a page.
+/// Returns the token of a page.
 pub fn next_page(page: &Page) -> String {
     format!("{}.{}", page.partition, page.after)
 }
 
-/// A page of a list that goes from one partition to the next, and the token of the next page. Partitions are read here, once they have
-/// caught up with their leaders. `read` is asked for at most so many items behind a place of the list, each with its own place.
+/// Returns a page of a list that spans partitions, and the token of the next page. It reads this node's replicas after
+/// they have caught up with their leaders. `read` gets a key and a limit, and returns the items after that key, each
+/// with its own key.
 pub async fn page<T: Message>(
     node: &Node,
     call: Call,
@@ -59,8 +59,8 @@ pub async fn page<T: Message>(
     .await
 }
 
-/// As [`page`], of all partitions or of one that this node leads. `read` has `None` for a row that does not match. The
-/// page ends early when [`SKIPPED_MAX`] rows did not.
+/// Works like [`page`], with a filter: `read` returns `None` for a row that does not match. The page ends early after
+/// `SKIPPED_MAX` such rows. `only` restricts the list to one partition, which this node must lead.
 pub async fn filtered_page<T: Message>(
     node: &Node,
     only: Option<u32>,
@@ -72,8 +72,8 @@ pub async fn filtered_page<T: Message>(
     timed_page(node, only, call, size, token, |rows, _, after, most| read(rows, after, most)).await
 }
 
-/// As [`filtered_page`], for items whose state depends on the time. `read` also gets the
-/// [log time](node::partition::Partition::log_time) of the partition that it reads.
+/// Works like [`filtered_page`], for items whose state depends on the time. `read` also gets the [log
+/// time](node::partition::Partition::log_time) of the partition that it reads.
 pub async fn timed_page<T: Message>(
     node: &Node,
     only: Option<u32>,
@@ -95,7 +95,7 @@ pub async fn timed_page<T: Message>(
     }
     let (mut items, mut skipped) = (Vec::new(), 0);
     while let Some(partition) = node.partitions().get(at.partition as usize) {
-        // The fewer match, the more are read at a time.
+        // Read larger batches when few rows match.
         let most = room.items.max(skipped.min(1_000));
         let now = partition.log_time();
         let found = partition.read_local(|rows| read(rows, now, &at.after, most))?;

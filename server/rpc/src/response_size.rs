@@ -1,30 +1,28 @@
-//! How much one answer lists: clients of most languages take messages of 4 MiB unless they are told otherwise, so ours stay below 3.
+//! Limits the size of lists in responses. Most gRPC clients accept 4 MiB by default, so our messages stay below 3 MiB.
 
 use prost::Message;
 
-/// Bytes of the items that one answer lists; what stands beside them is less than what is left of 3 MiB.
+/// The maximum size of the items in one response. The rest of the 3 MiB is for the other fields.
 pub const LISTED_BYTES_MAX: usize = (3 << 20) - (64 << 10);
 
-/// What an item takes in a list beside itself.
+/// The encoding overhead of one list item.
 const ITEM_BYTES: usize = 6;
 
-/// The room on a page.
+/// The remaining capacity of a page.
 #[derive(Clone, Copy, Debug)]
 pub struct Room {
-    /// Items there is room for.
     pub items: usize,
-    /// Bytes there is room for.
     pub bytes: usize,
     taken: bool,
 }
 
 impl Room {
-    /// A page of so many items.
+    /// Returns the capacity of an empty page for this many items.
     pub fn of(items: usize) -> Room {
         Room { items, bytes: LISTED_BYTES_MAX, taken: false }
     }
 
-    /// Whether the item fits; it is on the page then. The first one fits, however large.
+    /// Counts the item if it fits, and returns whether it did. The first item fits regardless of its size.
     pub fn takes(&mut self, item: &impl Message) -> bool {
         let bytes = item.encoded_len() + ITEM_BYTES;
         if self.items == 0 || self.taken && bytes > self.bytes {
@@ -34,8 +32,8 @@ impl Room {
         true
     }
 
-    /// Puts items on the page, each with its place in the list, until one does not fit: then the page is full. The place of the last one
-    /// that did, behind which the next page begins.
+    /// Adds items to the page until one does not fit, which makes the page full. Each item comes with its position.
+    /// Returns the position of the last added item, after which the next page begins.
     pub fn fill<P, T: Message>(&mut self, page: &mut Vec<T>, items: impl IntoIterator<Item = (P, T)>) -> Option<P> {
         let mut last = None;
         for (place, item) in items {
@@ -50,7 +48,7 @@ impl Room {
     }
 }
 
-/// The items in as many lists as it takes; none when there is none.
+/// Splits items into lists that each fit into a response. Returns no list if there are no items.
 pub fn parts<T: Message>(items: Vec<T>) -> Vec<Vec<T>> {
     let mut parts: Vec<Vec<T>> = Vec::new();
     let mut room = Room::of(0);
@@ -73,7 +71,7 @@ mod tests {
 
     use super::*;
 
-    /// Red when a list is cut by the number of its items alone, or one is lost between two parts.
+    /// Fails if a list is split only by item count, or if an item is lost between two parts.
     #[test]
     fn every_part_is_small_enough_and_nothing_is_missing() {
         let items: Vec<HeldLease> = (1..=40_000)
@@ -89,7 +87,7 @@ mod tests {
         assert!(super::parts(Vec::<HeldLease>::new()).is_empty());
     }
 
-    /// Red when a page that is full by its bytes goes on behind what is not on it.
+    /// Fails if the page after one that reached its byte limit skips an item.
     #[test]
     fn pages_follow_each_other_without_a_gap() {
         let items: Vec<(u64, HeldLease)> = (1..=100)

@@ -26,12 +26,13 @@ pub(crate) struct AlertHandler {
 rpc::handler!(AlertHandler: AlertService);
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// A shorter alarm is an election or a restart.
+/// An alarm must last this long to raise an alert. A shorter one is an election or a restart.
 const ALARM_FOR: Duration = Duration::from_secs(30);
 const CALL_WITHIN: Duration = Duration::from_secs(5);
-/// Tries with one id. Then another is drawn, which may belong to a partition that has a leader.
+/// The number of tries with one id. After that a new id is generated, which may belong to a partition that has a
+/// leader.
 const TRIES: usize = 8;
-/// With the default backoff, an alert is tried for an hour and a half.
+/// With the default backoff, the delivery of an alert is retried for an hour and a half.
 const ATTEMPTS: u32 = 100;
 
 /// Runs for as long as the node does, if `alerts.namespace` is set.
@@ -65,11 +66,11 @@ async fn schedule(handler: &AlertHandler, namespace: &str, text: &str) {
 
 /// Raises each alarm once, when it has lasted for a while. Alarms that differ only in numbers are one kind.
 async fn watch_alarms(node: &Node) {
-    // Since when each kind lasts; `None` once it is raised.
+    // The start of each kind of alarm, or `None` once it has been raised.
     let mut lasting: BTreeMap<String, Option<Instant>> = BTreeMap::new();
     loop {
         sleep(LOOK_EVERY * 4).await;
-        // A node that waits to be added has nothing to tell.
+        // A node that has not yet joined the cluster reports no alarms.
         let alarms = if node.raft().members().is_empty() { Vec::new() } else { alarms::of(node) };
         let alarms: BTreeMap<_, _> =
             alarms.into_iter().map(|text| (text.replace(char::is_numeric, ""), text)).collect();
@@ -85,7 +86,7 @@ async fn watch_alarms(node: &Node) {
 
 fn request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleRequest {
     let text = format!("{}, node {}: {text}", node.config().cluster, node.config().node);
-    // A moment in the past fires at once, also while the clock is held.
+    // A due time in the past fires at once, even while the clock is held after a jump.
     let at = v1::when::When::At(wire::moment(
         node.partitions().iter().map(|it| it.feed().watermark()).min().unwrap_or_default(),
     ));

@@ -1,5 +1,5 @@
-//! The handlers of the scheduler's calls. [`Scheduling`] composes them. This crate does not know the handlers of the
-//! businesses.
+//! The handlers of the scheduler's calls. [`Scheduling`] composes them. This crate does not depend on the commerce
+//! handlers.
 //!
 //! # Invariants
 //!
@@ -87,8 +87,8 @@ impl Scheduling {
     pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led: &'a [&Partition]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             topics::delivery_metrics::delivery_metrics(page, node).await;
-            topics::metrics::figures(page, node).await;
-            series::figures(page, led);
+            topics::metrics::write_metrics(page, node).await;
+            series::write_metrics(page, led);
         })
     }
 

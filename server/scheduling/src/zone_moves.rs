@@ -1,4 +1,5 @@
-//! After an update of the zone data, leaders move what waits for a local time whose moment has changed.
+//! After an update of the time zone data, leaders move the triggers, gifts and series whose local time now resolves to
+//! another timestamp.
 
 use std::time::Duration;
 
@@ -16,15 +17,15 @@ use scheduler::read::{self, LocalTrigger};
 use scheduler::reply::Reply;
 use scheduler::upgrade::LEVEL_CORRECTED;
 
-/// Rows of one read, and so the most commands that wait for an answer.
+/// The number of rows in one read, which is also the maximum number of commands in flight.
 const PAGE_ROWS: usize = 1_000;
-/// Fewer of series: each takes a calculation of dates.
+/// Pages of series are smaller, because each series needs a calculation of dates.
 const SERIES_PAGE_ROWS: usize = 200;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How many of those that cannot be resolved are named in the log, in one pass.
+/// The maximum number of unresolvable local times that one pass logs.
 const NAMED_MAX: u64 = 100;
 
-/// Makes a pass in each term that this node leads, until it has made one while all nodes had the same zone data.
+/// Runs a pass in each term that this node leads, until one has run while all nodes had the same zone data.
 pub(crate) async fn run(node: Node, partition: Partition) {
     let (mut terms, mut settled) = (partition.dispatchers(), None);
     loop {
@@ -50,7 +51,9 @@ async fn until_passed(node: &Node, partition: &Partition) {
         if partition.writes_at() >= LEVEL_CORRECTED {
             match pass.all().await {
                 Ok(()) => break,
-                Err(error) => tracing::debug!(partition = number, %error, "moves to new zone data are tried again"),
+                Err(error) => {
+                    tracing::debug!(partition = number, %error, "cannot move local times to the new zone data; retrying")
+                }
             }
         }
         tokio::time::sleep(RETRY_AFTER).await;
@@ -67,7 +70,8 @@ async fn until_passed(node: &Node, partition: &Partition) {
     }
 }
 
-/// One look at everything that waits in a partition. What has moved has the new version, so a pass can be repeated.
+/// One scan of the pending work in a partition. A moved record gets the new version of the zone data, so a pass is
+/// idempotent.
 struct Pass<'a> {
     node: &'a Node,
     partition: &'a Partition,
@@ -86,7 +90,7 @@ impl Pass<'_> {
 
     async fn series(&mut self) -> Result<(), Error> {
         let (node, partition, mut from) = (self.node, self.partition, None::<Vec<u8>>);
-        // A series stores no version, so nothing else keeps older data from moving it back.
+        // A series stores no version of the zone data, so only this check keeps older data from moving it back.
         if node::health::warnings::zone_versions(node).keys().any(|other| is_newer(other, self.zones.version())) {
             return Ok(());
         }
@@ -98,7 +102,8 @@ impl Pass<'_> {
             for (namespace, series) in page.into_iter().filter(|(_, series)| !series.settings.rule.zone.is_empty()) {
                 awaited.push(async move {
                     match crate::series::recalculate(node, partition, &namespace, &series.id).await {
-                        // It was deleted meanwhile, or its zone is not known here, which its timer reports.
+                        // The series was deleted meanwhile, or this node does not know its zone, which its timer
+                        // reports.
                         Err(Error::Domain { .. } | Error::Invalid(_)) => Ok(0),
                         moved => moved.map(u64::from),
                     }
@@ -118,7 +123,7 @@ impl Pass<'_> {
         loop {
             let (page, next) = self.partition.read_local(|rows| read::local_triggers(rows, after, PAGE_ROWS))?;
             let mut awaited = Vec::new();
-            // The server's own triggers move with what they belong to.
+            // Internal triggers move with the record that owns them.
             for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(RESERVED)) {
                 let LocalTrigger { namespace, id, generation, resolved, local } = trigger;
                 if let Some((to, local)) = self.changed(&namespace, &id, resolved.as_millis(), local) {
@@ -128,7 +133,7 @@ impl Pass<'_> {
                     awaited.push(self.partition.proposer().propose(Kind::Reschedule(command))?.answer());
                 }
             }
-            // One that is refused has fired or was changed meanwhile.
+            // A rejection means that the trigger has fired or was changed meanwhile.
             let answers = try_join_all(awaited).await?;
             self.moved += answers.iter().filter(|answer| matches!(answer.reply, Reply::Moved(_))).count() as u64;
             after = next;
@@ -149,7 +154,7 @@ impl Pass<'_> {
                     let command = Move { gift: id, from: send_at, to, local: Some(local) };
                     awaited.push(async move {
                         match partition.commit_as::<Moves>(&namespace, command).await {
-                            // Such as a gift that was withdrawn meanwhile.
+                            // For example, the gift was cancelled meanwhile.
                             Err(Error::Domain { .. }) => Ok(0),
                             answer => answer.map(|answered| u64::from(answered.answer)),
                         }
@@ -165,7 +170,8 @@ impl Pass<'_> {
         }
     }
 
-    /// The new moment of a local time, if this node's data is newer than what resolved it, and disagrees.
+    /// Returns the new timestamp of a local time, if this node's zone data is newer than the data that resolved it, and
+    /// gives another result.
     fn changed(&mut self, namespace: &str, id: &str, at: u64, local: LocalTime) -> Option<(u64, LocalTime)> {
         if !is_newer(self.zones.version(), &local.tzdb) {
             return None;
@@ -177,7 +183,7 @@ impl Pass<'_> {
             Err(error) => {
                 self.unresolved += 1;
                 if self.unresolved <= NAMED_MAX {
-                    tracing::warn!(namespace, id, %error, "the new zone data refuses a local time; it keeps its old moment");
+                    tracing::warn!(namespace, id, %error, "the new zone data cannot resolve a local time; it keeps its old timestamp");
                 }
                 None
             }
@@ -185,7 +191,7 @@ impl Pass<'_> {
     }
 }
 
-/// Versions such as `2026e` sort by age. The first release stored a word where it found no version.
+/// Compares versions such as `2026e`, which sort by age. The first release stored a word if it found no version.
 fn is_newer(version: &str, than: &str) -> bool {
     let dated = |version: &str| version.starts_with(|first: char| first.is_ascii_digit());
     (dated(version), version) > (dated(than), than)

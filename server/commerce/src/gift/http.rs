@@ -1,4 +1,4 @@
-//! `/v1/namespaces/{namespace}/gifts/{id}/watch`: a gift as it is and then every change, as server-sent events.
+//! `/v1/namespaces/{namespace}/gifts/{id}/watch`: the state of a gift and its changes, as server-sent events.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
@@ -8,7 +8,7 @@ use futures::TryStreamExt;
 use proto::gift::v1;
 use rpc::auth::caller::Caller;
 use rpc::http::json::{Path, Query};
-use rpc::http::{Api, Problem, sse};
+use rpc::http::{Api, Problem};
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
@@ -20,43 +20,44 @@ pub(crate) fn routes() -> OpenApiRouter<Api<GiftHandler>> {
     OpenApiRouter::new().routes(routes!(watch))
 }
 
-/// Whose gift.
+/// The query parameters of a watch.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[into_params(parameter_in = Query)]
-struct AsSender {
-    /// NOT_FOUND when the gift is another sender's. Left out: whoever's.
+struct WatchQuery {
+    /// If set, the gift of any other sender is NOT_FOUND.
     #[param(example = "kim")]
     sender_id: Option<String>,
 }
 
 /// Watches a gift.
 ///
-/// An event `gift` tells it as it is, and one every change, until it has ended; changes may be folded into the next one. The data is a
-/// Gift, the id its version. A browser that lost the connection is told of the gift again only when it has changed, and with 204, after
-/// which it asks no more, that it has ended. Whatever else ends the stream from this side is told by an event `problem`, with a Problem
-/// as data. A comment comes when nothing else has for a while (`limits.event_heartbeat`).
+/// Sends a `gift` event with the current state, and one after each change until the gift has ended. Several changes may
+/// be merged into one event. The data is a Gift, and the event id is its version. A browser that reconnects gets the
+/// gift again only if it has changed. If it has already seen the ended gift, it gets 204 and stops reconnecting. If the
+/// server ends the stream for another reason, it sends a `problem` event with a Problem as data. An idle stream gets a
+/// comment as a heartbeat (`limits.event_heartbeat`).
 #[utoipa::path(
     get,
     path = "/v1/namespaces/{namespace}/gifts/{id}/watch",
     tag = "gifts",
     operation_id = "watch_gift",
     params(
-        ("namespace" = String, Path, description = "Tenant.", example = "default"),
-        ("id" = String, Path, description = "Which.", example = "gift-1"),
-        ("Last-Event-ID" = Option<String>, Header, description = "The newest version that was seen."),
-        AsSender,
+        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
+        ("id" = String, Path, description = "The id of the gift.", example = "gift-1"),
+        ("Last-Event-ID" = Option<String>, Header, description = "The last version that the client has seen."),
+        WatchQuery,
     ),
     responses(
-        (status = 200, description = "Events.", body = ref("#/components/schemas/Gift"), content_type = "text/event-stream"),
-        (status = 204, description = "It has ended, and that was seen."),
-        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "A stream of events.", body = ref("#/components/schemas/Gift"), content_type = "text/event-stream"),
+        (status = 204, description = "The client has already received the last event."),
+        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
 async fn watch(
     State(api): State<Api<GiftHandler>>,
     Path((namespace, gift_id)): Path<(String, String)>,
-    Query(query): Query<AsSender>,
+    Query(query): Query<WatchQuery>,
     caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
@@ -74,7 +75,7 @@ async fn watch(
     Ok(api.events(path, first, rest, to_event))
 }
 
-/// The id of the gift is what the path calls the id.
+/// Renames the field `giftId` to `id`, as in the path.
 fn of_path(field: &str) -> String {
     if field == "giftId" { "id".to_owned() } else { field.to_owned() }
 }

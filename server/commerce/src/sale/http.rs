@@ -1,4 +1,4 @@
-//! Orders and places in a line, as they are and then every change: as server-sent events, and places also over WebSocket.
+//! Watches of orders and of places in a line, as server-sent events. Places can also be watched over WebSocket.
 
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
@@ -21,27 +21,27 @@ use utoipa_axum::routes;
 
 use super::{SaleHandler, Watched};
 
-/// The id of the last event. EventSource opens every stream again that ends, and is then told to stop.
+/// The id of the last event. EventSource reconnects with this id when the stream ends, and gets 204, which stops it.
 const LAST: &str = "last";
-/// Clients have nothing to say over a WebSocket.
+/// The limit for incoming WebSocket messages. Clients do not need to send any.
 const INCOMING_BYTES_MAX: usize = 1_024;
-/// Streams of a node that places cannot take: the business needs them while a line is full.
+/// The number of a node's watches that places cannot use, so that back ends can still watch while a line is full.
 const STREAMS_RESERVED: usize = 100;
 
 pub(crate) fn routes() -> OpenApiRouter<Api<SaleHandler>> {
     OpenApiRouter::new().routes(routes!(watch_order)).routes(routes!(watch_place)).routes(routes!(place_socket))
 }
 
-/// Whose place.
+/// The query parameters that identify a place.
 #[derive(Clone, Default, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[into_params(parameter_in = Query)]
-struct Whose {
-    /// Of the place. No API key is needed then.
+struct PlaceQuery {
+    /// The token of the place. With it, no API key is needed.
     token: Option<String>,
-    /// Instead of a token.
+    /// The id of the user, instead of a token.
     user_id: Option<String>,
-    /// The position that was seen last: none is higher.
+    /// The last position that the client has seen. No higher position is reported.
     seen: Option<u32>,
 }
 
@@ -50,21 +50,22 @@ type Started<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
 
 /// Watches an order.
 ///
-/// An event `order` tells it as it is, and one every change, until it is FAILED or REFUNDED. An event `problem` says why a stream ends before.
+/// Sends an `order` event with the current state, and one after each change until the order is FAILED or REFUNDED. If
+/// the stream ends earlier, a `problem` event gives the reason.
 #[utoipa::path(
     get,
     path = "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch",
     tag = "sales",
     operation_id = "watch_order",
     params(
-        ("namespace" = String, Path, description = "Tenant.", example = "default"),
-        ("id" = String, Path, description = "Which sale.", example = "concert-7"),
-        ("order" = String, Path, description = "Which order.", example = "order-1"),
+        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
+        ("id" = String, Path, description = "The id of the sale.", example = "concert-7"),
+        ("order" = String, Path, description = "The id of the order.", example = "order-1"),
     ),
     responses(
-        (status = 200, description = "Events.", body = ref("#/components/schemas/Order"), content_type = "text/event-stream"),
-        (status = 204, description = "It has ended, and that was seen."),
-        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "A stream of events.", body = ref("#/components/schemas/Order"), content_type = "text/event-stream"),
+        (status = 204, description = "The client has already received the last event."),
+        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
 async fn watch_order(
@@ -82,58 +83,60 @@ async fn watch_order(
 
 /// Watches a place in a line.
 ///
-/// An event `place` tells it as it is, and one when it has changed, until it is over. An event `problem` says why a
-/// stream ends before. 429: this node has no stream left, so poll.
+/// Sends a `place` event with the current state, and one after each change until the place has ended. If the stream
+/// ends earlier, a `problem` event gives the reason. Status 429 means that this node has too many open streams: poll
+/// instead.
 #[utoipa::path(
     get,
     path = "/v1/namespaces/{namespace}/sales/{id}/line/watch",
     tag = "sales",
     operation_id = "watch_place",
     params(
-        ("namespace" = String, Path, description = "Tenant.", example = "default"),
-        ("id" = String, Path, description = "Which sale.", example = "concert-7"),
-        Whose,
+        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
+        ("id" = String, Path, description = "The id of the sale.", example = "concert-7"),
+        PlaceQuery,
     ),
     responses(
-        (status = 200, description = "Events.", body = ref("#/components/schemas/Place"), content_type = "text/event-stream"),
-        (status = 204, description = "It has ended, and that was seen."),
-        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "A stream of events.", body = ref("#/components/schemas/Place"), content_type = "text/event-stream"),
+        (status = 204, description = "The client has already received the last event."),
+        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
 async fn watch_place(
     State(api): State<Api<SaleHandler>>,
     Path(sale): Path<(String, String)>,
-    Query(whose): Query<Whose>,
+    Query(query): Query<PlaceQuery>,
     caller: Caller,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let started = places(&api, &caller, sale, whose, &uri, &headers).await?;
+    let started = places(&api, &caller, sale, query, &uri, &headers).await?;
     Ok(events(&api, "place", &uri, &headers, started))
 }
 
 /// Watches a place in a line over WebSocket.
 ///
-/// Each text message is `{"place": Place}` or, at the end, `{"problem": Problem}`: what `…/line/watch` tells. Pages must be of `api.allowed_origins`.
+/// Each text message is `{"place": Place}` or, at the end, `{"problem": Problem}`, with the same data as the events of
+/// `…/line/watch`. A web page of another site must be listed in `api.allowed_origins`.
 #[utoipa::path(
     get,
     path = "/v1/namespaces/{namespace}/sales/{id}/line/socket",
     tag = "sales",
     operation_id = "place_socket",
     params(
-        ("namespace" = String, Path, description = "Tenant.", example = "default"),
-        ("id" = String, Path, description = "Which sale.", example = "concert-7"),
-        Whose,
+        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
+        ("id" = String, Path, description = "The id of the sale.", example = "concert-7"),
+        PlaceQuery,
     ),
     responses(
-        (status = 101, description = "A WebSocket."),
-        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+        (status = 101, description = "The connection is now a WebSocket."),
+        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
 async fn place_socket(
     State(api): State<Api<SaleHandler>>,
     Path(sale): Path<(String, String)>,
-    Query(whose): Query<Whose>,
+    Query(query): Query<PlaceQuery>,
     uri: Uri,
     headers: HeaderMap,
     caller: Caller,
@@ -143,9 +146,9 @@ async fn place_socket(
     let upgrade =
         upgrade.map_err(|wrong| Problem::field("Upgrade", format!("expected a WebSocket handshake: {wrong}")))?;
     if !origins::is_allowed(&headers, &config.allowed_origins) {
-        return Err(Problem::field("Origin", "expected a site of api.allowed_origins"));
+        return Err(Problem::field("Origin", "expected a site that is listed in api.allowed_origins"));
     }
-    let (first, rest) = places(&api, &caller, sale, whose, &uri, &headers).await?;
+    let (first, rest) = places(&api, &caller, sale, query, &uri, &headers).await?;
     let mut changes = stream::iter(first.map(Ok)).chain(rest).boxed();
     if let Some(revoked) = api.gateway.revocation(&caller) {
         changes = cut_off(changes, revoked.map(Err)).boxed();
@@ -166,15 +169,15 @@ async fn places(
     api: &Api<SaleHandler>,
     caller: &Caller,
     (namespace, sale_id): (String, String),
-    whose: Whose,
+    query: PlaceQuery,
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<Started<v1::Place>, Problem> {
     if api.watches.available_permits() <= STREAMS_RESERVED {
         return Err(sse::too_many_watches());
     }
-    let token = LineToken::of(headers, uri).0.or(whose.token).unwrap_or_default();
-    let (mut user_id, seen) = (whose.user_id.unwrap_or_default(), whose.seen);
+    let token = LineToken::of(headers, uri).0.or(query.token).unwrap_or_default();
+    let (mut user_id, seen) = (query.user_id.unwrap_or_default(), query.seen);
     caller.claim(&mut user_id)?;
     let places = api.handler.places(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen })?;
     api.watch_permit()?.start(places).await

@@ -1,6 +1,6 @@
-//! The audit log. The node that receives a call writes an entry before it is carried out, and the outcome afterwards.
+//! The audit log. The node that receives a call writes an entry before it runs the call, and the outcome afterwards.
 //!
-//! No method does anything for that: declared calls come here through `calls`, all others through the check of keys.
+//! Handlers need no code for this: declared calls are audited by `gateway`, and all others by `authenticate`.
 
 mod store;
 mod subject;
@@ -24,7 +24,7 @@ use crate::auth::caller::Caller;
 use crate::auth::customers::Customers;
 use crate::calls::Lead;
 
-/// Operators must be able to act while partition 0 is down.
+/// The timeout of a write. It is short, because operators must be able to act while partition 0 is down.
 const WRITE_WITHIN: Duration = Duration::from_secs(1);
 /// Log collectors select audit entries by this target, so it does not follow the module path.
 const LOG_TARGET: &str = "server::audit";
@@ -39,7 +39,7 @@ pub(crate) struct AuditLog {
 
 crate::handler!(AuditLog: AuditService);
 
-/// Whether a declared call gets an entry on this node.
+/// Returns whether this node audits a declared call.
 pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: Call) -> bool {
     let is_for_all = declared.service.ends_with(".TopicService")
         || declared.service.ends_with(".NamespaceService")
@@ -58,7 +58,7 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
 }
 
 impl AuditLog {
-    /// Carries a declared call out between its entry and its outcome.
+    /// Writes the entry, runs a declared call, and writes its outcome.
     pub(crate) async fn audited(
         &self,
         entry: AuditEntry,
@@ -72,7 +72,7 @@ impl AuditLog {
         answer
     }
 
-    /// The entry of a call. `kind` is the full name of its request.
+    /// Returns the entry for a call. `kind` is the full name of its request type.
     pub(crate) fn audit_entry(
         &self,
         caller: &Caller,
@@ -94,7 +94,7 @@ impl AuditLog {
     async fn write_audit(&self, entry: AuditEntry, within: Duration) -> AuditEntry {
         let AuditEntry { key_id, address, method, subject, reason, operator, outcome, .. } = &entry;
         tracing::info!(target: LOG_TARGET, key = key_id, address, method, subject, reason, operator, outcome, "audit");
-        // Partition 0 did not answer when the call began.
+        // Partition 0 did not store the entry when the call began, so there is no entry to update.
         if entry.number == 0 && !outcome.is_empty() {
             return entry;
         }
@@ -115,7 +115,7 @@ impl AuditLog {
             reason,
             outcome,
             error,
-            "an audit entry is only in this log"
+            "cannot store an audit entry; it exists only in this log"
         );
         entry
     }

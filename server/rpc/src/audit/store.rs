@@ -1,4 +1,4 @@
-//! The entries at the leader of partition 0.
+//! Stores and lists audit entries on the leader of partition 0.
 
 use domain::audit::{self, Audit, Entry};
 use node::error::Error;
@@ -33,7 +33,7 @@ impl Lead<v1::ListAuditRequest> for AuditLog {
         let next =
             message.page_token.split_once('.').and_then(|(time, number)| time.parse().ok().zip(number.parse().ok()));
         v.require(next.is_some() || message.page_token.is_empty(), "page_token", || {
-            "expected next_page_token of the page before".into()
+            "expected the next_page_token of the previous page".into()
         });
         v.finish(())?;
         let kept_from = at.partition.present().as_millis().saturating_sub(self.audit_retention_ms());

@@ -1,4 +1,5 @@
-//! What an audit entry keeps of a request. Entries outlive erasures, so a text is kept only if its field is known to hold an id.
+//! Extracts the subject of an audit entry from a request. Entries outlive the erasure of personal data, so a string is
+//! kept only if its field is known to hold an id.
 
 use bytes::Bytes;
 use input::text::cut;
@@ -11,7 +12,7 @@ use super::AuditLog;
 const TEXT_CHARS_MAX: usize = 256;
 const SUBJECT_CHARS_MAX: usize = 1_024;
 
-/// An entry with subject, reason and operator. `None`: the request cannot be read.
+/// Returns an entry with the subject, reason and operator of a request, or `None` if it cannot be decoded.
 pub(super) fn of(log: &AuditLog, kind: &str, request: Bytes) -> Option<AuditEntry> {
     let request = DynamicMessage::decode(protojson::describe(kind).ok()?, request).ok()?;
     let text = |name: &str| Some(cut(request.get_field_by_name(name)?.as_str()?, TEXT_CHARS_MAX).to_owned());

@@ -1,4 +1,4 @@
-//! Audits streams, batches and the other methods that are written by hand. The outcome of a stream is whether it opened.
+//! Audits streams, batches and the other undeclared methods. The outcome of a stream is whether it opened.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -20,7 +20,7 @@ use crate::gzip;
 /// The flag and the length in front of a gRPC message.
 const PREFIX_BYTES: usize = 5;
 
-/// The method with this path, if the call gets an entry and does not pass through `calls`.
+/// Returns the method with this path, if the call must be audited and does not pass through `gateway`.
 pub(crate) fn audited_method(caller: &Caller, path: &str, over_http: bool) -> Option<MethodDescriptor> {
     let is_declared = || CALLS.iter().any(|call| call.path == path && !(over_http && call.verb.is_empty()));
     if !caller.is_operator() || is_declared() || Role::Reader.may_call(path) || Role::Executor.may_call(path) {
@@ -40,7 +40,7 @@ fn message_in(body: &Bytes, bytes_max: usize) -> Bytes {
 }
 
 impl AuditLog {
-    /// Answers a request between its entry and its outcome.
+    /// Writes the entry, handles a request, and writes its outcome.
     pub(crate) async fn audited_request<F: Future<Output = Result<Response, Infallible>>>(
         &self,
         method: MethodDescriptor,

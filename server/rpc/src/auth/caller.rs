@@ -1,4 +1,4 @@
-//! Who calls. The node that receives a call checks its caller; the nodes it forwards to trust that check.
+//! The caller's identity. The node that receives a call checks its caller; the nodes it forwards to trust that check.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -11,18 +11,18 @@ use node::security::api_keys::{Key, Role, Scope, or_default};
 
 use super::session_token::Token;
 
-/// Who calls. The layer puts it into the extensions of a request.
+/// The identity of a caller. `authenticate` puts it into the extensions of a request.
 #[derive(Clone, Debug, Default)]
 pub enum Caller {
-    /// Somebody who needs no key for this call.
+    /// A caller that needs no key for this call.
     #[default]
     Anonymous,
     Key(Arc<Key>),
-    /// Another node, on behalf of the key with this id; empty: of no key.
+    /// Another node, on behalf of the key with this id. The id is empty if the original caller had no key.
     Node(&'static str),
     /// A user whose session was checked.
     User(Arc<Token>),
-    /// Somebody without a key, who may make public calls in these namespaces.
+    /// A caller without a key, who may make public calls in these namespaces.
     Public(Arc<[String]>),
 }
 
@@ -31,7 +31,7 @@ impl Caller {
         extensions.get().cloned().unwrap_or_default()
     }
 
-    /// Empty without a key.
+    /// Returns the id of the caller's key, or an empty string without a key.
     pub fn key_id(&self) -> &'static str {
         match self {
             Caller::Key(key) => key.id,
@@ -44,28 +44,30 @@ impl Caller {
         matches!(self, Caller::Key(key) if key.role == Role::Operator)
     }
 
-    /// Whether it is a person's phone or browser, and not a program of the business.
+    /// Returns whether the caller is an end user's app or browser, and not a back-end service.
     pub fn is_customer(&self) -> bool {
         matches!(self, Caller::User(_) | Caller::Public(_))
     }
 
-    /// Puts a user's own id into a field that names a user, and refuses another id.
+    /// Puts a signed-in user's id into a field that names a user. Rejects the id of another user.
     pub fn claim(&self, id: &mut String) -> Result<(), Error> {
         let Caller::User(token) = self else { return Ok(()) };
         if !id.is_empty() && *id != token.user {
-            return Err(Error::Forbidden { why: "the request names another user than the session token".into() });
+            return Err(Error::Forbidden {
+                why: "the user in the request is not the user of the session token".into(),
+            });
         }
         id.clone_from(&token.user);
         Ok(())
     }
 
-    /// The limits of its key, if there are any.
+    /// Returns the namespace and topic restrictions of the caller's key, if it has any.
     pub fn scope(&self) -> Option<&Scope> {
         let Caller::Key(key) = self else { return None };
         Some(&key.scope).filter(|scope| **scope != Scope::default())
     }
 
-    /// Refuses a namespace that is not the caller's. The refusal is the same whether it exists or not.
+    /// Rejects a namespace that the caller may not use. The error does not reveal whether the namespace exists.
     pub fn check_namespace(&self, namespace: &str) -> Result<(), Error> {
         let namespace = or_default(namespace);
         match self {
@@ -82,12 +84,12 @@ impl Caller {
         }
     }
 
-    /// Refuses a call about the whole cluster if the key lists namespaces.
+    /// Rejects a call about the whole cluster if the key is restricted to namespaces.
     pub fn check_all_namespaces(&self) -> Result<(), Error> {
         self.check_namespace("*")
     }
 
-    /// Refuses unless the key allows one of these topics.
+    /// Rejects the call unless the key allows one of these topics.
     pub fn check_any_topic(&self, topics: &[&str]) -> Result<(), Error> {
         match self.scope() {
             Some(scope) if !topics.iter().any(|topic| scope.has_topic(topic)) => {
@@ -97,7 +99,7 @@ impl Caller {
         }
     }
 
-    /// Refuses an executor that asks for work beyond its key.
+    /// Rejects an executor that asks for a namespace or topic that its key does not allow.
     pub fn check_work(&self, namespace: &str, topics: &[String]) -> Result<(), Error> {
         self.check_namespace(namespace)?;
         topics.iter().try_for_each(|topic| self.check_any_topic(&[topic]))

@@ -1,4 +1,4 @@
-//! The questions that authentication and the audit log ask the businesses.
+//! The lookups that authentication and the audit log need from the commerce handlers.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use node::error::Error;
 use super::caller::Caller;
 use super::session_token::Token;
 
-/// Users, their sessions and their vouchers. The businesses implement this, because they are in a higher layer.
+/// Access to users, sessions and vouchers. This is a trait, because its implementation is in a higher crate.
 #[tonic::async_trait]
 pub trait Customers: Send + Sync {
     /// Fails if the session of a token has ended.

@@ -1,4 +1,5 @@
-//! The `Host` check of `bosingakd dev`. Without it, a web page could point its own name at 127.0.0.1 and call the node (DNS rebinding).
+//! The `Host` check of `bosingakd dev`. Without it, a web page could point its own name at 127.0.0.1 and call the node
+//! (DNS rebinding).
 
 use std::net::IpAddr;
 
@@ -8,11 +9,11 @@ use http::{Version, header};
 
 /// Returns whether a development node accepts this request. `names` are those of `api.dev_hosts`.
 pub(crate) fn is_allowed(request: &Request, names: &[String]) -> bool {
-    // Browsers speak HTTP/2 only over TLS, where the certificate does not fit another name.
+    // Browsers use HTTP/2 only over TLS, where the certificate would not match the attacker's name.
     if request.version() == Version::HTTP_2 {
         return true;
     }
-    // People try the pages of gifts on a phone, through a tunnel.
+    // Developers test gift pages on a phone, through a tunnel.
     if request.uri().path().trim_start_matches('/').starts_with("g/") {
         return true;
     }

@@ -1,9 +1,9 @@
-//! Which method of the protocol a call over HTTP is, for those who ask who may call it.
+//! Maps an HTTP request to its gRPC method, because permissions are defined for methods.
 
 use axum::http::Method;
 use proto::calls::CALLS;
 
-/// Open to everybody: health checks, the description of the API, and the pages of gifts, whose links are secrets.
+/// The paths that need no credentials: health checks, API documentation, and gift pages, whose links are secrets.
 const OPEN: &[&str] = &[
     "/healthz",
     "/readyz",
@@ -19,7 +19,7 @@ const OPEN: &[&str] = &[
 
 const WATCH_PLACE: &str = "/bosingak.sale.v1.SaleService/WatchPlace";
 
-/// Verb, path with its gaps, and the path of the method. Of declared calls their .proto file says it.
+/// The undeclared routes, as verb, path template and gRPC method. Declared calls have theirs in the .proto files.
 #[rustfmt::skip]
 pub const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/v1/namespaces/{namespace}/triggers", "/bosingak.v1.SchedulerService/List"),
@@ -33,17 +33,17 @@ pub const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/v1/namespaces/{namespace}/sales/{id}/line/socket", WATCH_PLACE),
 ];
 
-/// Whether a line token stands for an API key in calls of this method.
+/// Returns whether this method accepts a line token instead of an API key.
 pub(crate) fn takes_line_token(method: &str) -> bool {
     method == WATCH_PLACE || CALLS.iter().any(|call| call.line_token && call.path == method)
 }
 
-/// Whether anybody may read it.
+/// Returns whether a path needs no credentials.
 pub fn is_open(path: &str) -> bool {
     OPEN.iter().any(|pattern| fits(pattern, path))
 }
 
-/// Whether a path is one of a pattern: `{name}` stands for one segment, `{*rest}` for all that are left.
+/// Returns whether a path matches a pattern. `{name}` matches one segment, and `{*rest}` all remaining ones.
 fn fits(pattern: &str, path: &str) -> bool {
     let mut path = path.split('/');
     for part in pattern.split('/') {
@@ -58,12 +58,12 @@ fn fits(pattern: &str, path: &str) -> bool {
     path.next().is_none()
 }
 
-/// The namespace in a path, as it is written.
+/// Returns the namespace in a path, without percent-decoding.
 pub(crate) fn namespace_of(path: &str) -> Option<&str> {
     path.strip_prefix("/v1/namespaces/")?.split('/').next()
 }
 
-/// The method of a call; `None`: none that is known.
+/// Returns the gRPC method of an HTTP request, or `None` for an unknown route.
 pub fn method_of(verb: &Method, path: &str) -> Option<&'static str> {
     // Calls over gRPC skip the search.
     if !path.starts_with("/v1/") {

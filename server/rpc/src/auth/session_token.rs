@@ -5,7 +5,7 @@ use hex::FromHex;
 use node::error::Error;
 use sha2::{Digest, Sha256};
 
-/// What tokens begin with. No key id has a capital letter.
+/// The first part of every token. It cannot be mistaken for a key id, which has no capital letters.
 const TOKEN_ID: &str = "User";
 
 /// A session token: `User.NAMESPACE.USER.SECRET`.
@@ -21,12 +21,12 @@ impl Token {
         format!("{TOKEN_ID}.{namespace}.{user}.{}", hex::encode(rand::random::<[u8; 32]>()))
     }
 
-    /// What is stored of a token. Its secret is random, so a plain hash cannot be guessed.
+    /// Returns the hash under which a token is stored. The secret is random, so the hash needs no salt.
     pub fn hash(text: &str) -> Bytes {
         Bytes::copy_from_slice(&Sha256::digest(text))
     }
 
-    /// The text of the token in an `authorization`, unless that is an API key.
+    /// Returns the session token in an `authorization` header, or `None` if the header holds something else.
     pub fn in_header(value: &[u8]) -> Option<&str> {
         let (scheme, shown) = std::str::from_utf8(value).ok()?.split_once(' ')?;
         (scheme.eq_ignore_ascii_case("bearer") && shown.trim_start().split('.').next() == Some(TOKEN_ID))
@@ -42,7 +42,7 @@ impl Token {
         {
             return Ok(Token { namespace: namespace.to_owned(), user: user.to_owned(), slot, text: text.to_owned() });
         }
-        Err(Error::Unauthenticated { why: "expected a session token as SignUp or LogIn gave it" })
+        Err(Error::Unauthenticated { why: "expected a session token from SignUp or LogIn" })
     }
 }
 

@@ -50,7 +50,8 @@ impl Rates {
         }
     }
 
-    /// Counts a call, or rejects it. The session must have been checked: a forged token could use up another user's limit.
+    /// Counts a call, or rejects it. The session must have been checked: a forged token could use up another user's
+    /// limit.
     pub fn count_call(&self, token: &Token, method: &str) -> Result<(), Error> {
         // The owner of a stolen token must be able to end its session.
         let Some(limit) = self.calls.as_ref().filter(|_| !method.ends_with("/LogOut")) else { return Ok(()) };
@@ -78,13 +79,13 @@ impl Rates {
 }
 
 impl Purchase<'_> {
-    /// Takes the purchase off the count again if the response shows that it cost nothing.
+    /// Removes the purchase from the count if the response shows that it cost nothing.
     pub fn settle(self, answer: &Result<Bytes, Error>) {
         const NOT_TRIED: [Reason; 4] = [Reason::NotLeader, Reason::NoQuorum, Reason::Overloaded, Reason::QuotaExceeded];
         let was_free = match answer {
             Ok(response) => self.is_replayed(response.clone()),
             Err(Error::Internal(_)) => false,
-            // Buyers ask again and again until a sale opens or a seat is free. The leader rejects that from its rows.
+            // Buyers retry until a sale opens or a seat is free. The leader rejects those tries without a log entry.
             Err(error) if self.kind == Kind::Order => !Reason::OutcomeUnknown.is_of(error),
             Err(error) => NOT_TRIED.iter().any(|reason| reason.is_of(error)),
         };

@@ -1,4 +1,4 @@
-//! Asks every caller for a key, and whether it may.
+//! The middleware that authenticates every caller and checks its permission for the method.
 
 pub mod streams;
 
@@ -29,10 +29,10 @@ use crate::gateway::Gateway;
 use crate::rate_limit::address::AddressLimit;
 use crate::{audit, http};
 
-/// Asked before the process says anything about itself: load balancers have no key.
+/// Health checks need no credentials, because load balancers have none.
 const HEALTH: &str = "/grpc.health.v1.Health/";
 
-/// Puts the check of callers around every route.
+/// Adds the middleware to every route.
 pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
     let config = gateway.node.config();
     let (public, limit) = (config.public_namespaces.clone().into(), config.gift_page_rate.map(AddressLimit::new));
@@ -54,7 +54,7 @@ struct Gate {
     gateway: Arc<Gateway>,
     /// `api.public_namespaces`.
     public: Arc<[String]>,
-    /// How often one address may call them without a key.
+    /// The rate limit of each address for public calls without a key.
     limit: Option<AddressLimit>,
     began: Instant,
 }
@@ -128,19 +128,19 @@ impl Gate {
         route.call(request).await
     }
 
-    /// Who calls, if the method is for that caller. `over_http` is the method of a call over HTTP/JSON.
+    /// Identifies the caller and checks that it may call the method. `over_http` is the method of an HTTP request.
     async fn identify(&self, head: &Parts, over_http: Option<&str>) -> Result<Caller, Error> {
         let (node, path) = (&self.gateway.node, head.uri.path());
         if path.starts_with(HEALTH) || http_routes::is_open(path) {
             return Ok(Caller::Anonymous);
         }
-        // Whoever answers the call checks the token.
+        // The handler checks the line token.
         if over_http.is_some_and(http_routes::takes_line_token)
             && http::LineToken::of(&head.headers, &head.uri).0.is_some()
         {
             return Ok(Caller::Anonymous);
         }
-        // What is in neither table is for nobody but operators, who are told that it is not there.
+        // Only operators may call an unknown route. They get a "no such call" error.
         let method = over_http.unwrap_or(path);
         let mut shown = head.headers.get(AUTHORIZATION).map(|value| value.as_bytes());
         let is_public = || roles::is_declared_for("public", method);
@@ -211,13 +211,13 @@ impl Gate {
     }
 }
 
-/// Without keys, only the path shows who calls.
+/// Returns whether a path is for executors or operators. Without keys, nothing else shows the kind of caller.
 fn is_for_executors_or_operators(path: &str) -> bool {
     ["/bosingak.v1.ExecutorService/", "/bosingak.admin.", "/v1/cluster"].iter().any(|start| path.starts_with(start))
         || path.split('/').nth(4) == Some("work")
 }
 
-/// The caller, unless the path names a namespace that is not for it.
+/// Returns the caller, or an error if the path names a namespace that it may not use.
 fn within_path(caller: Caller, path: &str) -> Result<Caller, Error> {
     http_routes::namespace_of(path).map_or(Ok(()), |namespace| caller.check_namespace(namespace)).map(|()| caller)
 }

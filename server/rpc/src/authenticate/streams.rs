@@ -23,7 +23,7 @@ use crate::auth::caller::Caller;
 use crate::gateway::Gateway;
 use crate::http::Problem;
 
-/// Whether a call of this method may stay open.
+/// Returns whether calls of this method can stay open: server streams and long polls.
 pub(super) fn is_long(method: &str) -> bool {
     static LONG: LazyLock<HashSet<String>> = LazyLock::new(|| {
         let mut long = HashSet::from(["/bosingak.v1.ExecutorService/Poll".to_owned()]);
@@ -38,19 +38,19 @@ pub(super) fn is_long(method: &str) -> bool {
     LONG.contains(method)
 }
 
-/// Answers such a call for as long as the caller has its rights.
+/// Serves a long-lived call until the caller loses its rights.
 pub(super) async fn serve(gateway: &Gateway, request: Request, mut route: Route) -> Result<Response, Infallible> {
     let caller = Caller::of(request.extensions());
     let Some(revoked) = gateway.revocation(&caller) else { return route.call(request).await };
     let (revoked, path) = (revoked.shared(), request.uri().path().to_owned());
     if path.starts_with("/v1/") {
-        // A poll has no stream in its answer, and its handler sees to this.
+        // The response to a poll is not a stream. Its handler watches for the revocation.
         if request.method() == http::Method::POST {
             return route.call(request).await;
         }
         return Ok(ended_by(route.call(request).await?, revoked.map(move |error| last_event(error, &path))));
     }
-    // A caller that reads no answers never gets to the last one, and could go on sending.
+    // End the request too: a caller that reads no responses would never see the error, and could keep sending.
     let request = request.map(|body| Body::new(StreamBody::new(BodyStream::new(body).take_until(revoked.clone()))));
     tokio::select! {
         biased;
@@ -59,7 +59,7 @@ pub(super) async fn serve(gateway: &Gateway, request: Request, mut route: Route)
     }
 }
 
-/// The items of a stream until `last` resolves, and then that as the last item.
+/// Yields the items of a stream until `last` resolves, and then its result as the last item.
 pub fn cut_off<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -> impl Stream<Item = T> {
     let mut open = Some((Box::pin(items), Box::pin(last)));
     stream::poll_fn(move |cx| {
@@ -71,7 +71,7 @@ pub fn cut_off<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -
 }
 
 fn ended_by(response: Response, last: impl Future<Output = Frame<Bytes>> + Send + 'static) -> Response {
-    // Refusals and upgrades have no stream in their body.
+    // Errors and upgrades have no stream in their body.
     if response.status() != http::StatusCode::OK || response.headers().contains_key("grpc-status") {
         return response;
     }

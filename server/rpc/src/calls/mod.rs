@@ -1,8 +1,8 @@
 //! Calls that are declared in their .proto files (`bosingak/call/v1/call.proto`).
 //!
-//! A service implements [`Lead`] or [`Anywhere`] for the request of each call. The rest is here and the same for all: the namespace, the way
-//! to the leader, time-outs, and gRPC. `http::declared` has their HTTP/JSON side. The compiler names a declared call that nobody
-//! implements.
+//! A service implements [`Lead`] or [`Anywhere`] for the request of each call. This module does the rest for all of
+//! them: it validates the namespace, forwards to the leader, and applies the timeout. `grpc` and `http::declared` have
+//! the transports. A declared call without an implementation does not compile.
 
 mod served;
 mod unary;
@@ -22,7 +22,6 @@ pub use unary::{Answers, answer, answer_call};
 
 /// Answers the calls of one or more services. [`handler!`](crate::handler) implements it.
 pub trait Handler: Clone + Send + Sync + 'static {
-    /// Returns the node.
     fn node(&self) -> &Node;
 
     /// Returns the declared calls of the services.
@@ -36,7 +35,7 @@ pub trait Handler: Clone + Send + Sync + 'static {
 
 /// Answers a call about one partition, on the node that leads it.
 pub trait Lead<R: Request>: Handler {
-    /// Answers it.
+    /// Handles the request on the leader.
     fn lead(&self, at: At<'_>, message: R) -> impl Future<Output = Result<R::Response, Error>> + Send;
 
     /// Returns the feature level that the request's fields need. An older leader would ignore them.
@@ -44,11 +43,11 @@ pub trait Lead<R: Request>: Handler {
         scheduler::upgrade::LEVEL_FIRST
     }
 
-    /// Makes the call: here if this node leads its partition, and otherwise at the leader.
+    /// Makes the call: locally if this node leads the partition, and otherwise by forwarding it to the leader.
     fn ask(&self, mut message: R, call: Call) -> impl Future<Output = Result<R::Response, Error>> + Send {
         async move {
             let namespace = namespace(&mut message)?;
-            // The partition depends on the id, so one that is drawn here goes with the message.
+            // The partition depends on the id, so a generated id is written into the message before it is routed.
             if let Some(id) = message.drawn_id().filter(|id| id.is_empty()) {
                 *id = uuid::Uuid::now_v7().to_string();
             }
@@ -74,9 +73,9 @@ pub trait Lead<R: Request>: Handler {
     }
 }
 
-/// Answers a call that has no partition of its own: from this node's replicas, or by asking others.
+/// Answers a call that has no partition of its own, from this node's replicas or by calling other nodes.
 pub trait Anywhere<R: Request>: Handler {
-    /// Answers it. `namespace` has been checked.
+    /// Handles the request on this node. `namespace` has been validated.
     fn anywhere(
         &self,
         namespace: &str,
@@ -85,14 +84,14 @@ pub trait Anywhere<R: Request>: Handler {
     ) -> impl Future<Output = Result<R::Response, Error>> + Send;
 }
 
-/// Where a call is answered.
+/// The context of a call on the leader of its partition.
 #[derive(Clone, Copy)]
 pub struct At<'a> {
-    /// This node leads it, or did a moment ago.
+    /// The partition. This node leads it, or has only just lost the leadership.
     pub partition: &'a Partition,
-    /// Has been checked.
+    /// The validated namespace.
     pub namespace: &'a str,
-    /// What is known about the call beside its message.
+    /// The deadline and the metadata of the call.
     pub call: Call,
 }
 
@@ -100,7 +99,7 @@ pub fn decoded<R: Request>(message: Bytes) -> Result<R, Error> {
     R::decode(message).map_err(|error| Error::invalid("request", format!("expected a {}: {error}", R::CALL.request)))
 }
 
-/// The namespace that a request is about. What the request says of it stays as it is.
+/// Returns the validated namespace of a request. The request is not changed.
 fn namespace<R: Request>(message: &mut R) -> Result<String, Error> {
     let given = message.namespace().cloned().unwrap_or_default();
     if given == scheduler::record::EVERY_NAMESPACE && R::CALL.service == "bosingak.v1.NamespaceService" {

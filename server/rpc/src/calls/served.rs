@@ -46,7 +46,6 @@ type Answer<'a> = BoxFuture<'a, Result<Bytes, Error>>;
 
 /// A declared call and its handler.
 pub struct Served {
-    /// The declaration.
     pub call: &'static proto::calls::Call,
     handler: Box<dyn Erased>,
     namespace: fn(Bytes) -> Result<Option<String>, Error>,

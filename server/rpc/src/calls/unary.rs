@@ -7,7 +7,7 @@ use node::call::Call;
 use node::error::Error;
 use tonic::{Request, Response, Status};
 
-/// A stream of answers.
+/// A stream of gRPC messages.
 pub type Answers<T> = std::pin::Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
 
 /// Answers a unary gRPC call.
@@ -22,7 +22,8 @@ pub async fn answer<T, R>(
     answer_call(method, message, call, handle).await.map(Response::new)
 }
 
-/// Answers a unary call, however it came: bounded in time, counted under the name of the gRPC method, errors as statuses.
+/// Runs a unary call of either transport within its deadline, counts it under the name of the gRPC method, and converts
+/// its error to a status.
 pub async fn answer_call<T, R>(
     method: &'static str,
     message: T,

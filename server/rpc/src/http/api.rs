@@ -12,7 +12,7 @@ use super::exchange::Deadline;
 use crate::calls;
 use crate::gateway::Gateway;
 
-/// Most watches over HTTP at once on a node; more are refused with OVERLOADED. Each holds a task and some events.
+/// The maximum number of open HTTP watches on a node. Each holds a task and a few events.
 pub const WATCHES_MAX: usize = 1_000;
 
 /// The state of a group of routes. Clones share it.
@@ -26,7 +26,7 @@ pub struct Api<H = ()> {
 }
 
 impl Api {
-    /// `sockets` tracks the open WebSockets.
+    /// Returns the shared state. `sockets` tracks the open WebSockets.
     pub fn new(gateway: Arc<Gateway>, sockets: TaskTracker) -> Api {
         Api { handler: (), gateway, watches: Arc::new(Semaphore::new(WATCHES_MAX)), sockets }
     }
@@ -39,7 +39,8 @@ impl Api {
 }
 
 impl<H> Api<H> {
-    /// Answers a call: counted under the name of the gRPC method, bounded in time, passed on to the leader where `handle` does so.
+    /// Runs `handle` within the deadline, and counts the call under the name of the gRPC method. Forwarding to the
+    /// leader is up to `handle`.
     pub async fn call<T, R>(
         &self,
         method: &'static str,

@@ -1,4 +1,4 @@
-//! What goes around every call: its request id, its time, and how a problem is written.
+//! The parts of every HTTP call: its request id, its deadline, and the body of an error response.
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ use utoipa::openapi::{ObjectBuilder, Required, Type};
 
 use super::problem::Problem;
 
-/// Names a request in answers and logs.
+/// The header that identifies a request in responses and logs.
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
-/// How long the caller waits.
+/// The header with the caller's timeout.
 const REQUEST_TIMEOUT: HeaderName = HeaderName::from_static("request-timeout");
 
-/// Longest request id that is taken from a caller, in characters; instead of another one is made.
+/// The longest request id that is accepted from a caller. A longer one is replaced by a generated id.
 const REQUEST_ID_CHARS_MAX: usize = 128;
 
-/// Goes around every handler.
+/// The middleware around every handler.
 pub async fn exchange(request: Request, next: Next) -> Response {
     let id = request_id(request.headers());
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
@@ -30,7 +30,8 @@ pub async fn exchange(request: Request, next: Next) -> Response {
     finish(response, &format!("{method} {path}"), &path, id)
 }
 
-/// Adds the request id; a handler's problem, or a status without any, becomes a body.
+/// Adds the request id to a response. Writes the handler's problem as the body, or a generic problem for a bare error
+/// status.
 pub(super) fn finish(mut response: Response, what: &str, path: &str, id: HeaderValue) -> Response {
     let status = response.status();
     let mut problem = response.extensions_mut().remove::<Problem>();
@@ -52,7 +53,7 @@ pub(super) fn finish(mut response: Response, what: &str, path: &str, id: HeaderV
     response
 }
 
-/// The caller's, or a new one.
+/// Returns the caller's request id if it is valid, or a new one.
 pub(super) fn request_id(headers: &HeaderMap) -> HeaderValue {
     let fits = |value: &&HeaderValue| {
         (1..=REQUEST_ID_CHARS_MAX).contains(&value.len()) && value.as_bytes().iter().all(u8::is_ascii_graphic)
@@ -66,13 +67,13 @@ pub(super) fn request_id(headers: &HeaderMap) -> HeaderValue {
     }
 }
 
-/// How long the caller waits, by `Request-Timeout`, such as `5s` or `250ms`; `limits.call_timeout` when that is shorter or nothing
-/// is said.
+/// The caller's timeout from `Request-Timeout`, such as `5s` or `250ms`. `limits.call_timeout` is its default and its
+/// maximum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deadline(Option<Duration>);
 
 impl Deadline {
-    /// The time a call has.
+    /// Returns the timeout of the call, which is at most `cap`.
     pub(super) fn or(self, cap: Duration) -> Duration {
         self.0.map_or(cap, |given| given.min(cap))
     }
@@ -103,7 +104,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Deadline {
         let length = value.to_str().ok().and_then(protojson::length);
         match length.and_then(|length| Duration::try_from(length).ok()).filter(|length| !length.is_zero()) {
             Some(length) => Ok(Deadline(Some(length))),
-            None => Err(Problem::field("Request-Timeout", "expected a length of time above 0 such as 5s or 250ms")),
+            None => Err(Problem::field("Request-Timeout", "expected a positive duration such as 5s or 250ms")),
         }
     }
 }

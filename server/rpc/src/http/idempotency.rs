@@ -1,14 +1,14 @@
-//! `Idempotency-Key`: what makes a repeated request the same request.
+//! The header `Idempotency-Key`, which identifies the retries of a request.
 //!
-//! A key is 1 to 128 printable ASCII characters without spaces, with or without the quotes of the IETF draft. What it means is
-//! said by the call:
+//! A key is 1 to 128 printable ASCII characters without spaces, with or without the quotes of the IETF draft. Its
+//! meaning depends on the call:
 //!
-//! - Calls that create something have an id of the caller's choice, and that id is what a repeat is known by. There the key stands
-//!   for an id that is left out ([`IdempotencyKey::or_id`]); beside an id it has to be equal to it.
-//! - Calls that change something are known by a request id, and the key stands for that in the same way. A repeat within a
-//!   day gets the first answer.
+//! - A call that creates a record recognizes a retry by the id that the caller chose. The key is used as the id if that
+//!   is omitted ([`IdempotencyKey::or_id`]). If both are given, they must be equal.
+//! - A call that changes a record recognizes a retry by its request id, and the key replaces that in the same way. A
+//!   retry within a day gets the first response.
 //!
-//! Either way it is stored with what it did, on a majority, and survives every node.
+//! In both cases the key is replicated together with the change, so it survives the loss of any node.
 
 use axum::extract::FromRequestParts;
 use axum::http::HeaderName;
@@ -16,13 +16,11 @@ use axum::http::request::Parts;
 
 use super::problem::Problem;
 
-/// The name of the header.
 pub const HEADER: HeaderName = HeaderName::from_static("idempotency-key");
 
-/// Set to `true` on an answer that a repeated request got again.
+/// Set to `true` on a response that is replayed for a retry.
 pub const REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
 
-/// Longest key in characters.
 const CHARS_MAX: usize = 128;
 
 /// The key of a request, if it has one.
@@ -36,7 +34,7 @@ impl<S: Send + Sync> FromRequestParts<S> for IdempotencyKey {
         let mut given = parts.headers.get_all(HEADER).iter();
         let Some(value) = given.next() else { return Ok(IdempotencyKey(None)) };
         if given.next().is_some() {
-            return Err(Problem::field("Idempotency-Key", "expected one, got several"));
+            return Err(Problem::field("Idempotency-Key", "expected one header, got several"));
         }
         let text = String::from_utf8_lossy(value.as_bytes());
         let bare = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(&text);
@@ -49,18 +47,14 @@ impl<S: Send + Sync> FromRequestParts<S> for IdempotencyKey {
 }
 
 impl IdempotencyKey {
-    /// The id of what is created: the one given, or else the key; empty when there is neither, and then every repeat creates
-    /// another.
-    ///
-    /// # Errors
-    ///
-    /// Both are there, and they differ.
+    /// Returns `id`, or the key if `id` is empty. Fails if both are given and differ. If neither is given, the result
+    /// is empty, and every retry creates another record.
     pub fn or_id(self, id: String) -> Result<String, Problem> {
         match self.0 {
             None => Ok(id),
             Some(key) if id.is_empty() || id == key => Ok(key),
             Some(_) => {
-                let expected = "expected the id or nothing: what is created is known by its id";
+                let expected = "expected the same value as the id, or no header: the id already identifies a retry";
                 Err(Problem::field("Idempotency-Key", expected))
             }
         }

@@ -1,4 +1,4 @@
-//! What comes in: bodies, queries and paths, each refused with the path of the field and what was expected.
+//! Extractors for bodies, queries and paths. Each error names the field and the expected value.
 
 use axum::body::Bytes;
 use axum::extract::rejection::PathRejection;
@@ -15,15 +15,15 @@ use super::problem::Problem;
 use crate::auth::caller::Caller;
 use crate::gzip;
 
-/// Largest body in bytes: a payload of 64 KiB, every character of it escaped, and some room.
+/// The largest body. It fits a payload of 64 KiB in which every character is escaped, with room to spare.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 /// The content codings that compress.
 const COMPRESSIONS: &[&str] = &["gzip", "deflate", "br", "zstd", "compress"];
 
-/// A body in JSON. An empty body is `{}`.
+/// A JSON body. An empty body means `{}`.
 ///
-/// The media type has to be JSON, with a body or without: the pages of other sites cannot make a browser send that, and so
-/// cannot change anything here.
+/// The media type must be JSON even if there is no body. That prevents cross-site request forgery: a page of another
+/// site cannot make a browser send this type.
 #[derive(Clone, Debug)]
 pub struct Json(pub Map<String, Value>);
 
@@ -32,7 +32,7 @@ impl<S: Send + Sync> FromRequest<S> for Json {
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let Some(charset) = json_charset(request.headers()) else {
-            let expected = "expected application/json, also where there is no body";
+            let expected = "expected application/json, even if there is no body";
             return Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Type", expected));
         };
         let decompressed_bytes_max = is_gzip(request.headers())?.then(|| decompression_limit(&request));
@@ -44,7 +44,7 @@ impl<S: Send + Sync> FromRequest<S> for Json {
             let status = rejection.status();
             let expected = match status {
                 StatusCode::PAYLOAD_TOO_LARGE => format!("expected at most {BODY_BYTES_MAX} bytes"),
-                _ => format!("expected a whole body: {rejection}"),
+                _ => format!("expected a complete body: {rejection}"),
             };
             Problem::transport(status, "body", expected)
         })?;
@@ -59,7 +59,7 @@ impl<S: Send + Sync> FromRequest<S> for Json {
         let text = input::file::in_charset(&body, &charset).ok_or_else(|| {
             Problem::field(
                 "body",
-                "expected UTF-8; for another encoding say so, as in Content-Type: application/json; charset=euc-kr",
+                "expected UTF-8; declare any other encoding, as in Content-Type: application/json; charset=euc-kr",
             )
         })?;
         Ok(Json(protojson::object(&text)?))
@@ -99,7 +99,7 @@ fn decompress(body: &[u8], bytes_max: usize) -> Result<Bytes, Problem> {
     })
 }
 
-/// The character set of a body in JSON, empty if none is named. `None`: it is no JSON.
+/// Returns the character set of a JSON body, which is empty if none is named. Returns `None` if the type is not JSON.
 fn json_charset(headers: &HeaderMap) -> Option<String> {
     let given = headers.get(CONTENT_TYPE)?.to_str().ok()?.to_ascii_lowercase();
     let mut parts = given.split(';').map(str::trim);
@@ -108,8 +108,7 @@ fn json_charset(headers: &HeaderMap) -> Option<String> {
     (kind == "json" || kind.ends_with("+json")).then(|| charset.trim_matches('"').to_owned())
 }
 
-/// The part of the address after `?`. Names that are not known are refused; one may be given more than once where the field is
-/// a list.
+/// The query parameters. Unknown names are rejected. A parameter may be repeated if its field is a list.
 #[derive(Clone, Copy, Debug)]
 pub struct Query<T>(pub T);
 
@@ -125,7 +124,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
     }
 }
 
-/// The names in the path.
+/// The path parameters.
 #[derive(Clone, Copy, Debug)]
 pub struct Path<T>(pub T);
 
@@ -140,10 +139,10 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Path<T>
     }
 }
 
-/// What serde found wrong, where. `whole` is the name of the thing itself, for what is wrong with no field of it.
+/// Converts a serde error to a problem. `whole` is the field name for an error that belongs to no single field.
 fn wrong(whole: &str, path: &serde_path_to_error::Path, message: &str) -> Problem {
     let path = path.to_string();
-    // What the standard library says of a number in text says not what was expected.
+    // The standard library's errors for numbers do not state what was expected.
     let is_number = message.contains("invalid digit")
         || message.contains("integer from empty")
         || message.contains("to fit in target");

@@ -1,14 +1,14 @@
-//! The token of a place in a waiting line, which a browser shows instead of an API key.
+//! The token of a place in a waiting line, which a browser sends instead of an API key.
 
 use axum::http::{HeaderMap, Uri};
 
-/// The token of a request; never an empty one. The check of API keys and the handlers both read it here, so a request that passes without
-/// a key is always answered for this token.
+/// The line token of a request, which is never empty. Authentication and the handlers both read it here, so a request
+/// that passes without a key is always handled with the same token.
 #[derive(Clone, Default)]
 pub struct LineToken(pub Option<String>);
 
 impl LineToken {
-    /// From the header `Line-Token`, or from `?token=`: EventSource and WebSocket cannot set headers.
+    /// Reads the header `Line-Token`, or `?token=`, because EventSource and WebSocket cannot set headers.
     pub fn of(headers: &HeaderMap, uri: &Uri) -> LineToken {
         let in_header = headers.get("line-token").and_then(|value| value.to_str().ok());
         // Tokens have no characters that a query escapes.

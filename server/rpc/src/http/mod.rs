@@ -2,9 +2,9 @@
 //! prints. `docs/reference/http.md` describes it for users.
 //!
 //! `declared` serves all calls that are declared in a .proto file. Other routes are written by hand, next to their
-//! handler: such a function decodes the request with `json`, `idempotency` and `exchange::Deadline`, and passes the
-//! message to [`Api::call`]. Every error is a [`Problem`]. Schema names and operation ids are global in the OpenAPI
-//! document, so they must be unique.
+//! handler: such a function decodes the request with [`json`] and [`exchange::Deadline`], and passes the message to
+//! [`Api::call`]. Watches use [`sse`] or [`socket`]. Every error is a [`Problem`]. Schema names and operation ids are
+//! global in the OpenAPI document, so they must be unique.
 
 pub mod api;
 mod declared;
@@ -36,19 +36,20 @@ pub use line_token::LineToken;
 pub use origins::allow_origins;
 pub use problem::{FieldError, Problem};
 
-/// What the document says of itself.
+/// The title, description and tags of the OpenAPI document.
 #[derive(OpenApi)]
 #[openapi(
     info(
         title = "Bosingak",
-        description = "Schedules triggers and answers for them, with gifts and sales on top, over HTTP/JSON. Any node takes any call. Fields are called as in the \
-                       protocol's JSON: camelCase, 64-bit numbers as text, money as numbers, moments in RFC 3339, lengths of time as `90s`. What goes \
-                       wrong is `application/problem+json` with a reason of a closed list. A call that was not answered, or with \
-                       OUTCOME_UNKNOWN, may have had its effect: repeat it with the same id or Idempotency-Key."
+        description = "The HTTP/JSON API of the Bosingak job scheduler, including gifts and sales. Any node accepts any call. \
+                       Fields follow the JSON form of the protocol: names are camelCase, 64-bit integers are strings, \
+                       amounts of money are numbers, timestamps are RFC 3339, and durations look like `90s`. Every error \
+                       is `application/problem+json`, with a reason from a fixed list. A call that got no response, or \
+                       OUTCOME_UNKNOWN, may have taken effect: retry it with the same id or Idempotency-Key."
     ),
     tags(
-        (name = "work", description = "For executors: take work, keep it, and report what became of it."),
-        (name = "problems", description = "What can go wrong."),
+        (name = "work", description = "For executors: poll for work, renew leases, and report outcomes."),
+        (name = "problems", description = "The reasons of errors."),
     )
 )]
 struct Document;
@@ -80,14 +81,14 @@ pub fn router(api: Api, by_hand: Router, document: utoipa::openapi::OpenApi, pag
         .layer(axum::middleware::from_fn(prefix::restore))
 }
 
-/// A response that did not come through [`router`], as one that did.
+/// Adds the request id and the problem body to a response that did not pass through [`router`].
 pub fn finish(response: axum::response::Response, what: &str, request: &Request) -> axum::response::Response {
     exchange::finish(response, what, request.uri().path(), exchange::request_id(request.headers()))
 }
 
-/// What no route is for: gRPC is told that there is no such method, everything else that there is no such page.
+/// Rejects a request that matches no route, with a gRPC status or an HTTP 404.
 ///
-/// Without it the fallback of either would answer for both: tonic's is 200 with an empty body to those who do not speak gRPC.
+/// Otherwise one transport's fallback would serve both, and tonic's returns 200 with an empty body to HTTP clients.
 pub async fn fallback(request: Request) -> axum::response::Response {
     let path = request.uri().path();
     if speaks_grpc(request.headers()) {
@@ -100,7 +101,7 @@ pub async fn fallback(request: Request) -> axum::response::Response {
     exchange::finish(response, &what, path, exchange::request_id(request.headers()))
 }
 
-/// Whether the caller speaks gRPC.
+/// Returns whether a request uses gRPC.
 pub(crate) fn speaks_grpc(headers: &HeaderMap) -> bool {
     headers.get("content-type").is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
@@ -110,20 +111,20 @@ pub(crate) fn speaks_grpc(headers: &HeaderMap) -> bool {
     get,
     path = "/problems",
     tag = "problems",
-    responses((status = 200, description = "The closed list of reasons.", body = problem::ProblemKinds))
+    responses((status = 200, description = "All reasons.", body = problem::ProblemKinds))
 )]
 async fn list_problems() -> Json<problem::ProblemKinds> {
     Json(problem::kinds())
 }
 
-/// Says what a kind of problem means: where the `type` of a problem points.
+/// Describes one kind of problem. The `type` of a problem links here.
 #[utoipa::path(
     get,
     path = "/problems/{reason}",
     tag = "problems",
-    params(("reason" = String, Path, description = "A reason.", example = "ALREADY_FIRED")),
+    params(("reason" = String, Path, description = "The reason of an error.", example = "ALREADY_FIRED")),
     responses(
-        (status = 200, description = "Its meaning.", body = problem::ProblemKind),
+        (status = 200, description = "The meaning of the reason.", body = problem::ProblemKind),
         (status = "default", description = "There is no such reason.", body = Problem, content_type = "application/problem+json"),
     )
 )]

@@ -1,4 +1,4 @@
-//! Which web sites may call from a browser: `api.allowed_origins`.
+//! The web sites that may call from a browser: `api.allowed_origins`.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use axum::Router;
 use axum::http::{HeaderMap, header};
 use tower_http::cors::{AllowHeaders, AllowOrigin, Any, CorsLayer};
 
-/// Answers preflight requests, and lets pages of these sites read answers. Cookies are never asked for.
+/// Adds CORS for these sites. Credentials such as cookies are never allowed.
 pub fn allow_origins(router: Router, origins: &[String]) -> Router {
     if origins.is_empty() {
         return router;
@@ -20,7 +20,8 @@ pub fn allow_origins(router: Router, origins: &[String]) -> Router {
     router.layer(cors)
 }
 
-/// Whether a request comes from no page, one of this node, or one of these sites. Browsers leave this check to the server for WebSocket.
+/// Returns whether a request has no `Origin`, or that of this node or one of these sites. For WebSocket, browsers leave
+/// this check to the server.
 pub fn is_allowed(headers: &HeaderMap, origins: &[String]) -> bool {
     let Some(origin) = headers.get(header::ORIGIN) else { return true };
     let host = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, host)| host);

@@ -1,7 +1,7 @@
-//! What went wrong, as RFC 9457 has it: `application/problem+json`.
+//! Error responses in the format of RFC 9457: `application/problem+json`.
 //!
-//! It is made from the same status that gRPC answers with, so both say the same reason for the same mistake. `exchange`
-//! writes it, because only there the request is known.
+//! A problem is built from the gRPC status, so both transports report the same reason for the same error. `exchange`
+//! writes the response, because only it knows the path and the request id.
 
 use std::collections::BTreeMap;
 
@@ -17,48 +17,48 @@ use tonic::Status;
 use tonic_types::pb;
 use utoipa::ToSchema;
 
-/// What an answer that is no success says.
+/// The body of an error response.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Problem {
-    /// Where this kind of problem is described, relative to this server.
+    /// The URL that describes this kind of problem, relative to this server.
     #[serde(rename = "type")]
     #[schema(example = "/problems/ALREADY_FIRED")]
     kind: String,
-    /// The kind in words; the same for every problem of the kind.
+    /// A summary, which is the same for every problem of this kind.
     #[schema(example = "Too late: the trigger has fired.")]
     title: &'static str,
-    /// The status of the answer.
+    /// The HTTP status.
     #[schema(example = 409)]
     status: u16,
-    /// What happened this time.
+    /// An explanation of this particular error.
     detail: String,
     /// The path of the request.
     instance: String,
-    /// Why, for programs: one of a closed list, the same as in gRPC's ErrorInfo. `/problems` lists them.
+    /// The machine-readable reason, the same as in gRPC's ErrorInfo. `/problems` lists all reasons.
     #[schema(example = "ALREADY_FIRED")]
     reason: &'static str,
-    /// What is wrong with which field; empty unless fields are the reason.
+    /// The invalid fields. Empty for other kinds of errors.
     errors: Vec<FieldError>,
-    /// What else is known, by names that belong to the reason.
+    /// Further details. The keys depend on the reason.
     metadata: BTreeMap<String, String>,
-    /// The same request may succeed after this long. Retry-After says it in whole seconds.
+    /// The delay after which a retry may succeed. The header Retry-After has it in whole seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     retry_after: Option<Length>,
-    /// What the log had decided, when that is why.
+    /// The receipt of the earlier decision that caused this error, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = receipt)]
     receipt: Option<Box<Value>>,
-    /// Of the request, as in x-request-id.
+    /// The id of the request, as in the header x-request-id.
     request_id: String,
 }
 
-/// As the document of declared calls has it.
+/// Refers to the schema that the document of declared calls defines.
 fn receipt() -> utoipa::openapi::Ref {
     utoipa::openapi::Ref::from_schema_name("Receipt")
 }
 
-/// A length of time: `90s`, `0.250s`.
+/// A duration, such as `90s` or `0.250s`.
 #[derive(Clone, Copy, Debug, ToSchema)]
 #[schema(value_type = String, example = "90s")]
 struct Length(prost_types::Duration);
@@ -69,29 +69,29 @@ impl Serialize for Length {
     }
 }
 
-/// One wrong field.
+/// An invalid field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct FieldError {
-    /// Its path in the body, or the name of the header, of the part of the path or of the query.
+    /// The path of the field in the body, or the name of a header, path parameter or query parameter.
     #[schema(example = "when.local.timeZone")]
     pub field: String,
-    /// What was expected, and what was found.
+    /// The expected value, and the value that was found.
     #[schema(example = "no time zone is called \"KST\"; did you mean Asia/Seoul?")]
     pub expected: String,
 }
 
 impl Problem {
-    /// One wrong field.
+    /// Returns a problem with one invalid field.
     pub fn field(field: impl Into<String>, expected: impl Into<String>) -> Problem {
         Error::invalid(field, expected).into()
     }
 
-    /// Something wrong with the request that HTTP has a status of its own for.
+    /// Returns a problem with one invalid field, for an error that has its own HTTP status.
     pub fn transport(status: StatusCode, field: &str, expected: impl Into<String>) -> Problem {
         Problem { status: status.as_u16(), ..Problem::field(field, expected) }
     }
 
-    /// Where no handler said more than a status.
+    /// Returns the problem for an error response that has only a status.
     pub(super) fn of_status(status: StatusCode, what: &str) -> Problem {
         let error = match status {
             StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => Error::NoSuchCall { what: what.into() },
@@ -101,18 +101,18 @@ impl Problem {
         Problem { status: status.as_u16(), ..Problem::from(error) }
     }
 
-    /// Changes the paths of fields, where a field is called otherwise here than in the protocol.
+    /// Renames the fields, for routes whose names differ from those of the protocol.
     #[must_use]
     pub fn with_fields(mut self, mut rename: impl FnMut(&str) -> String) -> Problem {
         self.errors.iter_mut().for_each(|error| error.field = rename(&error.field));
         self
     }
 
-    /// Adds what is known of the request.
+    /// Adds the path and the id of the request.
     #[must_use]
     pub fn about(mut self, instance: &str, request_id: &str) -> Problem {
         if self.reason == Reason::InvalidField.text() && !self.errors.is_empty() {
-            // In words the fields are called as they are here, too.
+            // Rebuild the text, so that it also uses the HTTP names of the fields.
             let texts = self.errors.iter().map(|error| format!("{}: {}", error.field, error.expected));
             self.detail = texts.collect::<Vec<_>>().join("; ");
         }
@@ -123,22 +123,20 @@ impl Problem {
         self.reason == Reason::Internal.text()
     }
 
-    /// Why, of the closed list.
     pub fn reason(&self) -> &'static str {
         self.reason
     }
 
-    /// The fields that are wrong.
     pub fn errors(&self) -> &[FieldError] {
         &self.errors
     }
 
-    /// Something else that is known, by its name.
+    /// Returns the metadata value with this name.
     pub fn about_what(&self, name: &str) -> Option<&str> {
         self.metadata.get(name).map(String::as_str)
     }
 
-    /// Whole seconds after which the same request may succeed, one at least; `None` when it will not.
+    /// Returns the retry delay in whole seconds, at least 1, or `None` if the error has none.
     pub fn retry_after_s(&self) -> Option<u32> {
         let Length(after) = &self.retry_after?;
         let seconds = after.seconds.max(0) + i64::from(after.nanos > 0);
@@ -149,9 +147,9 @@ impl Problem {
         &self.detail
     }
 
-    /// The answer itself.
+    /// Returns the HTTP response.
     pub(super) fn write(&self) -> Response {
-        // Strings, numbers and maps of strings; it cannot fail, and if it did an empty body would be the least of it.
+        // Serializing strings, numbers and maps of strings cannot fail.
         let body = serde_json::to_vec(self).unwrap_or_default();
         let mut response = (self.status(), [("content-type", "application/problem+json")], body).into_response();
         if let Some(seconds) = self.retry_after_s() {
@@ -175,7 +173,7 @@ impl From<Error> for Problem {
     }
 }
 
-/// Of one item of a request.
+/// Converts the error of one item in a batch.
 impl From<pb::Status> for Problem {
     fn from(status: pb::Status) -> Problem {
         let details = status.encode_to_vec().into();
@@ -199,7 +197,7 @@ impl From<Status> for Problem {
             receipt: None,
             request_id: String::new(),
         };
-        // One without a reason comes from a proxy between nodes, or from a node of another version.
+        // A status without a reason comes from a proxy between nodes, or from a node of another version.
         let mut found = Reason::Internal;
         for any in &details {
             let value = any.value.as_slice();
@@ -242,10 +240,10 @@ impl IntoResponse for Problem {
     }
 }
 
-/// A path of the protocol as it is in JSON: `when.local.time_zone` is `when.local.timeZone`. What stands in brackets is a key or
-/// a number and stays.
+/// Converts a field path to its JSON form: `when.local.time_zone` to `when.local.timeZone`. Map keys and indexes in
+/// brackets are not changed.
 fn camel_case(path: &str) -> String {
-    // A header is called as it is called.
+    // Header names are not changed.
     if path.starts_with(|c: char| c.is_ascii_uppercase()) {
         return path.into();
     }
@@ -269,24 +267,23 @@ fn camel_case(path: &str) -> String {
 /// A kind of problem.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ProblemKind {
-    /// The reason.
+    /// The machine-readable reason.
     #[schema(example = "ALREADY_FIRED")]
     reason: &'static str,
-    /// The status it mostly comes with.
+    /// The usual HTTP status.
     #[schema(example = 409)]
     status: u16,
-    /// What it means.
+    /// The meaning of the reason.
     meaning: &'static str,
 }
 
 /// All kinds of problems.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ProblemKinds {
-    /// The closed list.
+    /// One entry for each reason.
     problems: Vec<ProblemKind>,
 }
 
-/// Every kind there is.
 pub(super) fn kinds() -> ProblemKinds {
     let kind = |(_, reason, code, meaning): &(Reason, &'static str, tonic::Code, &'static str)| ProblemKind {
         reason,
@@ -296,7 +293,6 @@ pub(super) fn kinds() -> ProblemKinds {
     ProblemKinds { problems: REASONS.iter().map(kind).collect() }
 }
 
-/// The kind of a reason.
 pub(super) fn kind_of(reason: &str) -> Option<ProblemKind> {
     kinds().problems.into_iter().find(|kind| kind.reason == reason)
 }

@@ -24,13 +24,13 @@ use tonic::transport::server::Connected;
 use tower::Service;
 
 const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_HEADER);
-/// How long calls may go on after their connection was told to close, unless `shutdown.grace` is longer.
+/// The time that calls have to finish when their connection closes, unless `shutdown.grace` is longer.
 const GRACE: Duration = Duration::from_secs(30);
-/// How long a caller without TLS may stay when TLS is required.
+/// The lifetime of a plain connection when TLS is required.
 const REFUSED_AGE_MAX: Duration = Duration::from_secs(10);
 /// The largest request line and headers of HTTP/1.1. hyper limits those of HTTP/2 to 16 KiB.
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// Calls under way on one connection.
+/// The maximum number of calls in flight on one connection.
 const CALLS_MAX: u32 = 16_384;
 /// The pause after a failed accept. Without a free file descriptor the next one would fail at once.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -43,7 +43,7 @@ pub enum Role {
     Admin,
 }
 
-/// Serves connections until `closing`, then waits for the calls under way.
+/// Serves connections until `closing`, then waits for the calls in flight.
 pub async fn serve(node: Node, role: Role, router: Router, listener: TcpListener, closing: CancellationToken) {
     // Turns handlers into services once, and not for every request.
     let router = router.with_state(());

@@ -1,30 +1,30 @@
-//! How often one address may ask for pages, or make public calls.
+//! The rate limit of each IP address, for gift pages and public calls.
 
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// Cells: 256 KiB.
+/// The size of the table: 256 KiB.
 const CELLS: usize = 1 << 15;
-/// What may come at once, in seconds of the rate.
+/// The burst size, as a duration at the full rate.
 const BURST: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// A rate limit for each IP address.
 pub struct AddressLimit(super::Limit);
 
 impl AddressLimit {
-    /// So many in a second, ten seconds' worth of them at once.
+    /// Returns a limit with this rate, and a burst of ten seconds at that rate.
     pub fn new(per_second: NonZeroU32) -> AddressLimit {
         AddressLimit(super::Limit::new(per_second, BURST, CELLS))
     }
 
-    /// Counts one, or says how long it takes until one more is fine.
+    /// Counts a request, or returns the time until the next one is allowed.
     pub fn take(&self, client: IpAddr, now: Duration) -> Result<(), Duration> {
         self.0.take(key(client), now)
     }
 }
 
-/// What counts as one client: an address, of which IPv6 gives everybody 64 bits.
+/// Returns the key of a client: its IPv4 address, or its IPv6 /64 prefix, because one client owns a whole /64.
 fn key(address: IpAddr) -> u64 {
     match address.to_canonical() {
         IpAddr::V4(address) => u64::from(address.to_bits()),
@@ -55,7 +55,7 @@ mod tests {
         assert_eq!(taken(&limit, client, start), 50);
         let wait = limit.take(client, start).expect_err("refused");
         assert_eq!(wait, Duration::from_millis(200));
-        // What was refused was not counted.
+        // The rejected request was not counted.
         assert_eq!(taken(&limit, client, start + wait), 1);
         assert_eq!(taken(&limit, client, start + wait + Duration::from_secs(4)), 20);
         assert_eq!(taken(&limit, client, start + Duration::from_secs(3_600)), 50);
@@ -69,7 +69,7 @@ mod tests {
         for busy in 0..100 {
             taken(&limit, of(busy), now);
         }
-        // Of two thousand others each shares both cells with busy ones by a chance of 1 in 25,000.
+        // Each of 2,000 other clients shares both cells with busy ones with a probability of 1 in 25,000.
         let refused = (1_000..3_000).filter(|other| limit.take(of(*other), now).is_err()).count();
         assert!(refused <= 5, "{refused}");
     }

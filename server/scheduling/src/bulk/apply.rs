@@ -1,4 +1,4 @@
-//! ApplyBulk: changes what a preview counted.
+//! ApplyBulk: changes the triggers that a preview counted.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use super::plan::{Action, Plan, Verdict};
 use super::token::Token;
 use super::total::{self, Tally};
 
-/// How often a dispatcher is asked whether it has stopped.
+/// The interval for checking whether a dispatcher has stopped.
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
 impl Anywhere<v1::ApplyBulkRequest> for BulkHandler {
@@ -124,7 +124,7 @@ impl BulkHandler {
                 return Err(Error::UpgradeUnfinished { partition: at.partition });
             }
         }
-        // All are queued before any is awaited, so that they share entries and keep their order.
+        // Queue all commands before awaiting any, so that they share log entries and keep their order.
         let proposed: Result<Vec<_>, _> =
             views.into_iter().map(|view| partition.proposer().propose(plan.command(view))).collect();
         for awaited in proposed? {
@@ -146,7 +146,7 @@ impl BulkHandler {
         Ok((answer, page.next))
     }
 
-    /// Waits until the dispatcher hands out none of these triggers, and tells which of them executors hold.
+    /// Waits until the dispatcher has stopped delivering these triggers. Returns for each whether an executor holds it.
     async fn held_when_stopped(
         &self,
         partition: &Partition,

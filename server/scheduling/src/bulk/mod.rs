@@ -1,7 +1,8 @@
 //! BulkService: cancels, shifts or skips all triggers that match a filter, and requeues or drops dead letters.
 //!
-//! Both calls walk through the partitions in order, a page at a time, each page at the partition's leader. The preview marks how far every
-//! log had come. The change touches only what is older than those marks, with ordinary commands that name the version that was seen.
+//! Both calls go through the partitions in order, a page at a time, and each page runs on the partition's leader. The
+//! preview records the position of every log as a mark. The change affects only triggers that are older than those
+//! marks. It uses ordinary commands with an expected generation.
 
 mod apply;
 mod plan;
@@ -25,7 +26,7 @@ pub(crate) struct BulkHandler {
 
 rpc::handler!(BulkHandler: BulkService);
 
-/// Pages that a node works on at once.
+/// The number of pages that a node processes concurrently.
 const PAGES_MAX: usize = 4;
 
 /// Bounds the work that bulk calls put on a node.

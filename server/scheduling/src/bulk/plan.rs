@@ -1,4 +1,4 @@
-//! A bulk change after validation: which triggers it takes, and the command for each.
+//! A validated bulk change: the triggers that it selects, and the command for each.
 
 use node::error::Error;
 use node::partition::Partition;
@@ -17,20 +17,20 @@ use super::token::Mark;
 use crate::convert;
 use crate::triggers::list::query_of;
 
-/// Triggers of one page, and so commands that are unanswered at a time.
+/// The number of triggers in a page, which is also the number of commands in flight.
 const PAGE: usize = 500;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Cancel,
-    /// By so many milliseconds.
+    /// Moves the due time by this many milliseconds.
     Shift(i64),
     Skip,
     Requeue,
     Drop,
 }
 
-/// What a change means for a trigger that matches its filter.
+/// The effect of a change on a trigger that matches its filter.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Change,
@@ -76,14 +76,16 @@ impl Plan {
         v.require(filter != v1::TriggerFilter::default(), "filter", || {
             "expected a topic, a label or a due range".into()
         });
-        v.require(filter.states.is_empty(), "filter.states", || "expected none: the action decides them".into());
+        v.require(filter.states.is_empty(), "filter.states", || {
+            "expected none: the action determines the states".into()
+        });
         v.not_reserved("filter.topic", &filter.topic);
         let mut query = ListQuery { limit: PAGE, ..query_of(&mut v, namespace.to_owned(), filter) };
         if matches!(action, Action::Requeue | Action::Drop) {
             query.states = vec![Outcome::DeadLettered];
         }
         let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
-        v.require(!is_empty, "filter.due_to", || "expected a moment after due_from".into());
+        v.require(!is_empty, "filter.due_to", || "expected a time after due_from".into());
         v.finish(Plan { action, query, digest })
     }
 
@@ -114,11 +116,11 @@ impl Plan {
     }
 
     fn judge_dead_letter(&self, view: &TriggerView, mark: &Mark) -> Verdict {
-        // A dropped dead letter keeps its state, but leaves the lane. Dying does not change the generation.
+        // A dropped dead letter keeps its state, but leaves the lane. Dead-lettering does not change the generation.
         if view.lane.class() != Class::Dead || view.receipt.log_index > mark.index {
             return Verdict::Ignore;
         }
-        // The single calls decide which of the server's own triggers a caller may touch.
+        // Reuse the validation of the single calls, which decides which internal triggers a caller may change.
         let id = view.id.clone();
         let is_allowed = if self.action == Action::Requeue {
             convert::requeue(v1::RequeueDeadLetterRequest { id, ..Default::default() }).is_ok()
@@ -128,7 +130,7 @@ impl Plan {
         if is_allowed { Verdict::Change } else { Verdict::Keep }
     }
 
-    /// Refuses a skip of work that is not paused.
+    /// Rejects a skip if the trigger's topic is not paused.
     pub fn check_paused(&self, partition: &Partition, view: &TriggerView) -> Result<(), Error> {
         let is_paused =
             || partition.feed().topics().get(view.topic_id.0 as usize).is_some_and(|topic| topic.is_paused());

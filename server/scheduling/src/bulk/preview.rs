@@ -1,4 +1,4 @@
-//! PreviewBulk: counts what a change would touch.
+//! PreviewBulk: counts the triggers that a change would affect.
 
 use node::call::Call;
 use node::error::Error;
@@ -11,7 +11,7 @@ use super::BulkHandler;
 use super::plan::{Plan, Verdict};
 use super::token::{Mark, Token};
 
-/// Triggers that a preview shows.
+/// The number of sample triggers in a preview.
 const SAMPLES: usize = 20;
 
 impl Anywhere<v1::PreviewBulkRequest> for BulkHandler {
@@ -60,7 +60,7 @@ impl BulkHandler {
         let mut answer = v1::PreviewBulkResponse::default();
         for view in page.items {
             match plan.judge(&view, &at.marks[at.partition as usize]) {
-                // One that fired while the preview ran is counted, because the change will count it as fired.
+                // A trigger that fired during the preview is counted, because the change will count it as fired.
                 Verdict::Change | Verdict::Fired => {
                     plan.check_paused(partition, &view)?;
                     *answer.topics.entry(view.topic.clone()).or_default() += 1;

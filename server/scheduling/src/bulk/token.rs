@@ -1,4 +1,4 @@
-//! The token of a preview, and the place where a bulk call goes on.
+//! The preview token and the page token of bulk calls, which share one format.
 
 use bytes::Bytes;
 use node::error::Error;
@@ -8,13 +8,13 @@ use scheduler::read::Cursor;
 use super::plan::Plan;
 use super::total::Tally;
 
-/// How far the log of a partition had come at the preview.
+/// The position of a partition's log at the time of the preview.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct Mark {
     /// The applied index.
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    /// The watermark.
+    /// The watermark, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub time: u64,
     /// The triggers that the preview counted in this partition. Unset after a node of 0.2.0 has written the token.
@@ -22,16 +22,16 @@ pub(super) struct Mark {
     pub counted: Option<u64>,
 }
 
-/// Not secret and not stored: whoever may make the call may change these triggers anyway.
+/// A token is neither signed nor stored: a caller who may make the call may change these triggers anyway.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct Token {
-    /// Of the namespace and the change.
+    /// The hash of the namespace and the change.
     #[prost(uint64, tag = "1")]
     pub digest: u64,
-    /// One for each partition that the preview has begun.
+    /// One mark for each partition that the preview has reached.
     #[prost(message, repeated, tag = "2")]
     pub marks: Vec<Mark>,
-    /// Where the next page is.
+    /// The partition of the next page.
     #[prost(uint32, tag = "3")]
     pub partition: u32,
     /// The cursor in that partition; empty at its beginning.
@@ -43,7 +43,7 @@ pub(super) struct Token {
 }
 
 impl Token {
-    /// Reads a token that must be for this plan. An empty text is the beginning of a preview.
+    /// Parses a token, which must belong to this plan. An empty text means the first page.
     pub fn read(field: &str, text: &str, plan: &Plan) -> Result<Token, Error> {
         if text.is_empty() {
             return Ok(Token { digest: plan.digest, ..Token::default() });
@@ -51,7 +51,7 @@ impl Token {
         let token = hex::decode(text.trim()).ok().and_then(|bytes| Token::decode(&bytes[..]).ok());
         let fits = |token: &Token| token.digest == plan.digest && token.partition as usize <= token.marks.len();
         token.filter(fits).ok_or_else(|| {
-            Error::invalid(field, "expected the token of an earlier answer about the same filter and change")
+            Error::invalid(field, "expected the token of an earlier response for the same filter and change")
         })
     }
 
@@ -63,7 +63,7 @@ impl Token {
         Cursor::from_bytes(&self.after)
     }
 
-    /// The token of the next page; empty after the last one.
+    /// Returns the token of the next page, or an empty string after the last page.
     pub fn next(&self, cursor: Option<Cursor>, partitions: u32) -> String {
         let partition = self.partition + u32::from(cursor.is_none());
         let after = cursor.map(|cursor| cursor.to_bytes().to_vec().into()).unwrap_or_default();

@@ -1,9 +1,9 @@
 //! The total of a bulk change, including the pages whose response was lost.
 //!
-//! A retried page does not find the triggers that its first try changed, so the pages can add up to too little. The page
-//! token therefore carries a tally. If the tally of a partition does not account for everything that the preview counted
-//! there, either a response was lost or another caller has changed triggers. To tell these apart, further pages recount
-//! the partition: they look for triggers that show the effect of the action.
+//! A retried page does not find the triggers that its first try changed, so the pages can add up to too little. The
+//! page token therefore carries a tally. If the tally of a partition does not account for everything that the preview
+//! counted there, either a response was lost or another caller has changed triggers. To tell these apart, further pages
+//! recount the partition: they look for triggers that show the effect of the action.
 
 use scheduler::lane::Class;
 use scheduler::read::{ListQuery, TriggerView};
@@ -43,7 +43,8 @@ impl Tally {
         self.recounted = self.recounted.map(|before| before.saturating_add(found));
     }
 
-    /// Ends a pass over a partition in which the preview counted `previewed` triggers. Starts a recount if one is needed.
+    /// Ends a pass over a partition in which the preview counted `previewed` triggers. Starts a recount if one is
+    /// needed.
     pub fn end_pass(&mut self, previewed: u64) {
         let changed_max = previewed.saturating_sub(self.unchanged);
         if self.confirmed < changed_max && !self.is_recounting() {

@@ -1,4 +1,4 @@
-//! A Debounce request becomes a command.
+//! Converts a Debounce request to a command.
 
 use domain::debounce::{self, Call, QUIET_MS_MAX, QUIET_MS_MIN, WAIT_MS_MAX};
 use node::error::Error;
@@ -10,14 +10,10 @@ use scheduler::command::Schedule;
 
 use super::requests::schedule;
 
-/// The label by which people find the triggers of an id.
+/// The label that holds the debounce id, so that its triggers can be listed.
 const LABEL: &str = "debounce";
 
-/// Checks a Debounce request.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates a Debounce request.
 pub fn debounce(mut request: v1::DebounceRequest, zones: &Zones) -> Result<Call, Error> {
     let mut v = Violations::new();
     let is_id = debounce::is_id(&request.id);
@@ -25,7 +21,7 @@ pub fn debounce(mut request: v1::DebounceRequest, zones: &Zones) -> Result<Call,
     let quiet_ms = match &request.quiet {
         Some(quiet) => delay_of(&mut v, "quiet", quiet, Range(QUIET_MS_MIN, QUIET_MS_MAX)).as_millis(),
         None => {
-            v.push("quiet", "expected how long no further call must come, such as 10s, got none");
+            v.push("quiet", "expected the quiet period after the last call, such as 10s, got none");
             0
         }
     };
@@ -44,7 +40,7 @@ pub fn debounce(mut request: v1::DebounceRequest, zones: &Zones) -> Result<Call,
             request.shard_key = request.id;
         }
     }
-    // The content has the rules of Schedule. Apply replaces the id and the due time.
+    // The content is validated like a Schedule request. Apply replaces the id and the due time.
     let content = v1::ScheduleRequest {
         id: LABEL.to_owned(),
         when: Some(v1::When { when: Some(v1::when::When::After(Default::default())) }),

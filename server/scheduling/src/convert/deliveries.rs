@@ -1,4 +1,4 @@
-//! Deliveries and outcomes: between executors and the dispatcher.
+//! Converts deliveries, leases and outcomes between the protocol and the dispatcher.
 
 use bytes::Bytes;
 use node::error::Error;
@@ -13,14 +13,14 @@ use scheduler::time::{Delay, Timestamp};
 
 const DAY_MS: u64 = 86_400_000;
 
-/// Work, as an executor gets it.
+/// Converts deliveries to messages for an executor.
 pub fn deliveries(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1::Delivery> {
     deliveries.into_iter().map(|one| delivery(partition, one)).collect()
 }
 
 fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
     let Delivery { topic, row, token: fencing, lease, first, .. } = delivery;
-    // The row was read and decoded before; one that is no record any more has no content to give.
+    // The row has been decoded before. If that fails now, the delivery has no content.
     let record = Trigger::decode(row.value).unwrap_or_default();
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
@@ -49,16 +49,12 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
     }
 }
 
-/// A lease an executor names.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates a lease that an executor sent. `field` is its path in the request.
 pub fn held_of(lease: v1::HeldLease, field: &str) -> Result<HeldLease, Error> {
     held(lease).map_err(|error| under(error, field))
 }
 
-/// The names of the fields begin with this path. It is put together only when something is wrong.
+/// Prefixes the invalid fields with `path`, so that their paths are built only for an error.
 fn under(error: Error, path: &str) -> Error {
     let Error::Invalid(mut found) = error else { return error };
     for violation in &mut found {
@@ -82,7 +78,7 @@ fn held(lease: v1::HeldLease) -> Result<HeldLease, Error> {
     })
 }
 
-/// A lease, as an executor names it.
+/// Converts a lease to its message.
 pub fn lease(lease: HeldLease) -> v1::HeldLease {
     v1::HeldLease {
         namespace: lease.namespace.to_string(),
@@ -93,11 +89,7 @@ pub fn lease(lease: HeldLease) -> v1::HeldLease {
     }
 }
 
-/// What became of a delivery, as an executor reports it. `sequence` replaces the executor's own.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates an outcome that an executor reported. `sequence` replaces the executor's own number.
 pub fn outcome_of(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
     let given = outcome.sequence;
     outcome_in(outcome, sequence).map_err(|error| under(error, &format!("outcomes[{given}]")))
@@ -150,7 +142,7 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
     v.finish(Outcome { sequence, lease, result })
 }
 
-/// What outcomes came to, as an executor gets it.
+/// Converts the results of outcomes to messages for an executor.
 pub fn outcome_results(partition: u32, results: Vec<OutcomeResult>) -> Vec<v1::OutcomeResult> {
     results.into_iter().map(|result| outcome_result(partition, result)).collect()
 }
@@ -173,7 +165,7 @@ fn outcome_result(partition: u32, result: OutcomeResult) -> v1::OutcomeResult {
     }
 }
 
-/// An outcome that could not be brought to anybody who decides.
+/// Returns the result for an outcome that was rejected, or did not reach the leader.
 pub fn outcome_failed(sequence: u64, error: Error) -> v1::OutcomeResult {
     v1::OutcomeResult {
         sequence,

@@ -1,4 +1,6 @@
-//! The public protocol on one side, the words of the core on the other.
+//! Converts between the public protocol and the types of the core.
+//!
+//! A function that validates a request reports all invalid fields in one `Error::Invalid`.
 
 pub(crate) mod debounce;
 pub(crate) mod deliveries;

@@ -1,4 +1,4 @@
-//! Requests become commands here, checked field by field.
+//! Validates requests field by field, and converts them to commands.
 
 use std::mem::take;
 
@@ -18,23 +18,17 @@ const AFTER_MS_MAX: u64 = 3_653 * 86_400_000;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 
-pub(super) const NO_REQUEST_ID: &str =
-    "expected one with if_exists RESTART, so that a retry does not run the job again (over HTTP: Idempotency-Key)";
+pub(super) const NO_REQUEST_ID: &str = "expected a request id with if_exists RESTART, so that a retry does not run the job again (over HTTP: Idempotency-Key)";
 
-/// A checked Schedule request.
+/// A validated Schedule request.
 #[derive(Clone, Debug)]
 pub struct Scheduled {
-    /// The command.
     pub command: command::Schedule,
-    /// The request.
+    /// The original request, for recognizing a retry.
     pub sent: Sent,
 }
 
-/// Checks a Schedule request. `prefix` begins the paths of fields, such as `items[3].`.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates a Schedule request. `prefix` is put before the paths of invalid fields, such as `items[3].`.
 pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<Scheduled, Error> {
     let mut v = Violations::under(prefix);
     if request.restarts() {
@@ -44,13 +38,13 @@ pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Re
     checked_schedule(v, request, zones)
 }
 
-/// As [`schedule`], for an operation of a transaction, whose request id is that of the transaction.
+/// Works like [`schedule`], for an operation of a transaction, which uses the request id of the transaction.
 pub(super) fn schedule_operation(request: v1::ScheduleRequest, zones: &Zones) -> Result<Scheduled, Error> {
     checked_schedule(Violations::new(), request, zones)
 }
 
 fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: &Zones) -> Result<Scheduled, Error> {
-    // These are no content, so they are taken out before the request is hashed.
+    // These fields are not content, so they are removed before the request is hashed.
     let if_exists = if_exists_of(&mut v, take(&mut request.if_exists));
     let request_id = v.request_id("request_id", &take(&mut request.request_id));
     let traceparent = v.traceparent(&take(&mut request.traceparent));
@@ -96,11 +90,7 @@ fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: 
     v.finish(Scheduled { command, sent })
 }
 
-/// Checks a Cancel request.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates a Cancel request.
 pub fn cancel(request: v1::CancelRequest, prefix: &str) -> Result<command::Cancel, Error> {
     let mut v = Violations::under(prefix);
     let namespace = v.namespace("namespace", request.namespace);
@@ -115,11 +105,7 @@ pub fn cancel(request: v1::CancelRequest, prefix: &str) -> Result<command::Cance
     })
 }
 
-/// Checks a Reschedule request.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates a Reschedule request.
 pub fn reschedule(request: v1::RescheduleRequest, zones: &Zones) -> Result<command::Reschedule, Error> {
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
@@ -137,11 +123,7 @@ pub fn reschedule(request: v1::RescheduleRequest, zones: &Zones) -> Result<comma
     })
 }
 
-/// Checks a RunNow request.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates a RunNow request.
 pub fn run_now(request: v1::RunNowRequest) -> Result<command::RunNow, Error> {
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
@@ -156,12 +138,8 @@ pub fn run_now(request: v1::RunNowRequest) -> Result<command::RunNow, Error> {
     })
 }
 
-/// Checks a RequeueDeadLetter request. Of the server's own triggers only those can be sent back for which nobody else can do anything:
-/// the reminders of gifts, and their expiry.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates a RequeueDeadLetter request. An internal trigger can be requeued only if it is safe to run again, such as
+/// the reminder or the expiry of a gift.
 pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue, Error> {
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
@@ -180,11 +158,7 @@ pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue
     })
 }
 
-/// Checks a DropDeadLetter request.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates a DropDeadLetter request.
 pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, Error> {
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
@@ -205,12 +179,8 @@ pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, 
     })
 }
 
-/// The settings a topic has after a change of some of them. Limits over all partitions stand in their totals; what
-/// partitions get of them is decided by [`share_of`].
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates `limits`, and returns the settings with these changes. Cluster-wide limits are stored as totals.
+/// `node::cluster::shares::share_of` divides them among the partitions.
 pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Result<TopicSettings, Error> {
     let mut v = Violations::under("limits.");
     let mut after = before.clone();
@@ -257,7 +227,7 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
     v.finish(after)
 }
 
-/// Checks when something is due.
+/// Validates a due time. For a local time, also returns how it was resolved.
 pub fn when_of(
     v: &mut Violations,
     given: Option<v1::When>,
@@ -299,7 +269,7 @@ fn if_exists_of(v: &mut Violations, given: i32) -> IfExists {
         Ok(v1::IfExists::Replace) => IfExists::Replace,
         Ok(v1::IfExists::Restart) => IfExists::Restart,
         Err(_) => {
-            v.push("if_exists", format!("expected a number of IfExists, got {given}"));
+            v.push("if_exists", format!("expected a value of IfExists, got {given}"));
             IfExists::Same
         }
     }
@@ -311,7 +281,7 @@ pub(crate) fn class_of(v: &mut Violations, priority: i32) -> Class {
         Ok(v1::Priority::Normal | v1::Priority::Unspecified) => Class::Normal,
         Ok(v1::Priority::Low) => Class::Low,
         Err(_) => {
-            v.push("priority", format!("expected a number of Priority, got {priority}"));
+            v.push("priority", format!("expected a value of Priority, got {priority}"));
             Class::Normal
         }
     }
@@ -320,11 +290,11 @@ pub(crate) fn class_of(v: &mut Violations, priority: i32) -> Class {
 pub(crate) fn retry_of(v: &mut Violations, field: &str, given: &v1::RetryPolicy) -> command::RetryPolicy {
     let path = |name: &str| format!("{field}.{name}");
     v.require(given.max_attempts <= 100, &path("max_attempts"), || {
-        format!("expected 1 to 100, or 0 for the topic's, got {}", given.max_attempts)
+        format!("expected 1 to 100, or 0 for the topic's setting, got {}", given.max_attempts)
     });
     let multiplier = given.multiplier_percent;
     v.require(multiplier == 0 || (100..=1_000).contains(&multiplier), &path("multiplier_percent"), || {
-        format!("expected 100 to 1000, or 0 for the topic's, got {multiplier}")
+        format!("expected 100 to 1000, or 0 for the topic's setting, got {multiplier}")
     });
     v.require(given.jitter_percent <= 100 || given.jitter_percent == proto::NONE, &path("jitter_percent"), || {
         format!("expected at most 100, got {}", given.jitter_percent)

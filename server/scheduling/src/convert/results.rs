@@ -1,4 +1,4 @@
-//! What executors say came of their work, as commands of the domains.
+//! Converts the results that executors report to domain commands.
 
 use domain::gift::{Found, ResolveSend, SendLater, SendUnknown, Sent};
 use domain::notification::Told;
@@ -12,19 +12,16 @@ use proto::notification::v1 as notification;
 use proto::payment::v1 as payment;
 use scheduler::dispatcher::Done;
 
-/// Names of the messages that are results.
+/// The message types that are accepted as results.
 const RESULTS: &str = "bosingak.payment.v1.PaymentOutcome, bosingak.payment.v1.RefundOutcome, bosingak.gift.v1.Sent, \
                        bosingak.gift.v1.SendLater, bosingak.gift.v1.SendUnknown, bosingak.gift.v1.SendFound, \
                        bosingak.notification.v1.Told";
 
-/// Bytes of a result. One that does not fit into an entry of the log could never be decided.
+/// The maximum size of a result. A result that does not fit into a log entry could never be committed.
 const RESULT_BYTES_MAX: usize = 128 << 10;
 
-/// What a result of a trigger comes to. It has to be about the gift that the trigger is about.
-///
-/// # Errors
-///
-/// What was expected.
+/// Converts the result of a trigger, which must be about the same gift as the trigger. The error states what was
+/// expected.
 pub(crate) fn done(trigger: &str, result: &Any) -> Result<Done, String> {
     if result.value.len() > RESULT_BYTES_MAX {
         return Err(format!("expected at most {RESULT_BYTES_MAX} bytes, got {}", result.value.len()));
@@ -32,7 +29,6 @@ pub(crate) fn done(trigger: &str, result: &Any) -> Result<Done, String> {
     results::done(trigger, command_of(result)?)
 }
 
-/// The command of a result.
 fn command_of(result: &Any) -> Result<Kind, String> {
     let name = result.type_url.rsplit('/').next().unwrap_or_default();
     Ok(match name {
@@ -74,7 +70,6 @@ fn read<M: Message + Default>(result: &Any) -> Result<M, String> {
     M::decode(&result.value[..]).map_err(|error| format!("expected a {}: {error}", result.type_url))
 }
 
-/// What an executor says about a payment.
 fn settle(outcome: payment::PaymentOutcome) -> Settle {
     use payment::payment_outcome::Kind;
     let kind = match outcome.kind() {
@@ -94,7 +89,6 @@ fn settle(outcome: payment::PaymentOutcome) -> Settle {
     }
 }
 
-/// What an executor says about a refund.
 fn settle_refund(outcome: payment::RefundOutcome) -> SettleRefund {
     use payment::refund_outcome::Kind;
     let kind = match outcome.kind() {
@@ -133,7 +127,7 @@ mod tests {
         }
     }
 
-    /// Red when what an executor says of one piece of news is kept of another.
+    /// Fails if the result of one notification is recorded for another.
     #[test]
     fn what_was_told_is_of_the_news_of_the_trigger() {
         let told = notification::Told { gift: "g".into(), provider_id: "m".into(), ..Default::default() };

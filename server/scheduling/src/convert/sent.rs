@@ -1,4 +1,4 @@
-//! A Schedule request as it was sent: what makes a repeat the same request.
+//! Recognizes the retry of a Schedule request by its fingerprint.
 
 use node::security::payload_keys::Key;
 use node::validate::DEFAULT_NAMESPACE;
@@ -7,23 +7,24 @@ use proto::v1::when::When;
 use proto::v1::{LocalTimePolicy as Policy, Priority, ScheduleRequest};
 use sha2::{Digest, Sha256};
 
-/// Its bytes. Encoding is canonical: fields in order of number, labels in order of key.
+/// An encoded Schedule request. The encoding is canonical: fields are ordered by number, and labels by key.
 #[derive(Clone, Debug)]
 pub struct Sent(Vec<u8>);
 
 impl Sent {
-    /// Of a request.
     pub fn of(request: &ScheduleRequest) -> Sent {
         Sent(request.encode_to_vec())
     }
 
-    /// The hash that is stored with the trigger. It must stay as it is, or a repeat after an upgrade would be refused.
+    /// Returns the hash that is stored with the trigger. It must never change, or a retry after an upgrade would be
+    /// rejected.
     pub fn fingerprint(&self) -> u64 {
         u64::from_le_bytes(Sha256::digest(&self.0)[..8].try_into().expect("8 of 32 bytes"))
     }
 
-    /// Whether the request has this fingerprint when its defaults are said or left out. With a key it may be the plain or the keyed one,
-    /// because the namespace may have been sealed between the request and its repeat.
+    /// Returns whether the request has this fingerprint, with its defaults either explicit or omitted. With a key, both
+    /// the plain and the keyed fingerprint match, because encryption may have been turned on between the request and
+    /// its retry.
     pub fn may_be(&self, fingerprint: u64, key: Option<&Key>) -> bool {
         let mut forms: Vec<ScheduleRequest> = ScheduleRequest::decode(&self.0[..]).into_iter().collect();
         let others = [other_namespace, other_priority, other_policy, other_seconds, other_jitter];

@@ -1,11 +1,11 @@
-//! A topic as it is read.
+//! Converts the settings of a topic to its message.
 
 use node::wire::delay;
 use proto::v1;
 use scheduler::command::TopicSettings;
 use scheduler::time::Delay;
 
-/// A topic of a cluster with so many partitions, without its counts.
+/// Returns the message for a topic, without its counts. `partitions` is the number of partitions in the cluster.
 pub fn topic(namespace: String, name: String, settings: &TopicSettings, version: u64, partitions: u32) -> v1::Topic {
     let ms = |ms: u64| Some(delay(Delay::from_millis(ms)));
     v1::Topic {

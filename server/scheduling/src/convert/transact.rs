@@ -1,4 +1,4 @@
-//! A Transact request becomes a command.
+//! Converts a Transact request to a command.
 
 use node::error::Error;
 use node::replica::routing::tag;
@@ -12,14 +12,10 @@ use scheduler::command::{Change, Operation, Transact};
 
 use super::requests::{NO_REQUEST_ID, cancel, reschedule, run_now, schedule_operation};
 
-/// Most bytes of all operations together.
+/// The maximum total size of the operations.
 const BYTES_MAX: usize = 256 << 10;
 
-/// Checks a Transact request.
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with everything that is wrong.
+/// Validates a Transact request.
 pub fn transact(request: v1::TransactRequest, zones: &Zones) -> Result<Transact, Error> {
     size(&request.operations)?;
     let mut v = Violations::new();
@@ -50,7 +46,8 @@ fn size(operations: &[v1::Operation]) -> Result<(), Error> {
     v.finish(())
 }
 
-/// One tag, because only that puts triggers into one partition in every cluster. Ids that are missing are told of with their operation.
+/// Checks that the ids are distinct and have the same tag, because only that puts them into one partition in every
+/// cluster. A missing id is reported when its operation is validated.
 fn ids(v: &mut Violations, operations: &[v1::Operation]) {
     let named: Vec<_> = operations.iter().map(v1::Operation::id).enumerate().filter(|(_, id)| !id.is_empty()).collect();
     let Some(&(_, first)) = named.first() else { return };
@@ -66,7 +63,8 @@ fn ids(v: &mut Violations, operations: &[v1::Operation]) {
     }
 }
 
-/// Checks one operation as the call of its kind does, after it has got what the whole request says.
+/// Validates one operation like the single call of its kind, after filling in the namespace and the trace of the
+/// transaction.
 fn change(mut given: Given, path: &str, namespace: &str, traceparent: &str, zones: &Zones) -> Result<Change, Error> {
     let (kind, own_namespace, request_id) = match &mut given {
         Given::Schedule(request) => ("schedule", &mut request.namespace, &request.request_id),
@@ -79,10 +77,14 @@ fn change(mut given: Given, path: &str, namespace: &str, traceparent: &str, zone
         format!("expected {} as in the request, or nothing", or_default(namespace))
     });
     namespace.clone_into(own_namespace);
-    v.require(request_id.is_empty(), "request_id", || "expected none: that of the request covers all".into());
+    v.require(request_id.is_empty(), "request_id", || {
+        "expected none: set request_id on the transaction instead".into()
+    });
     let checked = match given {
         Given::Schedule(mut request) => {
-            v.require(!request.id.is_empty(), "id", || "expected an id with the tag of all others, got none".into());
+            v.require(!request.id.is_empty(), "id", || {
+                "expected an id with the same tag as the others, got none".into()
+            });
             if request.traceparent.is_empty() {
                 traceparent.clone_into(&mut request.traceparent);
             }
@@ -93,5 +95,5 @@ fn change(mut given: Given, path: &str, namespace: &str, traceparent: &str, zone
         Given::RunNow(request) => run_now(request).map(Change::RunNow),
     };
     let change = v.include(checked)?;
-    v.finish(change)?.ok_or_else(|| Error::Internal("an operation was refused without a reason".into()))
+    v.finish(change)?.ok_or_else(|| Error::Internal("an operation was rejected without a reason".into()))
 }

@@ -45,7 +45,7 @@ impl ExecutorHandler {
             results[place] = Some(result);
         }
         let results = results.into_iter().zip(sequences).map(|(result, sequence)| {
-            let missing = || Error::OutcomeUnknown { reason: "no verdict in time".into() };
+            let missing = || Error::OutcomeUnknown { reason: "no result in time".into() };
             let mut result = result.unwrap_or_else(|| convert::outcome_failed(sequence, missing()));
             result.sequence = sequence;
             result
@@ -86,7 +86,7 @@ impl ExecutorHandler {
         let mut valid = Vec::new();
         for (place, outcome) in outcomes {
             let sequence = outcome.sequence;
-            // The dispatcher is told the place as the sequence, since callers may give one number twice.
+            // Use the index as the sequence number, because a caller may send the same number twice.
             match convert::outcome_of(outcome, place as u64) {
                 Ok(outcome) => valid.push(outcome),
                 Err(error) => results.push((place, convert::outcome_failed(sequence, error))),
@@ -108,7 +108,8 @@ impl ExecutorHandler {
                 results.extend(decided.into_iter().map(|result| (result.sequence as usize, result)));
                 results
             }
-            // Later ones replace earlier ones: what is wrong with an outcome is not said to pass.
+            // Later results replace earlier ones, so an invalid outcome keeps its own error and does not look
+            // retryable.
             Err(error) => fail(error).into_iter().chain(results).collect(),
         }
     }

@@ -48,7 +48,7 @@ impl ExecutorHandler {
                     of_partition.entry(self.node.partition_of(&namespace, &lease.id).number()).or_default().push(held);
                 }
                 Ok(false) => answer.lost.push(lease),
-                // Nobody could tell its topic now.
+                // The topic cannot be looked up now, so the lease is reported neither as extended nor as lost.
                 Err(_) => {}
             }
         }
@@ -59,7 +59,7 @@ impl ExecutorHandler {
                 self.report_presence_elsewhere(&name, &convert::lease(lease.clone()), of_partition.keys().copied());
             }
         }
-        // A partition that does not answer must not take the answers of the others with it.
+        // One partition that does not respond must not make the whole call time out.
         let parts = of_partition.into_iter().map(|(partition, leases)| {
             tokio::time::timeout(
                 call.left() / 2,
@@ -118,7 +118,7 @@ impl ExecutorHandler {
         (trigger.generation == lease.generation).then(|| trigger.topic.into())
     }
 
-    /// `None`: the partition has no leader that answers.
+    /// Renews the leases of one partition. Returns `None` if no leader responds.
     async fn extend_in(
         &self,
         number: u32,

@@ -1,6 +1,7 @@
 //! `/v1/namespaces/{namespace}/work`: the unary calls of executors.
 //!
-//! They are not declared: a poll outlasts the time of a call, and all three look at the topics of the caller's key.
+//! They are not declared calls, because a poll may exceed the call timeout, and all three check the topics of the
+//! caller's key.
 
 use axum::Json as Answer;
 use axum::extract::State;
@@ -30,20 +31,20 @@ pub(crate) fn routes() -> OpenApiRouter<Api<ExecutorHandler>> {
     router
 }
 
-/// Takes work.
+/// Polls for work.
 ///
-/// Answers as soon as any partition has deliveries for the topics, or with none after `wait`. Each delivery has to be completed or
-/// extended within its lease.
+/// Responds as soon as any partition has deliveries for the topics, or with an empty list after `wait`. Complete or
+/// extend each delivery before its lease expires.
 #[utoipa::path(
     post,
     path = "/v1/namespaces/{namespace}/work/poll",
     tag = "work",
     operation_id = "poll_work",
-    params(("namespace" = String, Path, description = "Tenant.", example = "default")),
+    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default")),
     request_body(content = ref("#/components/schemas/PollRequest"), content_type = "application/json"),
     responses(
-        (status = 200, description = "Deliveries, or none.", body = ref("#/components/schemas/PollResponse")),
-        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "The deliveries. The list may be empty.", body = ref("#/components/schemas/PollResponse")),
+        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
 async fn poll(
@@ -66,17 +67,17 @@ async fn poll(
 
 /// Renews leases.
 ///
-/// A new leader adopts the leases of the leader before it.
+/// A new leader adopts the leases that the previous leader granted.
 #[utoipa::path(
     post,
     path = "/v1/namespaces/{namespace}/work/extend",
     tag = "work",
     operation_id = "extend_work",
-    params(("namespace" = String, Path, description = "Tenant.", example = "default"), Deadline),
+    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default"), Deadline),
     request_body(content = ref("#/components/schemas/ExtendLeasesRequest"), content_type = "application/json"),
     responses(
-        (status = 200, description = "Which were renewed.", body = ref("#/components/schemas/ExtendLeasesResponse")),
-        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "The leases that were renewed, and those that were lost.", body = ref("#/components/schemas/ExtendLeasesResponse")),
+        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
 async fn extend(
@@ -92,19 +93,19 @@ async fn extend(
     Ok(Answer(protojson::answer(&api.call("ExtendLeases", deadline, message, handle).await?)?))
 }
 
-/// Reports what became of deliveries.
+/// Reports the outcomes of deliveries.
 ///
-/// Each outcome has its own result. A report can be repeated.
+/// Each outcome has its own result. The call is safe to retry.
 #[utoipa::path(
     post,
     path = "/v1/namespaces/{namespace}/work/complete",
     tag = "work",
     operation_id = "complete_work",
-    params(("namespace" = String, Path, description = "Tenant.", example = "default"), Deadline),
+    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default"), Deadline),
     request_body(content = ref("#/components/schemas/CompleteRequest"), content_type = "application/json"),
     responses(
         (status = 200, description = "A result for each outcome.", body = ref("#/components/schemas/CompleteResponse")),
-        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
 async fn complete(
@@ -124,12 +125,12 @@ async fn complete(
     }
     let handle = async |message, call| api.handler.complete_all(message, &caller, call).await;
     let mut answer = api.call("Complete", deadline, message, handle).await?;
-    // The error of an item is written like any other: as a problem.
+    // Write the error of an item as a problem, like any other error.
     let errors: Vec<_> = answer.results.iter_mut().map(|result| result.error.take()).collect();
     let mut answer = protojson::answer(&answer)?;
     for (place, error) in errors.into_iter().enumerate() {
         let Some(error) = error else { continue };
-        // The protocol names an outcome by its sequence, which callers over HTTP leave out.
+        // The protocol identifies an outcome by its sequence number, which HTTP callers omit. Use the index instead.
         let by_place = |field: &str| match field.strip_prefix("outcomes[").and_then(|rest| rest.split_once(']')) {
             Some((_, rest)) => format!("outcomes[{place}]{rest}"),
             None => field.to_owned(),
@@ -139,7 +140,7 @@ async fn complete(
     Ok(Answer(answer))
 }
 
-/// Puts the namespace of the path into a field, which may say the same or nothing.
+/// Copies the namespace of the path into a field, which must be empty or equal to it.
 fn take_from_path(given: &mut String, namespace: &str, field: &str) -> Result<(), Problem> {
     if !given.is_empty() && given.as_str() != namespace {
         return Err(Problem::field(field, format!("expected {namespace:?} as in the path, or nothing")));

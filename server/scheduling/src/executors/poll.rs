@@ -1,4 +1,4 @@
-//! Work for executors without streams: one long poll over all partitions, each at the node that leads it.
+//! Long polls, for executors without streams. One poll covers all partitions, with a session on the leader of each.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,26 +23,26 @@ use super::ExecutorHandler;
 use crate::convert;
 
 const WAIT_MS_MAX: u64 = 60_000;
-/// An empty poll ends after this at the latest. Proxies and load balancers give up on a response after 60 s.
+/// The longest time that an empty poll stays open. Proxies and load balancers time out after 60 s.
 const HELD_MAX: Duration = Duration::from_secs(55);
 const DELIVERIES_MAX: u32 = 1_000;
 const LOST_POLLS_MAX: usize = 16;
-/// More than the largest delivery takes in an answer: 64 KiB of payload, 20 KiB of labels, names.
+/// An upper bound for the size of one delivery: 64 KiB of payload, 20 KiB of labels, and names.
 const DELIVERY_BYTES_MAX: usize = 88 << 10;
-/// Partitions asked at once: each can give its largest delivery, and the answer is still small enough.
+/// The number of partitions that are polled at once. The response fits even if each returns its largest delivery.
 const PARTITIONS_MAX: usize = 32;
-/// How long a poll that got something waits for more from the other partitions.
+/// The time that a poll waits for other partitions after its first delivery.
 const GATHER: Duration = Duration::from_millis(2);
-/// How long a poll waits before it looks again who leads which partition.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
-/// How long a poll for less than one trigger of each partition waits for some of them before it turns to others.
+/// The interval at which a waiting poll looks up the leaders again.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The time that a poll waits on one group of partitions, if it cannot poll all of them at once.
 const TURN: Duration = Duration::from_millis(100);
-/// How long another node may take to begin, and to end.
-const THERE_WITHIN: Duration = Duration::from_secs(1);
+/// The timeout for opening a session on another node, and for closing it.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ExecutorHandler {
     pub(crate) async fn poll_all(&self, request: Request<v1::PollRequest>) -> Result<v1::PollResponse, Error> {
-        let passed_on = forward::is_forwarded(request.metadata());
+        let is_forwarded = forward::is_forwarded(request.metadata());
         let message = request.into_inner();
         let mut v = Violations::new();
         v.executor("executor", &message.executor);
@@ -60,7 +60,7 @@ impl ExecutorHandler {
         let wait = time_held(wait.map_or(0, |wait| wait.as_millis()));
         let topics: Vec<Arc<str>> = message.topics.into_iter().map(Arc::from).collect();
 
-        let asked = Asked {
+        let poll = LongPoll {
             handler: self.clone(),
             executor: message.executor.into(),
             namespace,
@@ -70,33 +70,34 @@ impl ExecutorHandler {
             lost_polls: message.lost_poll_ids,
         };
         let deadline = tokio::time::Instant::now() + wait;
-        // Chance decides where to begin, so that no partition is always asked last.
+        // Start at a random partition, so that no partition is always polled last.
         let mut first = uuid::Uuid::now_v7().as_u128() as usize;
         let mut looked_at = 0;
         loop {
-            let places = self.node.partitions().iter().filter_map(|partition| self.place_of_work(partition, passed_on));
-            let mut led: Vec<(u32, Place)> = places.collect();
+            let places =
+                self.node.partitions().iter().filter_map(|partition| self.locate_dispatcher(partition, is_forwarded));
+            let mut led: Vec<(u32, Location)> = places.collect();
             if led.is_empty() {
                 return Err(self.node.partition(0)?.not_leader());
             }
             let count = led.len();
             led.rotate_left(first % count);
-            led.truncate(PARTITIONS_MAX.min(asked.max as usize));
+            led.truncate(PARTITIONS_MAX.min(poll.max as usize));
             looked_at += led.len();
             first = first.wrapping_add(led.len());
-            // No more than `max` may be handed out. If that is less than one for each partition they are asked in turns:
-            // once quickly, since work may be waiting already, then for a while each.
+            // At most `max` triggers may be delivered. If that is less than one for each partition, poll groups of
+            // partitions in turn: first briefly, because work may already be waiting, and then longer.
             let turn = match () {
-                () if led.len() == count => LOOK_AGAIN,
+                () if led.len() == count => LEADER_CHECK_INTERVAL,
                 () if looked_at <= count => GATHER,
                 () => TURN,
             };
             let until = deadline.min(tokio::time::Instant::now() + turn);
             let reached: Vec<u32> = led.iter().map(|(partition, _)| *partition).collect();
-            let deliveries = asked.ask(led, until, self.node.stopping()).await;
+            let deliveries = poll.ask(led, until, self.node.stopping()).await;
             // An empty poll goes on until it has reached every partition.
             if let Some(delivery) = deliveries.first().filter(|_| looked_at < count) {
-                asked.report_presence(delivery, reached, passed_on);
+                poll.report_presence(delivery, reached, is_forwarded);
             }
             let over = looked_at >= count && tokio::time::Instant::now() >= deadline;
             if !deliveries.is_empty() || over || self.node.stopping().now_or_never().is_some() {
@@ -105,15 +106,16 @@ impl ExecutorHandler {
         }
     }
 
-    /// Where a partition hands out its work; `None` while nobody does, or another node does and that is for the caller to ask.
-    fn place_of_work(&self, partition: &Partition, passed_on: bool) -> Option<(u32, Place)> {
+    /// Returns the location of a partition's dispatcher. Returns `None` if there is no leader, or if the poll was
+    /// forwarded and another node leads.
+    fn locate_dispatcher(&self, partition: &Partition, is_forwarded: bool) -> Option<(u32, Location)> {
         if let Some(handle) = partition.dispatcher() {
-            return Some((partition.number(), Place::Here(handle)));
+            return Some((partition.number(), Location::Local(handle)));
         }
         let leader = partition.group().leadership().borrow().leader.clone();
-        let leader = leader.filter(|leader| !passed_on && leader.node != self.node.raft().id())?;
+        let leader = leader.filter(|leader| !is_forwarded && leader.node != self.node.raft().id())?;
         let bounds_bytes = self.node.levels().of(leader.node).is_some_and(|level| level >= LEVEL_CORRECTED);
-        Some((partition.number(), Place::There { endpoint: leader.endpoint, bounds_bytes }))
+        Some((partition.number(), Location::Remote { endpoint: leader.endpoint, bounds_bytes }))
     }
 }
 
@@ -125,18 +127,19 @@ pub(super) fn check_lost_polls(v: &mut Violations, field: &str, ids: &[u64]) {
     v.require(ids.len() <= LOST_POLLS_MAX, field, || format!("expected at most {LOST_POLLS_MAX}, got {}", ids.len()));
 }
 
-/// Where a partition hands out its work.
-enum Place {
-    Here(Handle),
-    There {
+/// The location of a partition's dispatcher.
+enum Location {
+    Local(Handle),
+    Remote {
         endpoint: String,
-        /// Its build is known to end a poll when that has enough bytes. The first release counts deliveries alone.
+        /// Whether that node is known to limit the bytes of a poll. The first release limits only the number of
+        /// deliveries.
         bounds_bytes: bool,
     },
 }
 
-/// What a poll asks for.
-struct Asked {
+/// A validated poll request.
+struct LongPoll {
     handler: ExecutorHandler,
     executor: Arc<str>,
     namespace: Arc<str>,
@@ -146,12 +149,12 @@ struct Asked {
     lost_polls: Vec<u64>,
 }
 
-impl Asked {
+impl LongPoll {
     /// Reports the worker to the partitions that its poll has not reached.
-    fn report_presence(&self, delivery: &v1::Delivery, reached: Vec<u32>, passed_on: bool) {
+    fn report_presence(&self, delivery: &v1::Delivery, reached: Vec<u32>, is_forwarded: bool) {
         let name = PollerName { namespace: self.namespace.clone(), executor: self.executor.clone() };
         self.handler.report_presence_here(&name, &Activity::Poll(self.topics.clone()));
-        if !passed_on {
+        if !is_forwarded {
             let lease = v1::HeldLease {
                 namespace: delivery.namespace.clone(),
                 id: delivery.id.clone(),
@@ -163,24 +166,24 @@ impl Asked {
         }
     }
 
-    /// Waits until one of the partitions has something, then takes what the others have.
+    /// Waits until one of the partitions has deliveries, then also collects those of the others.
     async fn ask(
         &self,
-        partitions: Vec<(u32, Place)>,
+        partitions: Vec<(u32, Location)>,
         until: tokio::time::Instant,
         stopping: impl Future<Output = ()>,
     ) -> Vec<v1::Delivery> {
         let count = partitions.len() as u32;
-        // A session ends with the delivery that is one too many.
+        // A session ends with the first delivery that exceeds its limit, so leave room for that delivery.
         let bytes_max = LISTED_BYTES_MAX / partitions.len() - DELIVERY_BYTES_MAX;
-        // Shares of `max` that add up to it.
+        // Divide `max` among the partitions.
         let mut polls: FuturesUnordered<_> = partitions
             .into_iter()
             .zip(0..)
-            .map(|((partition, place), number)| {
+            .map(|((partition, location), number)| {
                 let in_flight_max = self.max / count + u32::from(number < self.max % count);
-                let beginning = match place {
-                    Place::Here(handle) => {
+                let beginning = match location {
+                    Location::Local(handle) => {
                         let hello = Hello {
                             executor: self.executor.clone(),
                             namespace: self.namespace.clone(),
@@ -193,16 +196,17 @@ impl Asked {
                             instance: self.poll_id,
                             lost_polls: self.lost_polls.clone(),
                         };
-                        Here::begin(partition, handle, hello).boxed()
+                        Local::begin(partition, handle, hello).boxed()
                     }
-                    Place::There { endpoint, bounds_bytes } => {
+                    Location::Remote { endpoint, bounds_bytes } => {
                         let fit = (bytes_max / DELIVERY_BYTES_MAX + 1) as u32;
                         let in_flight_max = if bounds_bytes { in_flight_max } else { in_flight_max.min(fit) };
-                        let hello = self.hello_there(partition, in_flight_max, bytes_max);
-                        There::begin(self.handler.clone(), endpoint, hello).boxed()
+                        let hello = self.remote_hello(partition, in_flight_max, bytes_max);
+                        Remote::begin(self.handler.clone(), endpoint, hello).boxed()
                     }
                 };
-                // A task, so that a session is known here, and can be closed, also when nobody waits for it any more.
+                // Spawn a task, so that the session is still opened and then closed if the caller disconnects
+                // meanwhile.
                 tokio::spawn(beginning)
             })
             .collect();
@@ -219,7 +223,7 @@ impl Asked {
             }
             std::future::pending().await
         };
-        // What is waiting already needs a moment to be handed out.
+        // Leave the dispatcher time to deliver work that is already waiting.
         let until = until.max(tokio::time::Instant::now() + GATHER);
         let mut found = tokio::select! {
             found = tokio::time::timeout_at(until, first) => found.unwrap_or_default(),
@@ -234,9 +238,9 @@ impl Asked {
         found
     }
 
-    /// What another node is told. The first release knows no polls on streams, and gives up what an executor was handed by an earlier stream:
-    /// so each has a name of its own.
-    fn hello_there(&self, partition: u32, in_flight_max: u32, bytes_max: usize) -> v1::Hello {
+    /// Returns the hello for another node. Each poll gets its own executor name: the first release does not know polls
+    /// over streams, and would revoke the leases of an earlier stream with the same name.
+    fn remote_hello(&self, partition: u32, in_flight_max: u32, bytes_max: usize) -> v1::Hello {
         let polled = v1::Polled {
             executor: self.executor.to_string(),
             bytes_max: bytes_max as u32,
@@ -258,33 +262,33 @@ impl Asked {
     }
 }
 
-/// A session for the time of a poll; closed when dropped, as when the caller hangs up. This node takes back
-/// the deliveries of such a session at once. Another node does so when a later poll lists this one as lost.
+/// A session for the duration of a poll. It is closed when dropped, such as when the caller disconnects. This node
+/// takes back the deliveries of such a session at once. Another node does so when a later poll lists this one as lost.
 enum Polled {
-    Here(Here),
-    There(Box<There>),
+    Local(Local),
+    Remote(Box<Remote>),
 }
 
 impl Polled {
-    /// The next deliveries; none when the partition is led no more.
+    /// Returns the next deliveries, or none if the leadership was lost.
     async fn next(&mut self) -> Vec<v1::Delivery> {
         match self {
-            Polled::Here(here) => here.next().await,
-            Polled::There(there) => there.next().await,
+            Polled::Local(local) => local.next().await,
+            Polled::Remote(remote) => remote.next().await,
         }
     }
 
-    /// Ends the session; what was handed out until then is returned, so that no delivery is lost on the way.
+    /// Ends the session and returns its remaining deliveries, so that none is lost.
     async fn end(self) -> Vec<v1::Delivery> {
         match self {
-            Polled::Here(here) => here.end().await,
-            Polled::There(there) => there.end().await,
+            Polled::Local(local) => local.end().await,
+            Polled::Remote(remote) => remote.end().await,
         }
     }
 }
 
-/// With the dispatcher of this node.
-struct Here {
+/// A session with a dispatcher on this node.
+struct Local {
     partition: u32,
     handle: Handle,
     session: SessionId,
@@ -292,13 +296,13 @@ struct Here {
     closed: bool,
 }
 
-impl Here {
+impl Local {
     async fn begin(partition: u32, handle: Handle, hello: Hello) -> Option<Polled> {
         let (outbound, outbox) = dispatch::outbox();
         let (reply, welcome) = oneshot::channel();
         handle.tell(partition, Event::Open { hello, outbound, reply }).await.ok()?;
         let session = welcome.await.ok()?.session;
-        Some(Polled::Here(Here { partition, handle, session, outbox, closed: false }))
+        Some(Polled::Local(Local { partition, handle, session, outbox, closed: false }))
     }
 
     async fn next(&mut self) -> Vec<v1::Delivery> {
@@ -313,9 +317,9 @@ impl Here {
     async fn end(mut self) -> Vec<v1::Delivery> {
         let mut found = Vec::new();
         if self.handle.tell(self.partition, Event::Close(self.session)).await.is_ok() {
-            // Not before: the caller may hang up while there is no room for this.
+            // Set this only now: the caller may disconnect while the dispatcher's queue is full.
             self.closed = true;
-            // The dispatcher hangs up when it has heard that.
+            // The dispatcher closes the outbox after it has handled the event.
             loop {
                 let more = self.next().await;
                 if more.is_empty() {
@@ -328,25 +332,26 @@ impl Here {
     }
 }
 
-impl Drop for Here {
+impl Drop for Local {
     fn drop(&mut self) {
         if !self.closed {
             let (handle, partition, session) = (self.handle.clone(), self.partition, self.session);
             tokio::spawn(async move {
-                // When its term is over so is the session.
+                // This fails only if the term has ended, which also ends the session.
                 let _ = handle.tell(partition, Event::Abandon(session)).await;
             });
         }
     }
 }
 
-/// With another node, by a stream: unlike a poll that is passed on, it can be told that it is enough, and then says what is still on its way.
-struct There {
+/// A session on another node. It uses a stream, because a stream can be closed early and still returns the deliveries
+/// in transit. A forwarded poll cannot do that.
+struct Remote {
     requests: mpsc::Sender<v1::WorkRequest>,
     answers: Streaming<v1::WorkResponse>,
 }
 
-impl There {
+impl Remote {
     async fn begin(handler: ExecutorHandler, endpoint: String, hello: v1::Hello) -> Option<Polled> {
         let (requests, outgoing) = mpsc::channel(1);
         requests.send(v1::WorkRequest { message: Some(v1::work_request::Message::Hello(hello)) }).await.ok()?;
@@ -357,8 +362,8 @@ impl There {
                 _ => None,
             }
         };
-        let answers = tokio::time::timeout(THERE_WITHIN, opening).await.ok()??;
-        Some(Polled::There(Box::new(There { requests, answers })))
+        let answers = tokio::time::timeout(REMOTE_TIMEOUT, opening).await.ok()??;
+        Some(Polled::Remote(Box::new(Remote { requests, answers })))
     }
 
     async fn next(&mut self) -> Vec<v1::Delivery> {
@@ -371,14 +376,14 @@ impl There {
     }
 
     async fn end(self) -> Vec<v1::Delivery> {
-        let There { requests, answers } = self;
-        // The other node ends the session, and the stream with what is left to say.
+        let Remote { requests, answers } = self;
+        // The other node ends the session, sends the remaining deliveries, and ends the stream.
         drop(requests);
         let rest = futures::stream::unfold(answers, |mut answers| async move {
             let answer = answers.message().await.ok()??;
             Some((answer, answers))
         });
-        let until = tokio::time::sleep(THERE_WITHIN);
+        let until = tokio::time::sleep(REMOTE_TIMEOUT);
         let mut found = Vec::new();
         let mut rest = std::pin::pin!(rest.take_until(until));
         while let Some(answer) = rest.next().await {
@@ -394,13 +399,14 @@ impl There {
 mod tests {
     use super::*;
 
-    /// Red when `end` takes the session for closed before that is told: it then stays open, and is handed work that nobody does.
+    /// Fails if `end` marks the session as closed before the dispatcher knows. It would stay open and receive work that
+    /// is never done.
     #[tokio::test]
     async fn a_poll_that_is_given_up_while_the_dispatcher_has_no_room_is_closed() {
         let (handle, mut events) = Handle::new(1);
         handle.tell(0, Event::Drain(SessionId(1))).await.expect("there is room for one");
         let (_outbound, outbox) = dispatch::outbox();
-        let polled = Here { partition: 0, handle, session: SessionId(2), outbox, closed: false };
+        let polled = Local { partition: 0, handle, session: SessionId(2), outbox, closed: false };
         assert!(polled.end().now_or_never().is_none(), "there is no room");
         assert!(matches!(events.recv().await, Some(Event::Drain(SessionId(1)))));
         assert!(matches!(events.recv().await, Some(Event::Abandon(SessionId(2)))));
@@ -409,6 +415,6 @@ mod tests {
     #[test]
     fn the_longest_poll_ends_before_a_proxy_gives_up() {
         assert_eq!(time_held(30_000), Duration::from_secs(30));
-        assert!(time_held(WAIT_MS_MAX) + THERE_WITHIN * 2 < Duration::from_secs(60));
+        assert!(time_held(WAIT_MS_MAX) + REMOTE_TIMEOUT * 2 < Duration::from_secs(60));
     }
 }

@@ -1,4 +1,4 @@
-//! Streams of executors for partitions that another node leads: that node answers, and this one hands on what either side says.
+//! Relays an executor's stream, in both directions, to the node that leads its partition.
 
 use futures::FutureExt;
 use futures::stream::{self, BoxStream, StreamExt};
@@ -16,7 +16,7 @@ use super::ExecutorHandler;
 use super::service::{ANSWERS_AHEAD, go_away_message};
 
 impl ExecutorHandler {
-    /// Opens a stream at the node that leads, which answers by itself.
+    /// Opens a stream to the leader, which will not forward it again.
     pub(super) async fn work_at(
         &self,
         leader: &str,
@@ -29,7 +29,7 @@ impl ExecutorHandler {
         answers.map(Response::into_inner).map_err(forward::failed)
     }
 
-    /// Passes the stream of an executor on.
+    /// Relays the stream of an executor to the leader.
     pub(super) async fn relay_work(
         &self,
         leader: &str,
@@ -38,7 +38,7 @@ impl ExecutorHandler {
     ) -> Result<Answers<v1::WorkResponse>, Error> {
         let mut there = match self.work_at(leader, requests(hello, inbound)).await {
             Ok(there) => there,
-            // Whoever leads next is found by asking again.
+            // The executor reconnects and finds the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
                 let message = go_away_message(reason, None);
                 return Ok(Box::pin(stream::once(async { Ok(message) })));
@@ -68,13 +68,14 @@ impl ExecutorHandler {
     }
 }
 
-/// What the leader is told. Either end of the executor's half ends the half there.
+/// Returns the requests for the leader. They end when the executor's requests end or fail.
 fn requests(hello: v1::Hello, inbound: Answers<v1::WorkRequest>) -> BoxStream<'static, v1::WorkRequest> {
     let hello = v1::WorkRequest { message: Some(Message::Hello(hello)) };
     stream::iter([hello]).chain(tokio_stream::StreamExt::map_while(inbound, Result::ok)).boxed()
 }
 
-/// What the leader refused is for the executor to know. That the leader is gone is a reason to open the stream again.
+/// Passes a rejection by the leader to the executor. If the leader is unreachable, makes the executor reconnect
+/// instead.
 fn lost(status: Status) -> Result<v1::WorkResponse, Status> {
     match forward::failed(status) {
         Error::OutcomeUnknown { reason } => Ok(go_away_message(reason, None)),

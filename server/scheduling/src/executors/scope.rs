@@ -1,6 +1,6 @@
-//! Keeps an executor to the namespaces and topics of its key.
+//! Restricts an executor to the namespaces and topics of its key.
 //!
-//! A report does not name its topic, so the trigger is looked up. Keys without limits pay nothing for this.
+//! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
 
 use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
 use futures::{StreamExt, stream};
@@ -20,7 +20,7 @@ use super::ExecutorHandler;
 use crate::convert;
 
 impl ExecutorHandler {
-    /// The answer to an outcome that the caller may not report; `None`: it may.
+    /// Returns the result for an outcome that the caller may not report, or `None` if it may.
     pub(crate) async fn refuse_outcome(
         &self,
         caller: &Caller,
@@ -36,7 +36,7 @@ impl ExecutorHandler {
         }
     }
 
-    /// Takes out the leases that the caller is not known to be allowed, and returns them.
+    /// Removes and returns the leases that the caller may not hold, or that cannot be checked.
     pub(crate) async fn refuse_leases(&self, caller: &Caller, leases: &mut Vec<v1::HeldLease>) -> Vec<v1::HeldLease> {
         let mut refused = Vec::new();
         for lease in std::mem::take(leases) {
@@ -48,7 +48,7 @@ impl ExecutorHandler {
         refused
     }
 
-    /// Whether the key allows the namespace and the topic of this trigger.
+    /// Returns whether the key allows the namespace and the topic of this trigger.
     pub(crate) async fn may_work_on(
         &self,
         caller: &Caller,
@@ -78,7 +78,7 @@ impl ExecutorHandler {
         }
     }
 
-    /// Splits what an executor says on its stream: what it may say, and the answers to the rest.
+    /// Splits an executor's stream into the allowed requests, and the responses to the rejected items.
     pub(crate) fn screen(
         &self,
         caller: Caller,
@@ -90,7 +90,7 @@ impl ExecutorHandler {
             async move {
                 let mut request = request?;
                 for answer in handler.refuse_in(&caller, &mut request).await {
-                    // It fails when the executor has gone.
+                    // This fails if the executor has disconnected.
                     let _ = refuse.send(answer).await;
                 }
                 Ok(request)
@@ -123,11 +123,11 @@ impl ExecutorHandler {
     }
 }
 
-/// The answers to what an executor may not say.
+/// The responses to the items that an executor was not allowed to send.
 pub(crate) struct Refusals(mpsc::Receiver<Answer>);
 
 impl Refusals {
-    /// Mixes them into the answers of the session, after its welcome.
+    /// Merges them into the responses of the session, after its welcome.
     pub fn among(mut self, mut answers: Answers<v1::WorkResponse>) -> Answers<v1::WorkResponse> {
         let mut welcomed = false;
         Box::pin(stream::poll_fn(move |cx| {
@@ -141,7 +141,8 @@ impl Refusals {
     }
 }
 
-/// Refuses the result of another topic's work: whoever sends a gift must not report its payment as captured.
+/// Rejects a result that belongs to another topic: the executor that sends a gift must not report its payment as
+/// captured.
 fn check_result(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
     let Some(v1::delivery_outcome::Outcome::Success(v1::Success { result: Some(result) })) = &outcome.outcome else {
         return Ok(());

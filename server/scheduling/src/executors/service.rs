@@ -23,11 +23,12 @@ use tonic::{Request, Response, Status, Streaming};
 use super::ExecutorHandler;
 use crate::convert;
 
-/// Most deliveries an executor may hold at once.
+/// The maximum number of deliveries that an executor may hold at once.
 const IN_FLIGHT_MAX: u32 = 65_536;
-/// Leases of one hello that are looked at. An executor holds what it may, and reports that are not answered.
+/// The maximum number of leases that are read from a hello. An executor lists its running work, and the outcomes that
+/// have no result yet.
 const HELD_MAX: usize = 2 * IN_FLIGHT_MAX as usize;
-/// Messages made ahead of what the connection has taken.
+/// The number of responses that are buffered for a slow connection.
 pub(super) const ANSWERS_AHEAD: usize = 4;
 
 #[tonic::async_trait]
@@ -36,8 +37,8 @@ impl ExecutorService for ExecutorHandler {
         &self,
         request: Request<Streaming<v1::WorkRequest>>,
     ) -> Result<Response<Answers<v1::WorkResponse>>, Status> {
-        // Passed on once, and only once.
-        let may_pass_on = !forward::is_forwarded(request.metadata());
+        // A stream is forwarded at most once.
+        let may_forward = !forward::is_forwarded(request.metadata());
         let caller = Caller::of(request.extensions());
         let mut inbound: Answers<v1::WorkRequest> = Box::pin(request.into_inner());
         use v1::work_request::Message;
@@ -46,19 +47,19 @@ impl ExecutorService for ExecutorHandler {
             Some(Err(status)) => return Err(status),
             _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
         };
-        let may_pass_on = may_pass_on && !hello.direct;
+        let may_forward = may_forward && !hello.direct;
         if caller.scope().is_none() {
-            return self.begin_work(hello, inbound, may_pass_on).await.map(Response::new);
+            return self.begin_work(hello, inbound, may_forward).await.map(Response::new);
         }
         caller.check_work(&hello.namespace, &hello.topics)?;
         self.refuse_leases(&caller, &mut hello.held).await;
         let (inbound, refusals) = self.screen(caller, inbound);
-        Ok(Response::new(refusals.among(self.begin_work(hello, inbound, may_pass_on).await?)))
+        Ok(Response::new(refusals.among(self.begin_work(hello, inbound, may_forward).await?)))
     }
 
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
         Caller::of(request.extensions()).check_work(&request.get_ref().namespace, &request.get_ref().topics)?;
-        // Bounded by the wait it asks for rather than by the time of a unary call.
+        // A poll is limited by its own `wait`, and not by the call timeout.
         let answer = self.poll_all(request).await.map_err(Status::from)?;
         Ok(Response::new(answer))
     }
@@ -96,7 +97,7 @@ impl ExecutorService for ExecutorHandler {
     }
 }
 
-/// A session that tells the dispatcher when it is dropped.
+/// A session that notifies the dispatcher when it is dropped.
 struct Session {
     partition: u32,
     id: SessionId,
@@ -106,7 +107,7 @@ struct Session {
 impl Drop for Session {
     fn drop(&mut self) {
         let (partition, id, dispatcher) = (self.partition, self.id, self.dispatcher.clone());
-        // Sessions are dropped inside the server's runtime; at its very end nobody needs to know any more.
+        // There is no runtime only at the end of the shutdown, when the dispatcher no longer needs the event.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
                 let _ = dispatcher.tell(partition, Event::Close(id)).await;
@@ -126,14 +127,14 @@ impl ExecutorHandler {
         &self,
         hello: v1::Hello,
         inbound: Answers<v1::WorkRequest>,
-        may_pass_on: bool,
+        may_forward: bool,
     ) -> Result<Answers<v1::WorkResponse>, Status> {
         let partition = self.node.partition(hello.partition)?.clone();
         let number = partition.number();
-        let passed_on = may_pass_on.then(|| hello.clone());
+        let passed_on = may_forward.then(|| hello.clone());
         let hello = hello_of(hello)?;
         let executor = hello.executor.clone();
-        // While nobody leads there is nobody to send the executor to; it asks again when it hears so.
+        // Without a leader, the executor gets a GoAway with no address, and reconnects.
         let ready = tokio::time::timeout(self.node.config().call_timeout, partition.ready()).await;
         let dispatcher = match ready.unwrap_or_else(|_| Err(partition.not_leader())) {
             Ok(dispatcher) => dispatcher,
@@ -176,20 +177,20 @@ impl ExecutorHandler {
         answers: mpsc::Sender<Result<v1::WorkResponse, Status>>,
     ) {
         let number = session.partition;
-        // Before anything is heard: the welcome comes first, whatever else is to be said.
+        // Send the welcome before reading any request, so that it is always the first response.
         if answers.send(Ok(first)).await.is_err() {
             return;
         }
-        let talk = async {
+        let send = async {
             while let Some(outbound) = outbox.recv().await {
                 let last = matches!(outbound, Outbound::GoAway { .. });
-                if !say(&answers, outbound_message(number, outbound)).await || last {
+                if !send_in_parts(&answers, outbound_message(number, outbound)).await || last {
                     return;
                 }
             }
         };
         tokio::select! {
-            () = talk => {}
+            () = send => {}
             error = listen(session, executor, inbound, answers.clone()) => {
                 let _ = answers.send(Err(error.into())).await;
             }
@@ -201,7 +202,7 @@ impl ExecutorHandler {
     }
 }
 
-/// Checks a hello.
+/// Validates a hello.
 pub fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
     let mut v = Violations::under("hello.");
     v.executor("executor", &hello.executor);
@@ -216,8 +217,8 @@ pub fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
         super::poll::check_lost_polls(&mut v, "polled.lost_poll_ids", &polled.lost_poll_ids);
     }
     v.finish(())?;
-    // The executor says the same again on its next stream: what is no lease, or one too many, is not adopted, and refusing the hello for it
-    // would shut the executor out for good.
+    // Ignore invalid and excess leases. The executor sends the same list on its next stream, so rejecting the hello
+    // would lock it out permanently.
     let held = hello.held.into_iter().take(HELD_MAX).filter_map(|lease| convert::held_of(lease, "hello.held").ok());
     let poll = hello.polled.is_some();
     let (executor, bytes_max, lost_polls) = match hello.polled {
@@ -238,8 +239,8 @@ pub fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
     })
 }
 
-/// Brings what an executor says to the dispatcher, until it breaks a rule. When the executor's sending half ends the
-/// session ends with it, and the dispatcher hangs up.
+/// Passes an executor's requests to the dispatcher, and returns only for a protocol error. When the requests end, the
+/// session is dropped, and the dispatcher closes the outbox.
 async fn listen(
     session: Session,
     executor: Arc<str>,
@@ -247,16 +248,16 @@ async fn listen(
     answers: mpsc::Sender<Result<v1::WorkResponse, Status>>,
 ) -> Error {
     while let Some(Ok(message)) = inbound.next().await {
-        let heard = match heard(session.id, &executor, message) {
-            Ok(heard) => heard,
+        let parsed = match parse(session.id, &executor, message) {
+            Ok(parsed) => parsed,
             Err(error) => return error,
         };
-        if let Some(refused) = heard.refused
-            && !say(&answers, refused).await
+        if let Some(refused) = parsed.refused
+            && !send_in_parts(&answers, refused).await
         {
             break;
         }
-        if let Some(event) = heard.event
+        if let Some(event) = parsed.event
             && session.dispatcher.tell(session.partition, event).await.is_err()
         {
             break;
@@ -266,16 +267,16 @@ async fn listen(
     std::future::pending().await
 }
 
-/// What a message of an executor comes to.
-struct Heard {
-    /// What the dispatcher is told.
+/// A validated message of an executor.
+struct Parsed {
+    /// The event for the dispatcher.
     event: Option<Event>,
-    /// The answer to those items that say nothing the dispatcher could be told. The others count: an executor repeats what was not
-    /// answered, so a message refused as a whole would come again for ever.
+    /// The response to the invalid items. The valid ones are still processed: an executor resends unanswered items, so
+    /// a message that was rejected as a whole would be retried forever.
     refused: Option<v1::work_response::Message>,
 }
 
-fn heard(session: SessionId, executor: &Arc<str>, message: v1::WorkRequest) -> Result<Heard, Error> {
+fn parse(session: SessionId, executor: &Arc<str>, message: v1::WorkRequest) -> Result<Parsed, Error> {
     use v1::work_request::Message;
     use v1::work_response::Message as Answer;
     let event = match message.message {
@@ -288,7 +289,7 @@ fn heard(session: SessionId, executor: &Arc<str>, message: v1::WorkRequest) -> R
             });
             let refused = (!results.is_empty()).then_some(Answer::Results(v1::OutcomeResults { results }));
             let event = (!outcomes.is_empty()).then(|| Event::Report(session, executor.clone(), outcomes));
-            return Ok(Heard { event, refused });
+            return Ok(Parsed { event, refused });
         }
         Some(Message::Extend(extend)) => {
             let (leases, lost) =
@@ -298,17 +299,17 @@ fn heard(session: SessionId, executor: &Arc<str>, message: v1::WorkRequest) -> R
             let not_started = extend.not_started;
             let event =
                 (!leases.is_empty() || refused.is_none()).then_some(Event::Extend { session, leases, not_started });
-            return Ok(Heard { event, refused });
+            return Ok(Parsed { event, refused });
         }
         Some(Message::Hello(_)) => {
             return Err(Error::invalid("message", "expected one hello only, as the first message"));
         }
         None => return Err(Error::invalid("message", "expected one of credit, outcomes, extend, drain, got none")),
     };
-    Ok(Heard { event: Some(event), refused: None })
+    Ok(Parsed { event: Some(event), refused: None })
 }
 
-/// Those that could be taken, and the answers to the others.
+/// Splits items into the converted ones and the errors of the others.
 fn split<T, U, E>(items: Vec<T>, take: impl Fn(T) -> Result<U, E>) -> (Vec<U>, Vec<E>) {
     let (mut taken, mut refused) = (Vec::with_capacity(items.len()), Vec::new());
     for item in items {
@@ -320,8 +321,12 @@ fn split<T, U, E>(items: Vec<T>, take: impl Fn(T) -> Result<U, E>) -> (Vec<U>, V
     (taken, refused)
 }
 
-/// Sends a message, in parts if it lists more than clients take at once; false when nobody listens any more.
-async fn say(answers: &mpsc::Sender<Result<v1::WorkResponse, Status>>, message: v1::work_response::Message) -> bool {
+/// Sends a message, in parts if it exceeds the size that clients accept. Returns false if the executor has
+/// disconnected.
+async fn send_in_parts(
+    answers: &mpsc::Sender<Result<v1::WorkResponse, Status>>,
+    message: v1::work_response::Message,
+) -> bool {
     use v1::work_response::Message;
     let parts: Vec<Message> = match message {
         Message::Results(found) => {

@@ -1,4 +1,5 @@
-//! Backfill: the work of past occurrences, as ordinary Schedule commands. Their ids make a repeated call harmless.
+//! Backfill: schedules the work of past occurrences with ordinary Schedule commands. Their ids make the call
+//! idempotent.
 
 use domain::series::{self, Date};
 use node::admission::Intake;
@@ -13,7 +14,7 @@ use super::calendar::Calendar;
 use super::{SeriesHandler, manage, plan, times};
 
 const OCCURRENCES_MAX: usize = 1_000;
-/// Commands that are unanswered at a time, so that a backfill does not fill the proposer's queue.
+/// The number of commands in flight. It keeps a backfill from filling the proposer's queue.
 const CHUNK: usize = 100;
 
 impl Lead<v1::BackfillRequest> for SeriesHandler {
@@ -27,7 +28,7 @@ impl Lead<v1::BackfillRequest> for SeriesHandler {
         let dates = dates(&calendar, &message, at.partition.present().as_millis())?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         intake.check_topic("series.trigger.topic", &series.settings.template.topic)?;
-        // The series may be older than the sealing of its namespace.
+        // The series may have been stored before encryption was turned on for its namespace.
         if !is_sealed(&series.settings.template.payload) {
             intake.seal(&series.id, &mut series.settings.template.payload)?;
         }
@@ -52,7 +53,7 @@ impl Lead<v1::BackfillRequest> for SeriesHandler {
     }
 }
 
-/// The dates that a request is about, oldest first.
+/// Returns the dates in the range of a request, oldest first.
 fn dates(calendar: &Calendar, message: &v1::BackfillRequest, now: u64) -> Result<Vec<Date>, Error> {
     let from = calendar.moment(times::given("from_time", &message.from_time)?);
     let to = calendar.moment(times::given("to_time", &message.to_time)?);

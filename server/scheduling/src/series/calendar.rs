@@ -1,6 +1,8 @@
-//! The dates of a rule. They are found on the calendar first; then clock changes turn each into a moment.
+//! Calculates the dates of a rule. It finds the local times first, and then resolves each to a timestamp, allowing for
+//! clock changes.
 //!
-//! A calculation: the present and the zone data are arguments. Moments are milliseconds since 1970, as in commands.
+//! This module is pure: the current time and the zone data are arguments. Timestamps are milliseconds since 1970, as in
+//! commands.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +17,10 @@ use super::cron::Cron;
 use super::rrule::Rrule;
 use super::times::{self, Given};
 
-/// No clock change moves a time further than this.
+/// An upper bound for the size of a clock change.
 pub(super) const CHANGE_MAX_S: i64 = 2 * 86_400;
 
-/// A rule that was read, in its zone.
+/// A parsed rule with its time zone.
 #[derive(Debug)]
 pub struct Calendar {
     zone: TimeZone,
@@ -35,11 +37,11 @@ enum Steps {
 #[derive(Debug)]
 struct Local {
     days: Days,
-    /// Of each day that matches, in order.
+    /// The times of each matching day, in order.
     times: Vec<Time>,
     start: DateTime,
     policy: Policy,
-    /// It runs in both passes of a repeated hour.
+    /// Whether the rule runs in both passes of a repeated hour.
     is_hourly: bool,
 }
 
@@ -49,32 +51,28 @@ enum Days {
     Rrule(Rrule),
 }
 
-/// A date, and what a clock change does to it.
+/// A date, and the effect of a clock change on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Occurrence {
-    /// Name and moment. A rejected date has the moment that it would have by default.
+    /// The name and the timestamp. A rejected date has the timestamp that the default policy would give it.
     pub date: Date,
-    /// `None`: the clock shows this time once.
+    /// `None` if this local time occurs exactly once.
     pub change: Option<Change>,
 }
 
-/// What a clock change does to a local time.
+/// The effect of a clock change on a local time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// The clock never shows it.
+    /// The local time does not exist.
     Skipped,
-    /// The clock shows it twice, and this is the first time.
+    /// The local time occurs twice, and this is the first pass.
     First,
-    /// This is the second time.
+    /// The local time occurs twice, and this is the second pass.
     Second,
 }
 
 impl Calendar {
-    /// Reads a rule.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Invalid`] with the field of `series` that is wrong.
+    /// Parses a rule. The error names the invalid field of `series`.
     pub fn of(rule: &Rule, zones: &Zones) -> Result<Calendar, Error> {
         let wrong = |text: String| Error::invalid(format!("series.{}", rule.field()), text);
         let zone = match rule.zone.as_str() {
@@ -100,7 +98,7 @@ impl Calendar {
         Ok(Calendar { zone, steps: Steps::Local(Box::new(local)) })
     }
 
-    /// The dates after one moment and up to another, in the order of their moments. No two have the same moment.
+    /// Returns the dates after `after` and up to `until`, ordered by timestamp. No two have the same timestamp.
     pub fn dates(&self, after: u64, until: u64) -> impl Iterator<Item = Occurrence> + Clone {
         let (after_s, until_s) = ((after / 1_000).cast_signed(), (until / 1_000).cast_signed());
         let (every, local) = match &self.steps {
@@ -114,7 +112,7 @@ impl Calendar {
         every.into_iter().flatten().map(plain).chain(local.into_iter().flatten())
     }
 
-    /// The rule in words.
+    /// Describes the rule in English.
     pub fn describe(&self) -> String {
         match &self.steps {
             Steps::Every { step_s, .. } => {
@@ -129,7 +127,7 @@ impl Calendar {
         }
     }
 
-    /// What a clock change does to an occurrence, in words; empty if nothing.
+    /// Describes the effect of a clock change on an occurrence. Returns an empty string if there is none.
     pub fn note(&self, Occurrence { date, change }: &Occurrence) -> String {
         match (change, date.is_rejected) {
             (None, _) => String::new(),
@@ -144,7 +142,7 @@ impl Calendar {
         }
     }
 
-    /// The moment that a caller means. A local time is in the zone of the rule.
+    /// Returns the timestamp of a time that a caller gave. A local time is in the zone of the rule.
     pub(super) fn moment(&self, given: Given) -> u64 {
         match given {
             Given::Moment(at) => at,
@@ -154,7 +152,7 @@ impl Calendar {
         }
     }
 
-    /// Whether its dates are named by their moments.
+    /// Returns whether the dates are named by their UTC time.
     pub(super) fn is_in_utc(&self) -> bool {
         matches!(self.steps, Steps::Every { .. })
     }
@@ -164,7 +162,7 @@ fn date(name: String, at_s: i64) -> Date {
     Date { name, at: at_s.cast_unsigned() * 1_000, is_rejected: false }
 }
 
-/// The moments of a local time in seconds: one, or two if both passes of a repeated hour count.
+/// Returns the timestamps of a local time, in seconds: one, or two in a repeated hour if `both` is set.
 fn moments(zone: &TimeZone, local: DateTime, policy: Policy, both: bool) -> Vec<(i64, Option<Change>)> {
     let at = |offset: Offset, change| (times::seconds(local) - i64::from(offset.seconds()), change);
     match zone.to_ambiguous_timestamp(local).offset() {
@@ -179,15 +177,15 @@ fn moments(zone: &TimeZone, local: DateTime, policy: Policy, both: bool) -> Vec<
     }
 }
 
-/// The least and the greatest offset that a zone has around a moment.
+/// Returns the smallest and the largest offset of a zone around a timestamp.
 fn offsets(zone: &TimeZone, at_s: i64) -> (i64, i64) {
     let [a, b, c] =
         [-CHANGE_MAX_S, 0, CHANGE_MAX_S].map(|away| i64::from(zone.to_offset(times::timestamp(at_s + away)).seconds()));
     (a.min(b).min(c), a.max(b).max(c))
 }
 
-/// Goes through the local times of a rule. Near a clock change their moments come out of order, so each waits in `found` until no later
-/// local time can come before it.
+/// An iterator over the local times of a rule. Near a clock change their timestamps are out of order, so each waits in
+/// `found` until no later local time can precede it.
 #[derive(Clone)]
 struct Walk<'a> {
     rule: &'a Local,
@@ -195,7 +193,7 @@ struct Walk<'a> {
     after_s: i64,
     until_s: i64,
     last: DateTime,
-    /// The next local time to look at: a day that matches, and an index of the rule's times.
+    /// The next local time to resolve: a matching day, and an index into the rule's times.
     next: Option<(civil::Date, usize)>,
     found: BTreeMap<i64, Occurrence>,
 }
@@ -215,7 +213,7 @@ impl<'a> Walk<'a> {
         walk
     }
 
-    /// Goes to the first local time of the rule at or behind this day and index.
+    /// Moves to the first local time of the rule at or after this day and index.
     fn seek(&mut self, mut day: civil::Date, mut index: usize) {
         self.next = None;
         while day <= self.last.date() {
@@ -235,7 +233,7 @@ impl<'a> Walk<'a> {
     fn resolve(&mut self, local: DateTime) {
         let Local { policy, is_hourly, .. } = *self.rule;
         for (at_s, change) in moments(self.zone, local, policy, is_hourly) {
-            // Of two dates at one moment, the one that the clock shows is kept.
+            // Of two dates with the same timestamp, keep the one whose local time exists.
             let is_taken = self.found.get(&at_s).is_some_and(|other| other.change != Some(Change::Skipped));
             if at_s <= self.after_s || at_s > self.until_s || is_taken {
                 continue;

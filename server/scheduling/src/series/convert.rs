@@ -1,4 +1,4 @@
-//! Series in the public protocol, and as they are stored.
+//! Converts series between the protocol and their stored form.
 
 use domain::series::{self, Date, LABEL, Missed, Overlap, Rule, Series, Settings, State, Template, Why};
 use node::Node;
@@ -9,7 +9,7 @@ use node::validate::{LABELS_MAX, Violations};
 use node::wire::{delay, moment};
 use prost::Message;
 use proto::series::v1;
-use proto::series::v1::series::Rule as Said;
+use proto::series::v1::series::Rule as RuleKind;
 use proto::v1::LocalTimePolicy as Policy;
 use scheduler::command::Label;
 use scheduler::lane::Class;
@@ -19,23 +19,20 @@ use super::calendar::Calendar;
 use super::{plan, times};
 use crate::convert::{class_of, retry_of};
 
-/// Apply copies the payload and writes the row for every occurrence, so a series is small.
+/// A series must be small, because apply copies its payload and rewrites its row for every occurrence.
 const SETTINGS_BYTES_MAX: usize = 4 * 1024;
-/// Longest cron rule or rrule.
+/// The maximum length of a cron rule or an rrule.
 const RULE_BYTES_MAX: usize = 512;
 const EVERY_S_MAX: i64 = 366 * 86_400;
 
-/// Checks a series, and brings it into the one form in which it is stored and compared. The text of its rule is read by [`Calendar::of`].
-///
-/// # Errors
-///
-/// [`Error::Invalid`] with what is wrong.
+/// Validates a series, and returns the canonical form in which it is stored and compared. [`Calendar::of`] parses the
+/// text of its rule.
 pub fn settings(given: v1::Series, zones: &Zones) -> Result<Settings, Error> {
     series::check_id("series.id", &given.id).map_err(invalid)?;
     let rule = rule(&given, zones)?;
     let mut v = Violations::under("series.");
     // Over HTTP, that path is the preview.
-    v.require(given.id != "preview", "id", || "expected another id than \"preview\", which is reserved".into());
+    v.require(given.id != "preview", "id", || "expected an id other than \"preview\", which is reserved".into());
     let missed = match v1::Missed::try_from(given.missed) {
         Ok(v1::Missed::Unspecified | v1::Missed::Latest) => Missed::Latest,
         Ok(v1::Missed::None) => Missed::Never,
@@ -57,18 +54,18 @@ pub fn settings(given: v1::Series, zones: &Zones) -> Result<Settings, Error> {
     v.finish(settings)
 }
 
-/// What the dates of a series depend on.
+/// Validates the fields that determine the dates of a series.
 pub(super) fn rule(given: &v1::Series, zones: &Zones) -> Result<Rule, Error> {
     let mut v = Violations::under("series.");
     let mut rule = Rule::default();
     match &given.rule {
         None => v.push("cron", "expected one of cron, every, rrule, got none"),
-        Some(Said::Cron(text)) => rule.cron = rule_text(&mut v, "cron", text),
-        Some(Said::Rrule(text)) => rule.rrule = rule_text(&mut v, "rrule", text),
-        Some(Said::Every(every)) if every.nanos == 0 && (1..=EVERY_S_MAX).contains(&every.seconds) => {
+        Some(RuleKind::Cron(text)) => rule.cron = rule_text(&mut v, "cron", text),
+        Some(RuleKind::Rrule(text)) => rule.rrule = rule_text(&mut v, "rrule", text),
+        Some(RuleKind::Every(every)) if every.nanos == 0 && (1..=EVERY_S_MAX).contains(&every.seconds) => {
             rule.every_s = every.seconds as u32;
         }
-        Some(Said::Every(every)) => {
+        Some(RuleKind::Every(every)) => {
             let got = every.seconds as f64 + f64::from(every.nanos) / 1e9;
             v.push("every", format!("expected whole seconds from 1 s to 366 days, got {got} s"));
         }
@@ -128,7 +125,7 @@ fn template(given: v1::Template) -> Result<Template, Error> {
     v.finish(template)
 }
 
-/// A series as callers see it. Put again, it changes nothing.
+/// Converts a series to its message. Putting that message again changes nothing.
 pub(super) fn shown(series: Series, node: &Node, namespace: &str, now: u64) -> v1::Series {
     let status = status(&series, node.zones(), now);
     let missed = match series.settings.missed() {
@@ -142,14 +139,14 @@ pub(super) fn shown(series: Series, node: &Node, namespace: &str, now: u64) -> v
         Overlap::Allow => v1::Overlap::Allow,
     };
     let Settings { rule, template, .. } = series.settings;
-    let said = match rule.every_s {
-        0 if rule.rrule.is_empty() => Said::Cron(rule.cron),
-        0 => Said::Rrule(rule.rrule),
-        seconds => Said::Every(delay(Delay::from_secs(seconds.into()))),
+    let kind = match rule.every_s {
+        0 if rule.rrule.is_empty() => RuleKind::Cron(rule.cron),
+        0 => RuleKind::Rrule(rule.rrule),
+        seconds => RuleKind::Every(delay(Delay::from_secs(seconds.into()))),
     };
     v1::Series {
         id: series.id,
-        rule: Some(said),
+        rule: Some(kind),
         time_zone: rule.zone,
         start: rule.start,
         clock_change: rule.clock_change,
@@ -164,7 +161,7 @@ fn shown_template(template: Template, node: &Node, namespace: &str) -> v1::Templ
     let payload = node.keyring().open(namespace, template.payload);
     let retry = template.retry.map(|retry| {
         let shown = retry_policy(retry);
-        // A 0 would come back as "not set".
+        // In a request, 0 would mean "not set".
         let jitter_percent = if retry.jitter_percent_plus_one == 1 { proto::NONE } else { shown.jitter_percent };
         proto::v1::RetryPolicy { jitter_percent, ..shown }
     });
@@ -200,7 +197,7 @@ fn status(series: &Series, zones: &Zones, now: u64) -> v1::SeriesStatus {
     }
 }
 
-/// The next date that is meant to run. Mostly that is the one of the timer.
+/// Returns the next date that will run. That is usually the date of the timer.
 fn next(series: &Series, zones: &Zones, now: u64) -> Option<Date> {
     if series.state() != State::Active {
         return None;
@@ -212,7 +209,7 @@ fn next(series: &Series, zones: &Zones, now: u64) -> Option<Date> {
     })
 }
 
-/// A date, and why it does not run if that is so.
+/// Converts a date to its message. `why` is the reason if it does not run.
 pub(super) fn occurrence(date: Date, why: Option<Why>) -> v1::Occurrence {
     let not_run = match why {
         None => v1::NotRunReason::Unspecified,

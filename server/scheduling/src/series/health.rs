@@ -11,15 +11,15 @@ use node::partition::Partition;
 const NOT_RUN: &str = "bosingak_series_not_run_total";
 /// Series that keep skipping, by `namespace` and `partition`.
 const SKIPPING: &str = "bosingak_series_skipping";
-/// Series that the cluster status names one by one.
+/// The maximum number of series that the cluster status lists by name.
 const WARNINGS_MAX: usize = 5;
 
-/// Writes the counts of partitions led here. They come from rows, so a new leader goes on with them.
-pub fn figures(page: &mut Page, led: &[&Partition]) {
+/// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
+pub fn write_metrics(page: &mut Page, led: &[&Partition]) {
     page.counter(NOT_RUN, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
     for partition in led {
         for namespace in namespaces(partition) {
-            // Zeros too: a rate does not see the step from no sample to the first.
+            // Report zeros too: `rate()` misses the increase from no sample to the first one.
             for why in Why::ALL {
                 let Ok(count) = partition.find_local(|rows| series::not_run_count(rows, &namespace, why)) else {
                     continue;

@@ -25,7 +25,7 @@ impl Lead<v1::PutSeriesRequest> for SeriesHandler {
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         intake.check_topic("series.trigger.topic", &settings.template.topic)?;
         intake.seal(&id, &mut settings.template.payload)?;
-        // What counts is the timer, which a series that has ended does not have.
+        // The quota counts the timer, and a series that has ended has none.
         let is_new = |found: Option<Series>| found.is_none_or(|series| series.state() == series::State::Ended);
         let _admission = intake.admit(|rows| Ok(is_new(series::get(rows, at.namespace, &id)?).into())).await?;
         let mut put = plan::put(settings, message.expected_version, &calendar, at.partition.present().as_millis());
@@ -69,7 +69,7 @@ impl Lead<v1::DeleteSeriesRequest> for SeriesHandler {
             return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
         }
         let (_, replayed) = self.change_series(at, message.id.clone(), Kind::Delete(())).await?;
-        // Also when the series is gone already, so that a retry finishes what an interrupted call began.
+        // Do this even if the series is already deleted, so that a retry finishes an interrupted call.
         let aborted = if message.abort_pending { Some(work::abort_pending(at, &message.id).await?) } else { None };
         Ok(v1::DeleteSeriesResponse { deleted: !replayed, aborted })
     }
@@ -110,7 +110,7 @@ impl Lead<v1::ExcludeOccurrenceRequest> for SeriesHandler {
 }
 
 impl SeriesHandler {
-    /// Proposes a command. Answers the series as it is then, and whether there was nothing to change.
+    /// Commits a command. Returns the resulting series, and whether there was nothing to change.
     async fn change_series(&self, at: At<'_>, id: String, kind: Kind) -> Result<(Option<v1::Series>, bool), Error> {
         series::check_id("id", &id).map_err(invalid)?;
         let answered =
@@ -123,7 +123,7 @@ impl SeriesHandler {
     }
 }
 
-/// A series, with everything that was acknowledged before.
+/// Returns a series, with a linearizable read.
 pub(super) async fn stored(at: At<'_>, id: &str) -> Result<Series, Error> {
     series::check_id("id", id).map_err(invalid)?;
     let partition = at.partition.number();
@@ -134,14 +134,14 @@ pub(super) async fn stored(at: At<'_>, id: &str) -> Result<Series, Error> {
     }
 }
 
-/// The date that a caller means: one of the rule, or one that was excluded under an earlier rule.
+/// Returns the date that `text` names: a date of the rule, or one that was excluded under an earlier rule.
 fn named(series: &Series, calendar: &Calendar, text: &str) -> Result<Date, Error> {
     let first_pass = text.trim_end().strip_suffix(SECOND_PASS);
     let given = times::given("local_time", first_pass.unwrap_or(text))?;
     let at = calendar.moment(given);
     let name = if let Given::Local(local) = given { times::name(local, first_pass.is_some()) } else { String::new() };
     let is_meant = |date: &Date| date.name == name || (date.at == at && (name.is_empty() || calendar.is_in_utc()));
-    // A date that is named by its local time may have a moment on either side of a clock change.
+    // The timestamp of a local time may be on either side of a clock change.
     let around = if calendar.is_in_utc() { 1 } else { CHANGE_MAX_S.cast_unsigned() * 1_000 };
     let near = calendar.dates(at.saturating_sub(around), at + around).map(|found| found.date);
     near.chain(series.excluded.iter().cloned()).find(is_meant).ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! SeriesService, and everything about series that needs a calendar. What is stored and applied is in [`domain::series`].
+//! SeriesService, and the parts of series that need a calendar. The state machine is in [`domain::series`].
 
 mod backfill;
 mod calendar;
@@ -17,7 +17,7 @@ use node::Node;
 
 pub use calendar::{Calendar, Change, Occurrence};
 pub use convert::settings;
-pub use health::{figures, warnings};
+pub use health::{warnings, write_metrics};
 pub use timers::recalculate;
 pub(crate) use timers::run;
 

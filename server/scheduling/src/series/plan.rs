@@ -1,29 +1,29 @@
-//! The commands that a leader makes of a series, its calendar and the present. A calculation: nothing here reads rows or a clock.
+//! Builds the leader's commands from a series, its calendar and the current time. Nothing here reads rows or a clock.
 
 use domain::series::{Date, Missed, Move, NOT_RUN_MAX, NotRun, Occur, Put, Series, Settings, State, Why};
 use scheduler::machine::HORIZON;
 
 use super::calendar::Calendar;
 
-/// A date that is found more than this after its moment was missed.
+/// A date counts as missed if it is handled more than this long after its due time.
 const MISSED_AFTER_MS: u64 = 60_000;
-/// Missed dates that run in a row under [`Missed::All`]. Of the rest only the newest runs.
+/// The maximum number of missed dates that run in a row under [`Missed::All`]. Of the rest, only the newest runs.
 const CATCH_UP_MAX: u32 = 1_000;
-/// Dates that one command passes over. The next command goes on from there.
+/// The maximum number of dates that one command skips. The next command continues from there.
 const PASSED_MAX: usize = 1_000;
 
-/// The last moment that is searched for dates.
+/// Returns the latest timestamp that is searched for dates.
 pub(super) fn horizon(now: u64) -> u64 {
     now.saturating_add(HORIZON.as_millis())
 }
 
-/// The command that gives a series these settings. `calendar` is that of their rule.
+/// Returns the command that gives a series these settings. `calendar` must be that of their rule.
 pub fn put(settings: Settings, expected_version: u64, calendar: &Calendar, now: u64) -> Put {
     let next = calendar.dates(now, horizon(now)).next().map(|found| found.date);
     Put { settings, expected_version, since: now, next, traceparent: String::new() }
 }
 
-/// The command that completes the timer of a series.
+/// Returns the command that completes the timer of a series.
 pub fn occur(series: &Series, calendar: &Calendar, now: u64) -> Occur {
     let mut occur = Occur { timer: series.timer.clone(), revision: series.revision, ..Occur::default() };
     let policy = match series.settings.missed() {
@@ -52,21 +52,21 @@ pub fn occur(series: &Series, calendar: &Calendar, now: u64) -> Occur {
     occur
 }
 
-/// The command that moves the timer of a series, if this calendar has another next date than the one that is stored.
+/// Returns the command that moves the timer of a series, if this calendar's next date differs from the stored one.
 pub fn moved(series: &Series, calendar: &Calendar, now: u64) -> Option<Move> {
-    // Without a next date, or with a carried one, the timer is about to calculate anyway.
+    // Without a next date, or with a carried one, the timer will soon recalculate the dates anyway.
     let stored = series.next.as_ref().filter(|_| series.state() == State::Active && series.carried.is_none())?;
     let next = upcoming(series, calendar, now).next().filter(|next| next != stored)?;
     Some(Move { timer: series.timer.clone(), revision: series.revision, next })
 }
 
-/// The dates that a series has not dealt with, in order.
+/// Returns the dates that a series has not handled yet, in order.
 pub(super) fn upcoming(series: &Series, calendar: &Calendar, now: u64) -> impl Iterator<Item = Date> + Clone {
     let dates = calendar.dates(series.done_until, horizon(now)).map(|found| found.date);
     series.carried.clone().into_iter().chain(dates.filter(|date| date.name != series.last_date))
 }
 
-/// Whether a date is meant to run.
+/// Returns whether a date is neither excluded nor rejected because of a clock change.
 pub(super) fn runs(series: &Series, date: &Date) -> bool {
     left_out(series, date).is_none()
 }

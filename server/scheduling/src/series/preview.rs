@@ -1,4 +1,4 @@
-//! The next dates of a rule or of a stored series. Nothing is proposed.
+//! PreviewSeries: returns the next dates of a rule or of a stored series. It changes nothing.
 
 use domain::series::Why;
 use node::call::Call;
@@ -28,7 +28,7 @@ impl Anywhere<v1::PreviewSeriesRequest> for SeriesHandler {
         let series = match message.series {
             Some(series) if !is_stored => v1::Series { status: None, ..series },
             None if is_stored => {
-                // From the leader, so that a preview right after a change shows it.
+                // Read from the leader, so that a preview right after a change includes that change.
                 let request = v1::GetSeriesRequest { namespace: namespace.to_owned(), id: message.id };
                 self.ask(request, Call::within(call.left())).await?.series.unwrap_or_default()
             }

@@ -1,4 +1,4 @@
-//! Recurrence rules of RFC 5545 that name days. The time of day is that of the start.
+//! Recurrence rules of RFC 5545. They select days only: the time of day comes from the start.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -15,7 +15,7 @@ const WEEKDAYS: [(&str, Weekday); 7] = [
     ("SU", Weekday::Sunday),
 ];
 
-/// A rule with its start. What the text leaves out is filled in from the start.
+/// A rule with its start. Parts that the text omits are derived from the start.
 #[derive(Debug)]
 pub(super) struct Rrule {
     start: DateTime,
@@ -23,9 +23,9 @@ pub(super) struct Rrule {
     interval: i32,
     week_start: Weekday,
     months: Vec<i32>,
-    /// Negative ones count from the end of the month.
+    /// Negative days count from the end of the month.
     month_days: Vec<i32>,
-    /// Each with its number in the month or year; 0: every one.
+    /// Weekdays with their ordinal in the month or year. 0 means every such weekday.
     weekdays: Vec<(i32, Weekday)>,
     end: End,
 }
@@ -47,7 +47,7 @@ enum End {
 }
 
 impl Rrule {
-    /// Reads a rule in any case, with or without `RRULE:` before it. The error is a sentence for the caller.
+    /// Parses a rule, ignoring case and an optional `RRULE:` prefix. The error is a message for the caller.
     pub fn parse(text: &str, start: DateTime) -> Result<Rrule, String> {
         let mut rule = Rrule {
             start,
@@ -61,7 +61,7 @@ impl Rrule {
         };
         let text = text.to_ascii_uppercase().replace(' ', "");
         if text.contains("DTSTART") {
-            return Err("expected no DTSTART: the field start takes its place".into());
+            return Err("expected no DTSTART: use the field start instead".into());
         }
         let mut seen = BTreeSet::new();
         for part in text.trim_start_matches("RRULE:").split(';').filter(|part| !part.is_empty()) {
@@ -83,7 +83,7 @@ impl Rrule {
         }
     }
 
-    /// Takes one part. The error says what was expected.
+    /// Parses one part of the rule. The error states what was expected.
     fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
         match name {
             "FREQ" => self.frequency = frequency(value).ok_or("FREQ to be DAILY, WEEKLY, MONTHLY or YEARLY")?,
@@ -116,7 +116,7 @@ impl Rrule {
         self
     }
 
-    /// Whether it names this day, which is not before that of the start. Its end is not looked at.
+    /// Returns whether the rule matches this day, which must not be before the start. Ignores the end of the rule.
     pub fn matches(&self, day: Date) -> bool {
         let (of_month, month_length) = (i32::from(day.day()), i32::from(day.days_in_month()));
         let is_month_day = |wanted: &i32| [of_month, of_month - month_length - 1].contains(wanted);
@@ -134,7 +134,7 @@ impl Rrule {
         day.weekday() == weekday && [0, (place + 6) / 7, -((length - place) / 7 + 1)].contains(&number)
     }
 
-    /// Days, weeks, months or years from those of the start to those of this day.
+    /// Returns the number of days, weeks, months or years between the start and this day.
     fn periods_until(&self, day: Date) -> i32 {
         let start = self.start.date();
         let (days, years) = (day.duration_since(start).as_hours() as i32 / 24, i32::from(day.year() - start.year()));
@@ -146,7 +146,7 @@ impl Rrule {
         }
     }
 
-    /// The last local time that it can name, if that is before `limit`; else `limit`.
+    /// Returns the last local time that the rule allows, or `limit` if that is earlier.
     pub fn last(&self, limit: DateTime) -> DateTime {
         match self.end {
             End::Never | End::Utc(_) => limit,
@@ -159,12 +159,12 @@ impl Rrule {
         }
     }
 
-    /// Its end, if that is given in UTC.
+    /// Returns the end of the rule, if it is given in UTC.
     pub fn until_utc(&self) -> Option<DateTime> {
         if let End::Utc(until) = self.end { Some(until) } else { None }
     }
 
-    /// In words.
+    /// Describes the rule in English.
     pub fn describe(&self) -> String {
         let unit = ["day", "week", "month", "year"][self.frequency as usize];
         let every = if self.interval == 1 { unit.to_owned() } else { format!("{} {unit}s", self.interval) };
@@ -201,7 +201,7 @@ fn frequency(text: &str) -> Option<Frequency> {
     }
 }
 
-/// A number in this range that is not 0.
+/// Parses a non-zero number in this range.
 fn number(text: &str, range: RangeInclusive<i32>) -> Option<i32> {
     text.parse().ok().filter(|number| *number != 0 && range.contains(number))
 }
@@ -219,7 +219,7 @@ fn numbered_weekday(text: &str) -> Option<(i32, Weekday)> {
     Some((if digits.is_empty() { 0 } else { number(digits, -53..=53)? }, weekday(name)?))
 }
 
-/// A day alone includes all of that day.
+/// Parses UNTIL. A date without a time includes the whole day.
 fn until(text: &str) -> Option<End> {
     let local = |text: &str| DateTime::strptime("%Y%m%dT%H%M%S", text).ok().filter(|_| text.len() == 15);
     match text.strip_suffix('Z') {
@@ -229,7 +229,7 @@ fn until(text: &str) -> Option<End> {
     }
 }
 
-/// `2nd`, `last`, `2nd last`.
+/// Returns an ordinal such as `2nd`, `last` or `2nd last`.
 fn ordinal(number: i32) -> String {
     let suffix = match (number % 10, number / 10) {
         (1, 0 | 2..) => "st",

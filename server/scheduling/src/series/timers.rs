@@ -1,4 +1,4 @@
-//! The leader's part in keeping series going: it completes each timer with the dates that it calculates.
+//! The leader's task for series: it completes each timer with the dates that it calculates.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     let work = |namespace: Arc<str>, timer: String, _| {
         let (node, partition) = (&node, &partition);
         async move {
-            // Thousands fire at once. Other tasks of this thread get their turn between them.
+            // Thousands of timers can fire at once. Let other tasks run between them.
             tokio::task::consume_budget().await;
             complete(node, partition, &namespace, timer)
         }
@@ -34,7 +34,7 @@ fn complete(node: &Node, partition: &Partition, namespace: &str, timer: String) 
         Err(error) => return Done::Retry { error: validate::kept(error.to_string()), after: Delay::ZERO },
     };
     let occur = match found {
-        // There is nothing to calculate. Apply knows whether the timer was replaced or the series is to be removed.
+        // There is nothing to calculate. Apply decides whether the timer was replaced or the series must be removed.
         None => Occur { timer, ..Occur::default() },
         Some(series) => match Calendar::of(&series.settings.rule, node.zones()) {
             Ok(calendar) => plan::occur(&series, &calendar, partition.present().as_millis()),
@@ -48,12 +48,11 @@ fn complete(node: &Node, partition: &Partition, namespace: &str, timer: String) 
     Done::Success { business: commands::encode(Wrapped::Own(Own::of::<Recurring>(&command))) }
 }
 
-/// Calculates the next date of a series with this node's zone data, and moves its timer if that differs from the stored one. Answers
-/// whether it moved. A series that is gone, paused or changed meanwhile is left alone. If the new moment has passed, it is due at once.
+/// Recalculates the next date of a series with this node's zone data, and moves its timer if the date differs from the
+/// stored one. Returns whether it moved. If the new time has passed, the timer is due at once. A series that was
+/// deleted, paused or changed meanwhile is left alone.
 ///
-/// # Errors
-///
-/// This node does not lead the partition, or its zone data lacks the zone.
+/// Fails if this node does not lead the partition, or if its zone data lacks the zone.
 pub async fn recalculate(node: &Node, partition: &Partition, namespace: &str, id: &str) -> Result<bool, Error> {
     let Some(series) = partition.find_local(|rows| series::get(rows, namespace, id))? else { return Ok(false) };
     let calendar = Calendar::of(&series.settings.rule, node.zones())?;

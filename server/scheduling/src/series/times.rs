@@ -1,4 +1,4 @@
-//! Times of series as text: the names of dates, and what callers type.
+//! Formats the names of dates, and parses the times that callers send.
 
 use std::ops::RangeInclusive;
 
@@ -7,21 +7,21 @@ use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use node::error::Error;
 
-/// What ends the name of a date in the second pass of a repeated hour.
+/// The suffix of a date's name in the second pass of a repeated hour.
 pub(super) const SECOND_PASS: &str = "~2";
-/// The years that callers may name. A rule with COUNT is walked from its start, so they bound the work.
+/// The years that callers may use. They bound the work, because a rule with COUNT is evaluated from its start.
 const YEARS: RangeInclusive<i16> = 1900..=2199;
 
-/// A time as a caller said it.
+/// A time that a caller gave.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Given {
-    /// In milliseconds.
+    /// A timestamp in milliseconds.
     Moment(u64),
-    /// In the zone of the series.
+    /// A local time in the zone of the series.
     Local(DateTime),
 }
 
-/// Reads a local time, a day, or a moment with its offset or zone.
+/// Parses a local time, a day, or a time with an offset or zone.
 pub(super) fn given(field: &str, text: &str) -> Result<Given, Error> {
     let moment = |at: Timestamp| {
         YEARS.contains(&Offset::UTC.to_datetime(at).year()).then(|| Given::Moment(at.as_millisecond().max(0) as u64))
@@ -31,11 +31,11 @@ pub(super) fn given(field: &str, text: &str) -> Result<Given, Error> {
         Some((local, zone)) => input::time::zone(&zone).and_then(|zone| zone.to_timestamp(local).ok()).and_then(moment),
         None => input::time::moment(text).and_then(moment),
     };
-    let expected = "a local time such as \"2027-02-14T00:00\" or a moment such as \"2027-02-13T15:00:00Z\"";
+    let expected = "a local time such as \"2027-02-14T00:00\" or a timestamp such as \"2027-02-13T15:00:00Z\"";
     found.ok_or_else(|| wrong(field, expected, text))
 }
 
-/// Reads the start of a rule.
+/// Parses the start of a rule.
 pub(super) fn start(text: &str) -> Result<DateTime, Error> {
     let found = local_and_zone(text).filter(|(local, zone)| zone.is_empty() && local.subsec_nanosecond() == 0);
     let expected = "a local time in whole seconds without a zone or an offset, such as \"2027-01-06T14:00\"";
@@ -52,28 +52,28 @@ fn wrong(field: &str, expected: &str, text: &str) -> Error {
     Error::invalid(field, format!("expected {expected}, in the years {first} to {last}, got {text:?}"))
 }
 
-/// The name of a local time. It has seconds only if they are not 0.
+/// Returns the name of a local time. Seconds are omitted if they are 0.
 pub(super) fn name(local: DateTime, is_second_pass: bool) -> String {
     let text = local.to_string();
     [text.strip_suffix(":00").unwrap_or(&text), if is_second_pass { SECOND_PASS } else { "" }].concat()
 }
 
-/// The name of a moment.
+/// Returns the name of a timestamp, in UTC.
 pub(super) fn utc_name(at_s: i64) -> String {
     timestamp(at_s).to_string()
 }
 
-/// The moment so many seconds after 1970 began, or the last there is.
+/// Returns the timestamp of a Unix time, or the maximum timestamp if it is out of range.
 pub(super) fn timestamp(at_s: i64) -> Timestamp {
     Timestamp::from_second(at_s).unwrap_or(Timestamp::MAX)
 }
 
-/// Seconds from the beginning of 1970 to a local time, as if no clock were ever changed.
+/// Returns the Unix time of a local time, as if it were in UTC.
 pub(super) fn seconds(local: DateTime) -> i64 {
     local.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0)).as_secs()
 }
 
-/// The reverse of [`seconds`].
+/// Reverses [`seconds`].
 pub(super) fn local(seconds: i64) -> DateTime {
     Offset::UTC.to_datetime(timestamp(seconds))
 }

@@ -1,4 +1,4 @@
-//! Control over the work of a series: a manual run, and the abort of what is pending.
+//! Runs a series manually, and aborts its pending work.
 
 use domain::series::{self, Command, Kind, Recurring, RunNow, RunResult};
 use node::admission::Intake;
@@ -14,7 +14,7 @@ use scheduler::upgrade::LEVEL_CONTROL;
 use super::SeriesHandler;
 use crate::triggers::fired;
 
-/// Aborts that are in flight at a time.
+/// The number of aborts in flight.
 const CHUNK: usize = 100;
 
 impl Lead<v1::RunSeriesNowRequest> for SeriesHandler {

@@ -1,4 +1,4 @@
-//! ListBacklog: what is due in each topic and not done, from the leader of every partition.
+//! ListBacklog: collects the due and unfinished work of each topic from the leaders of all partitions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use scheduler::time::{Delay, Timestamp};
 use super::counts::{self, Counts};
 use super::{TopicHandler, pause};
 
-/// How long a leader has to answer.
+/// The timeout for the call to a leader.
 const WITHIN: Duration = Duration::from_secs(2);
 
 impl Anywhere<v1::ListBacklogRequest> for TopicHandler {
@@ -122,7 +122,7 @@ fn of_topic(
     let outstanding = lanes().map(|lane| lane.held as u64).sum();
     let past_target = lanes().map(|lane| backlog::past_target(partition, standing, lane, now)).max();
     partition.read_local(|rows| {
-        let refused = gift_troubles(rows, topic, now)?;
+        let refused = gift_send_errors(rows, topic, now)?;
         Ok(v1::TopicBacklog {
             namespace: topic.namespace.clone(),
             topic: topic.name.clone(),
@@ -169,16 +169,17 @@ fn add(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
     }
 }
 
-/// Whether executors have had the time to tell a new leader what they hold. On a virtual clock that time does not pass by itself.
+/// Returns whether executors have had time to report their leases to a new leader. Always true on a virtual clock,
+/// where that time does not pass by itself.
 pub(crate) fn knows_leases(node: &Node, standing: &Standing) -> bool {
     !standing.status.in_grace || node.clock().is_virtual()
 }
 
-/// Why no provider took them, for the gifts of this topic that are tried again next.
-fn gift_troubles(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Vec<String>, StoreError> {
-    let mut troubles = Vec::new();
+/// Returns the last provider error of each gift in this topic whose send will be retried soon.
+fn gift_send_errors(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Vec<String>, StoreError> {
+    let mut errors = Vec::new();
     if topic.name != GIFT_SEND {
-        return Ok(troubles);
+        return Ok(errors);
     }
     let query = ListQuery {
         namespace: topic.namespace.clone(),
@@ -192,10 +193,10 @@ fn gift_troubles(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Vec<S
     for view in read::list(rows, &query, None)?.items {
         let Some(Ok(work)) = view.content.map(|trigger| SendWork::decode(trigger.payload)) else { continue };
         let gift = gift::get(rows, &topic.namespace, &work.gift)?;
-        troubles.extend(gift.filter(|gift| gift.state() == State::Sending).map(|gift| gift.trouble));
+        errors.extend(gift.filter(|gift| gift.state() == State::Sending).map(|gift| gift.trouble));
     }
-    Ok(troubles)
+    Ok(errors)
 }
 
-/// Refused gifts are looked for among so many that are sent next, within this time.
+/// The search for rejected gifts covers at most this many upcoming sends, due within this time.
 const NEXT: (usize, Delay) = (200, Delay::from_secs(600));

@@ -1,4 +1,5 @@
-//! Triggers of each topic in one partition. They come from counters and the wheel, so a large backlog costs no more than a small one.
+//! Counts the triggers of each topic in one partition. The counts come from counters and the wheel, so their cost does
+//! not grow with the backlog.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ const SOON: Delay = Delay::from_secs(12 * 3_600);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Counts {
-    /// Due within the next 12 hours.
+    /// Triggers that are due within the next 12 hours.
     pub soon: u64,
     /// First attempts that are due and have not ended.
     pub due: u64,
@@ -28,7 +29,7 @@ pub(super) struct Counts {
     pub completed: u64,
 }
 
-/// The wanted topics with their counts, from this node's replica. Canaries are left out.
+/// Returns the wanted topics with their counts, from this node's replica. Canaries are left out.
 pub(super) async fn of(
     partition: &Partition,
     is_wanted: impl Fn(&Topic) -> bool,

@@ -1,6 +1,6 @@
 //! The state of delivery in one partition, as its leader knows it.
 //!
-//! A dispatcher reads only the rows that it is about to hand out, so the numbers come from the counters of lanes and
+//! A dispatcher reads only the rows that it is about to deliver, so the numbers come from the counters of lanes and
 //! from the wheel. Their cost depends on the number of topics, not on the number of triggers.
 
 use std::collections::{BTreeMap, HashSet};
@@ -21,7 +21,7 @@ use scheduler::time::{Delay, Timestamp};
 /// How far ahead the work of a topic without an executor is counted.
 const UNSERVED_AHEAD: Delay = Delay::from_secs(3_600);
 
-/// Canaries are in none of these numbers, and the server's own sessions are not executors.
+/// The delivery counts of a partition. They exclude canaries and the server's own sessions.
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
     pub executors: usize,
@@ -30,7 +30,7 @@ pub(super) struct Delivery {
     pub backlog: Backlog,
     /// Triggers that fired and have not ended.
     pub overdue: u64,
-    /// Triggers that are due and not handed out.
+    /// Triggers that are due and not yet delivered, by cause.
     pub waiting: BTreeMap<Cause, u64>,
     pub past_target: Option<Delay>,
     /// Topics without an executor, each with its triggers that are due now or within the hour.
@@ -72,7 +72,7 @@ impl Delivery {
         let Some(cause) = lane.cause else { return };
         *self.waiting.entry(cause).or_default() += lane.ready as u64;
         let unread = due.saturating_sub(known);
-        // The rest of a held topic has not fired, whatever the rows that were read are waiting for.
+        // The unread triggers of a held topic have not fired, regardless of why the loaded ones are waiting.
         let cause = match cause {
             Cause::Paused | Cause::NoExecutor => cause,
             _ if is_held => Cause::RateLimit,

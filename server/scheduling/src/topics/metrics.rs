@@ -1,4 +1,5 @@
-//! Metrics of topics and pauses. Every node reports every partition, so that no series moves with a leader.
+//! Metrics of topics and pauses. Every node reports every partition, so that no time series moves when a leader
+//! changes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,7 @@ const WITHIN: Duration = Duration::from_secs(1);
 /// Namespace and name.
 type Name<'a> = (&'a str, &'a str);
 
-pub async fn figures(page: &mut Page, node: &Node) {
+pub async fn write_metrics(page: &mut Page, node: &Node) {
     let count = |partition| tokio::time::timeout(WITHIN, counts::of(partition, |_| true));
     let answers = futures::future::join_all(node.partitions().iter().map(count)).await;
     let mut all = Vec::new();
@@ -70,7 +71,7 @@ pub async fn figures(page: &mut Page, node: &Node) {
 }
 
 fn paused_seconds(node: &Node, partition: usize, topic: &Topic) -> i64 {
-    /// A pause of the first release has no start. It counts from when this process first reported one.
+    /// A pause stored by the first release has no start time. Its age counts from when this process first saw one.
     static FIRST_SEEN: OnceLock<i64> = OnceLock::new();
     let now = node::wire::moment(node.present()).seconds;
     let pause = node.partitions()[partition]
@@ -79,7 +80,7 @@ fn paused_seconds(node: &Node, partition: usize, topic: &Topic) -> i64 {
     now - pause.since.map_or_else(|| *FIRST_SEEN.get_or_init(|| now), |since| since.seconds)
 }
 
-/// The topics with the most triggers. Completed ones count, so that the choice seldom changes.
+/// Returns the topics with the most triggers. Completed triggers count too, so that the selection rarely changes.
 fn largest(all: &[(usize, Topic, Counts)]) -> BTreeSet<Name<'_>> {
     let mut sizes = BTreeMap::new();
     for (_, topic, it) in all {

@@ -1,4 +1,5 @@
-//! NamespaceService: pauses, quotas and sealing of whole namespaces. Partition 0 decides about them, as about settings of topics.
+//! NamespaceService: pauses, quotas and payload encryption of namespaces. Partition 0 decides each change, as it does
+//! for topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +18,7 @@ use scheduler::record::{EVERY_NAMESPACE, Namespace};
 use super::{TopicHandler, pause};
 
 const SCHEDULES_PER_SECOND_MAX: u32 = 1_000_000;
-/// How often a partition without a leader is asked to confirm a change.
+/// The retry interval for confirming a change with a partition that has no leader.
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
 impl Lead<v1::UpdateNamespaceRequest> for TopicHandler {
@@ -102,7 +103,7 @@ impl TopicHandler {
         let mut v = Violations::new();
         v.not_reserved_namespace("namespace", at.namespace);
         v.finish(())?;
-        // A change that comes in between takes the version. Then this one is made again on top of it.
+        // If a concurrent change takes the version, apply this one again on top of it.
         loop {
             let stored = at.partition.read(|rows| read::namespace(rows, at.namespace)).await?;
             let changed = change(&stored)?;
@@ -117,14 +118,14 @@ impl TopicHandler {
         }
     }
 
-    /// The hash of the key that this node has for the namespace.
+    /// Returns the hash of this node's payload key for the namespace.
     fn key_hash(&self, at: At<'_>) -> Result<Vec<u8>, Error> {
         let key = at.partition.keyring().read(at.namespace);
         Ok(key.map_err(|why| Error::NoPayloadKey { node: self.node.raft().id(), why })?.hash().to_vec())
     }
 
-    /// Returns when the leader of a partition has applied a change. It may do so later than this node's replica, so it is asked something that
-    /// it answers after a read barrier.
+    /// Waits until the leader of a partition has applied a change. The leader may apply it later than this node's
+    /// replica, so this makes a call that the leader answers after a read barrier.
     async fn bring_to_leader(&self, partition: &Partition, namespace: &str, change: &Change) -> Result<(), Error> {
         change.bring(&self.node, partition).await;
         loop {

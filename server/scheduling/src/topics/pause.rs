@@ -1,4 +1,4 @@
-//! Pauses: what is noted of one, and the proof that it has stopped every leader.
+//! Builds the record of a pause, and confirms that every leader has stopped delivering.
 
 use std::time::Duration;
 
@@ -18,11 +18,12 @@ use scheduler::time::Timestamp;
 use super::TopicHandler;
 
 const REASON_CHARS_MAX: usize = 200;
-/// How long a partition has to confirm a pause. An election fits in.
+/// The time that a partition has to confirm a pause. It is long enough for an election.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(5);
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
-/// The pause that a call asks for. A repeat keeps the start, and the reason unless it gives another.
+/// Returns the record for a pause request. Pausing again keeps the start time, and keeps the reason unless a new one is
+/// given.
 pub(crate) fn noted(at: At<'_>, reason: &str, before: Option<Pause>) -> Result<Pause, Error> {
     let mut v = Violations::new();
     let reason = v.name("reason", reason, 0..=REASON_CHARS_MAX);
@@ -34,7 +35,7 @@ pub(crate) fn noted(at: At<'_>, reason: &str, before: Option<Pause>) -> Result<P
     })
 }
 
-/// The pause that holds a topic: its own, else its namespace's, else that of all namespaces.
+/// Returns the pause that applies to a topic: its own, else its namespace's, else that of all namespaces.
 pub(crate) fn of_topic(
     rows: &dyn Read,
     namespace: &str,
@@ -56,7 +57,8 @@ fn shown(Pause { reason, since, key }: Pause, namespace: String) -> v1::Pause {
 }
 
 impl TopicHandler {
-    /// Brings a pause to every partition and waits until its leader has stopped. An empty `topic` stands for the whole namespace.
+    /// Applies a pause in every partition and waits until each leader has stopped. An empty `topic` means the whole
+    /// namespace.
     ///
     /// Returns the number of triggers that executors still hold, and the partitions that did not confirm.
     pub(crate) async fn confirm_pause(&self, at: At<'_>, topic: &str, change: &Change) -> (u64, Vec<u32>) {
@@ -68,7 +70,8 @@ impl TopicHandler {
         (answers.iter().flatten().sum(), unconfirmed.collect())
     }
 
-    /// What executors hold once the leader has stopped. `None`: the leader is of the first release, which goes on with what has fired.
+    /// Waits until the leader has stopped, and returns the number of triggers that executors hold. Returns `None` if
+    /// the leader runs the first release, which keeps delivering triggers that have fired.
     async fn stopped(&self, partition: &Partition, namespace: &str, topic: &str, change: &Change) -> Option<u64> {
         change.bring(&self.node, partition).await;
         loop {

@@ -1,7 +1,7 @@
-//! TopicService: settings of topics, the same in every partition.
+//! TopicService: the settings of topics, which are the same in every partition.
 //!
-//! Partition 0 decides about a change and gives it a version; then every partition applies it, and only then is it
-//! acknowledged. `settings::reconcile` brings a change to partitions that did not hear of it when it was made.
+//! Partition 0 decides a change and gives it a version. The change is acknowledged only after every partition has
+//! applied it. `node::peers::settings_sync` later applies it to partitions that missed it.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +68,7 @@ impl Lead<v1::PauseTopicRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::PauseTopicRequest) -> Result<v1::PauseTopicResponse, Error> {
         let request = v1::PauseDeliveryRequest { name: message.name, ..Default::default() };
         let change = self.pause(at, &request).await?;
-        // This answer cannot name partitions, so it waits for all of them.
+        // This response cannot list unconfirmed partitions, so wait for all of them.
         change.spread(&self.node).await;
         self.confirm_pause(at, &request.name, &change).await;
         Ok(v1::PauseTopicResponse { topic: Some(self.topic(at.namespace, &request.name).await?) })
@@ -103,7 +103,7 @@ impl Lead<v1::ResumeTopicRequest> for TopicHandler {
 }
 
 impl TopicHandler {
-    /// What partition 0 has stored of a topic. Linearizable.
+    /// Returns a topic from partition 0, with a linearizable read.
     async fn stored(&self, namespace: &str, name: &str) -> Result<Option<Topic>, Error> {
         self.node.partition(0)?.read(|rows| read::find_topic(rows, namespace, name)).await
     }
@@ -123,7 +123,7 @@ impl TopicHandler {
         self.decide_change(at, &message.name, 0, pause).await
     }
 
-    /// Changes a topic in partition 0, then everywhere; answers when every partition has applied it.
+    /// Changes a topic in partition 0, and waits until every partition has applied the change.
     async fn change(
         &self,
         at: At<'_>,
@@ -145,7 +145,7 @@ impl TopicHandler {
     ) -> Result<Change, Error> {
         let At { partition: meta, namespace, call } = at;
         check(namespace, name)?;
-        // The loop is still needed: the change of a call that was given up may be under way.
+        // The lock does not replace the loop: the change of a cancelled call may still be in flight.
         let turn = self.topic_change.lock().await;
         let decided = loop {
             let stored = self.stored(namespace, name).await?;
@@ -158,7 +158,7 @@ impl TopicHandler {
             let settings = Some(node::cluster::shares::share_of(&settings, 0, self.node.config().partitions));
             let command = SetTopic { namespace: namespace.into(), topic: name.into(), version: found + 1, settings };
             match Change::Topic(command.clone()).propose(meta)?.answer().await?.accepted(0) {
-                // An equal version is answered as done: whether it is ours shows in what is stored.
+                // Apply also returns Done for an equal version. Only the stored settings show whether this change won.
                 Ok(Reply::Done) => match self.stored(namespace, name).await? {
                     Some(topic) if topic.version == found + 1 && Some(&topic.settings) == command.settings.as_ref() => {
                         break Change::Topic(command);
@@ -171,19 +171,21 @@ impl TopicHandler {
                     _ => {}
                 },
                 Ok(other) => return Err(node::error::unexpected("SetTopic", other)),
-                // Somebody else's change came in between: what was asked for is applied on top of it.
+                // A concurrent change came first. Apply this one again on top of it.
                 Err(Error::Refused { refusal: Refusal::StaleTopicVersion { .. }, .. }) if expected_version == 0 => {}
                 Err(error) => return Err(error),
             }
             if call.left().is_zero() {
-                return Err(Error::OutcomeUnknown { reason: "other changes kept coming in between".into() });
+                return Err(Error::OutcomeUnknown {
+                    reason: "concurrent changes of the topic kept conflicting with this one".into(),
+                });
             }
         };
         drop(turn);
         Ok(decided)
     }
 
-    /// A topic with its counts over all partitions, from this node's replicas.
+    /// Returns a topic with its counts over all partitions, from this node's replicas.
     fn shown(&self, namespace: &str, name: &str, stored: Option<Topic>) -> Result<v1::Topic, Error> {
         let mut counts = v1::TopicCounts::default();
         let mut exists = stored.is_some();

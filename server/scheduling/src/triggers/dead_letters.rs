@@ -1,4 +1,4 @@
-//! DeadLetterService: what was given up, and what becomes of it.
+//! DeadLetterService: lists, requeues and drops dead letters.
 
 use node::call::Call;
 use node::error::{Error, unexpected};
@@ -44,7 +44,7 @@ impl Lead<v1::DropDeadLetterRequest> for TriggerHandler {
     }
 }
 
-/// From the leader of one partition after the other.
+/// Reads from the leader of each partition in turn.
 impl Anywhere<v1::ListDeadLettersRequest> for TriggerHandler {
     async fn anywhere(
         &self,
@@ -65,7 +65,7 @@ impl Anywhere<v1::ListDeadLettersRequest> for TriggerHandler {
 }
 
 impl TriggerHandler {
-    /// The part of a page that is in the partition of its token.
+    /// Returns the part of a page that is in the partition of its token.
     async fn dead_letters_part(
         &self,
         namespace: &str,

@@ -76,7 +76,7 @@ fn check(at: At<'_>, id: &str, request_id: &str) -> Result<Bytes, Error> {
     if domain::triggers::Business::of(id).is_some() {
         v.push(
             "id",
-            "expected a trigger of your own; for that of a gift, an order or a payment, use the calls of its owner",
+            "expected a trigger of your own; this one belongs to a gift, an order or a payment, so use the calls for that record",
         );
     } else {
         v.callers_id("id", id);

@@ -1,4 +1,4 @@
-//! How many triggers are due when: what the wheels know. Answered by any node from its own replicas.
+//! Forecast: counts triggers by due time, from the timing wheels. Any node answers from its own replicas.
 
 use leader::dues::NextEntry;
 use node::call::Call;
@@ -28,8 +28,8 @@ impl Anywhere<v1::ForecastRequest> for TriggerHandler {
         let span = message.span.map(|span| wire::delay_of(&mut v, "span", &span, any));
         let span = span.unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(60)));
         node::peers::read_index::catch_up(&self.node, call).await;
-        // From the present, or from the oldest trigger whose time has come and that has not fired yet. The watermark
-        // of a partition in which nothing happens stays where it was, so it says little.
+        // Start now, or at the oldest trigger that is due and has not fired yet. The watermark is no use here, because
+        // it does not advance in an idle partition.
         let partitions = self.node.partitions().iter();
         let waiting = partitions.filter_map(|partition| match partition.feed().next_entry() {
             NextEntry::At(at) => Some(at),
@@ -47,14 +47,14 @@ impl Anywhere<v1::ForecastRequest> for TriggerHandler {
                 None
             }
         };
-        let grid = v.finish(grid)?.ok_or_else(|| Error::Internal("no grid and no reason".into()))?;
+        let grid = v.finish(grid)?.ok_or_else(|| Error::Internal("a forecast was rejected without a reason".into()))?;
 
         let mut forecast = Forecast::new(grid);
         for partition in self.node.partitions() {
             let topics = partition.feed().topics();
             let wanted: Vec<_> = match message.topic.is_empty() {
                 true => vec![None],
-                // The same name in several namespaces is several topics.
+                // Topics in several namespaces can have this name.
                 false => {
                     topics.iter().filter(|topic| topic.name == message.topic).map(|topic| Some(topic.id)).collect()
                 }

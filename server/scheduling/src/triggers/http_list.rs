@@ -1,4 +1,5 @@
-//! `/v1/namespaces/{namespace}/triggers`, listed by conditions in the query. All else that is done with triggers is declared.
+//! `GET /v1/namespaces/{namespace}/triggers`: lists triggers with a filter in the query. The other unary calls about
+//! triggers are declared calls.
 
 use axum::Json as Answer;
 use axum::extract::State;
@@ -21,30 +22,30 @@ pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
     OpenApiRouter::new().routes(routes!(list))
 }
 
-/// Which triggers: conditions that must all hold.
+/// The filter and the page. A trigger must match all conditions.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[into_params(parameter_in = Query)]
-struct Which {
-    /// Only of this topic.
+struct ListParams {
+    /// Only triggers of this topic.
     topic: Option<String>,
-    /// Only in this state, such as `scheduled`; may be given more than once.
+    /// Only triggers in this state, such as `scheduled`. May be repeated.
     state: Vec<String>,
-    /// Only due at or after this moment.
+    /// Only triggers that are due at or after this time.
     #[param(format = DateTime)]
     due_from: Option<String>,
-    /// Only due before this moment.
+    /// Only triggers that are due before this time.
     #[param(format = DateTime)]
     due_to: Option<String>,
-    /// Only with this label, as `KEY=VALUE`; may be given more than once.
+    /// Only triggers with this label, as `KEY=VALUE`. May be repeated.
     label: Vec<String>,
-    /// 1 to 1,000; 100 when left out.
+    /// The page size, from 1 to 1,000. Default: 100.
     page_size: Option<u32>,
-    /// From the previous page.
+    /// The `nextPageToken` of the previous page.
     page_token: Option<String>,
 }
 
-/// A filter of the protocol, out of a query.
+/// Builds the protocol's filter from query parameters.
 pub(super) fn filter_of(
     topic: Option<String>,
     states: Vec<String>,
@@ -65,7 +66,7 @@ pub(super) fn filter_of(
     protojson::message(filter).map_err(|wrong| Problem::from(wrong).with_fields(of_query))
 }
 
-/// Fields of a filter as they are called in a query.
+/// Returns the query parameter for a field of the filter.
 pub(super) fn of_query(field: &str) -> String {
     let field = field.strip_prefix("filter.").unwrap_or(field);
     match field.split('[').next().unwrap_or_default() {
@@ -77,24 +78,24 @@ pub(super) fn of_query(field: &str) -> String {
 
 /// Lists triggers.
 ///
-/// In order of partition, topic, priority, due. What a page says of one partition was so at one moment; the next page may be of a
-/// later one.
+/// Triggers are ordered by partition, topic, priority and due time. Within a page, the triggers of one partition are a
+/// consistent snapshot. The next page may show a later state.
 #[utoipa::path(
     get,
     path = "/v1/namespaces/{namespace}/triggers",
     tag = "triggers",
     operation_id = "list_triggers",
-    params(("namespace" = String, Path, description = "Tenant.", example = "default"), Which, Deadline),
+    params(("namespace" = String, Path, description = "The namespace (tenant).", example = "default"), ListParams, Deadline),
     responses(
-        (status = 200, description = "A page.", body = ref("#/components/schemas/ListResponse")),
-        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "A page of triggers.", body = ref("#/components/schemas/ListResponse")),
+        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
 async fn list(
     State(api): State<Api<TriggerHandler>>,
     deadline: Deadline,
     Path(namespace): Path<String>,
-    Query(query): Query<Which>,
+    Query(query): Query<ListParams>,
 ) -> Result<Answer<Value>, Problem> {
     let filter = filter_of(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
     let mut v = Violations::new();

@@ -1,4 +1,4 @@
-//! `/v1/namespaces/{namespace}/watch`: triggers as they are and then every change, as server-sent events.
+//! `/v1/namespaces/{namespace}/watch`: the state of triggers and their changes, as server-sent events.
 
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -19,54 +19,54 @@ pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
     OpenApiRouter::new().routes(routes!(watch))
 }
 
-/// What to watch: conditions that must all hold.
+/// The filter and the cursor. A trigger must match all conditions.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[into_params(parameter_in = Query)]
-struct Watched {
-    /// Only this trigger.
+struct WatchParams {
+    /// Only the trigger with this id.
     id: Option<String>,
-    /// Only of this topic.
+    /// Only triggers of this topic.
     topic: Option<String>,
-    /// Only in this state, such as `scheduled`; may be given more than once.
+    /// Only triggers in this state, such as `scheduled`. May be repeated.
     state: Vec<String>,
-    /// Only due at or after this moment.
+    /// Only triggers that are due at or after this time.
     #[param(format = DateTime)]
     due_from: Option<String>,
-    /// Only due before this moment.
+    /// Only triggers that are due before this time.
     #[param(format = DateTime)]
     due_to: Option<String>,
-    /// Only with this label, as `KEY=VALUE`; may be given more than once.
+    /// Only triggers with this label, as `KEY=VALUE`. May be repeated.
     label: Vec<String>,
-    /// Continue after this event, where Last-Event-ID cannot be sent.
+    /// Resume after the event with this id. For clients that cannot send Last-Event-ID.
     cursor: Option<String>,
 }
 
 /// Watches triggers.
 ///
-/// Events are called `listed`, `synced` and `changed`, with a WatchResponse as data and the cursor as id: a browser that lost the
-/// connection continues where it was. Whatever ends the stream from this side is told by an event `problem`, with a Problem as
-/// data. A comment comes when nothing else has for a while (`limits.event_heartbeat`). With a cursor that is too old the
-/// stream begins anew, with `listed` and `synced`.
+/// Sends the events `listed`, `synced` and `changed`. The data is a WatchResponse, and the event id is the cursor, so a
+/// browser that reconnects resumes where it stopped. If the cursor is too old, the stream starts again with `listed`
+/// and `synced`. If the server ends the stream, it sends a `problem` event with a Problem as data. An idle stream gets
+/// a comment as a heartbeat (`limits.event_heartbeat`).
 #[utoipa::path(
     get,
     path = "/v1/namespaces/{namespace}/watch",
     tag = "triggers",
     operation_id = "watch_triggers",
     params(
-        ("namespace" = String, Path, description = "Tenant.", example = "default"),
-        ("Last-Event-ID" = Option<String>, Header, description = "Continue after this event."),
-        Watched,
+        ("namespace" = String, Path, description = "The namespace (tenant).", example = "default"),
+        ("Last-Event-ID" = Option<String>, Header, description = "Resume after the event with this id."),
+        WatchParams,
     ),
     responses(
-        (status = 200, description = "Events.", body = ref("#/components/schemas/WatchResponse"), content_type = "text/event-stream"),
-        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "A stream of events.", body = ref("#/components/schemas/WatchResponse"), content_type = "text/event-stream"),
+        (status = "default", description = "An error.", body = Problem, content_type = "application/problem+json"),
     )
 )]
 async fn watch(
     State(api): State<Api<TriggerHandler>>,
     Path(namespace): Path<String>,
-    Query(query): Query<Watched>,
+    Query(query): Query<WatchParams>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let resumed = headers.get("last-event-id").map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
@@ -78,11 +78,11 @@ async fn watch(
         cursor: resumed.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
     };
     let permit = api.watch_permit()?;
-    let begun = api.handler.begin_watch(message).map_err(|error| Problem::from(error).with_fields(of_query))?;
-    // An EventSource gives up for good after any other status than 200.
-    let begun = begun.or_anew();
-    let path = format!("/v1/namespaces/{}/watch", begun.namespace());
-    Ok(api.events(path, None, permit.hold(begun.stream()), to_event))
+    let prepared = api.handler.prepare_watch(message).map_err(|error| Problem::from(error).with_fields(of_query))?;
+    // Do not reject an old cursor: an EventSource never reconnects after a status other than 200.
+    let prepared = prepared.without_stale_cursor();
+    let path = format!("/v1/namespaces/{}/watch", prepared.namespace());
+    Ok(api.events(path, None, permit.hold(prepared.stream()), to_event))
 }
 
 fn to_event(change: v1::WatchResponse) -> Event {

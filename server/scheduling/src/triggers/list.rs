@@ -1,4 +1,4 @@
-//! Listing triggers, page by page, partition after partition.
+//! Lists triggers in pages, one partition after another.
 
 use node::call::Call;
 use node::error::Error;
@@ -17,10 +17,10 @@ use super::service::states_of;
 /// The length of a token for the beginning of a partition.
 const PARTITION_CHARS: usize = 8;
 
-/// Triggers, and the token of the page behind them.
+/// Triggers, and the token of the next page.
 pub(super) type Listed = (Vec<v1::Trigger>, String);
 
-/// From the leader of one partition after the other.
+/// Reads from the leader of each partition in turn.
 impl Anywhere<v1::ListRequest> for TriggerHandler {
     async fn anywhere(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<v1::ListResponse, Error> {
         let part = |page_size, page_token| {
@@ -31,8 +31,8 @@ impl Anywhere<v1::ListRequest> for TriggerHandler {
     }
 }
 
-/// Fills a page with the parts that the leaders of partitions answer. It ends where a part ends within its partition: the page is full then, or
-/// as many rows were read as one call may.
+/// Fills a page with the parts that the leaders of the partitions return. It stops if a part ends within its partition,
+/// because then the page is full, or the call has reached its limit of scanned rows.
 pub(super) async fn fill<F>(
     size: u32,
     mut token: String,
@@ -42,7 +42,7 @@ pub(super) async fn fill<F>(
 where
     F: Future<Output = Result<Listed, Error>>,
 {
-    // The first part refuses a wrong size, together with whatever else is wrong.
+    // The first part rejects an invalid size, together with any other invalid field.
     let (mut room, mut page) = (Room::of(Violations::new().page_size("page_size", size)), Vec::new());
     loop {
         let (triggers, next) = part(room.items as u32, token.clone()).await?;
@@ -52,7 +52,8 @@ where
         }
         page.extend(triggers);
         token = next;
-        // A node that passed the call on fills the page itself. With many large partitions the caller must get a token in time.
+        // A node that forwarded the call fills the page itself. With many large partitions, return early so that the
+        // caller gets a token before its deadline.
         if room.items == 0 || token.len() != PARTITION_CHARS || call.forwarded || call.left() < call.given / 2 {
             return Ok((page, token));
         }
@@ -60,7 +61,7 @@ where
 }
 
 impl TriggerHandler {
-    /// The part of a page that is in the partition of its token.
+    /// Returns the part of a page that is in the partition of its token.
     async fn list_part(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<Listed, Error> {
         let mut v = Violations::new();
         let limit = v.page_size("page_size", message.page_size);
@@ -83,12 +84,12 @@ impl TriggerHandler {
     }
 }
 
-/// Checks a filter.
+/// Validates a filter, and returns its query.
 pub fn query_of(v: &mut Violations, namespace: String, filter: v1::TriggerFilter) -> ListQuery {
     if !filter.topic.is_empty() {
         v.topic("filter.topic", &filter.topic);
     }
-    // Whoever asks for the canaries need not know where they are.
+    // A caller that lists the canaries does not need to know their namespace.
     let namespace = if filter.topic == canary::TOPIC { canary::NAMESPACE.into() } else { namespace };
     v.labels("filter.labels", &filter.labels);
     ListQuery {
@@ -103,7 +104,7 @@ pub fn query_of(v: &mut Violations, namespace: String, filter: v1::TriggerFilter
     }
 }
 
-/// Where a page begins: in which partition, and after what in it. Opaque to clients.
+/// The start of a page: a partition, and a cursor in it. It is opaque to clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PageToken<C> {
     pub partition: u32,
@@ -111,7 +112,7 @@ pub struct PageToken<C> {
 }
 
 impl<C> PageToken<C> {
-    /// Reads a token; empty is the first page.
+    /// Parses a token. An empty token means the first page.
     pub fn parse(
         v: &mut Violations,
         field: &str,
@@ -131,18 +132,19 @@ impl<C> PageToken<C> {
             ((partition as usize) < partitions).then_some(PageToken { partition, after })
         };
         parse().unwrap_or_else(|| {
-            v.push(field, "expected the next_page_token of an earlier answer");
+            v.push(field, "expected the next_page_token of the previous page");
             first
         })
     }
 
-    /// The token behind a place of this partition, or else that of the next partition; empty behind the last.
+    /// Returns the token that continues after `after`, or else at the next partition. Returns an empty string after the
+    /// last partition.
     pub fn next(self, after: Option<C>, partitions: usize, bytes: impl FnOnce(C) -> Vec<u8>) -> String {
         let partition = self.partition + u32::from(after.is_none());
         if (partition as usize) < partitions { PageToken { partition, after }.text(bytes) } else { String::new() }
     }
 
-    /// Writes a token.
+    /// Encodes the token.
     pub fn text(self, bytes: impl FnOnce(C) -> Vec<u8>) -> String {
         let mut token = self.partition.to_be_bytes().to_vec();
         token.extend(self.after.map(bytes).unwrap_or_default());

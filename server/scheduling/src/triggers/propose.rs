@@ -1,4 +1,4 @@
-//! Checked Schedule requests on their way through the log: one alone, or many in bulk.
+//! Proposes validated Schedule requests, singly or in bulk.
 
 use leader::entry::Commands;
 use node::error::Error;
@@ -13,21 +13,21 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use crate::convert::{Scheduled, Sent};
 
-/// What a caller is told about one request.
+/// The result of one request.
 pub(super) type Answered = Result<v1::ScheduleResponse, Error>;
 
-/// Proposes one, and waits for its answer.
+/// Proposes one request, and waits for its result.
 pub(super) async fn one(partition: &Partition, scheduled: Scheduled) -> Answered {
     if needs_upgrade(partition, &scheduled) {
         return Err(Error::UpgradeUnfinished { partition: partition.number() });
     }
     let Scheduled { command, sent } = scheduled;
-    let asked = Asked { sent, namespace: command.namespace.clone(), id: command.id.clone() };
+    let pending = Pending { sent, namespace: command.namespace.clone(), id: command.id.clone() };
     let awaited = partition.proposer().propose(Kind::Schedule(command))?;
-    asked.answer(partition, awaited.answer().await?.reply)
+    pending.answer(partition, awaited.answer().await?.reply)
 }
 
-/// Whether it has a condition that apply would ignore at the level in force.
+/// Returns whether the request has a condition that apply would ignore at the current feature level.
 pub(super) fn needs_upgrade(partition: &Partition, scheduled: &Scheduled) -> bool {
     match scheduled.command.if_exists() {
         IfExists::Same => false,
@@ -47,14 +47,14 @@ pub(super) fn response(partition: &Partition, namespace: String, id: String, rep
     Ok(response)
 }
 
-/// What is kept of a request to answer it.
-struct Asked {
+/// The parts of a request that are needed to build its response.
+struct Pending {
     sent: Sent,
     namespace: String,
     id: String,
 }
 
-impl Asked {
+impl Pending {
     fn answer(self, partition: &Partition, reply: Reply) -> Answered {
         let reply = match reply {
             Reply::Refused(refusal) => self
@@ -65,7 +65,7 @@ impl Asked {
         response(partition, self.namespace, self.id, reply)
     }
 
-    /// The first reply, if the id was taken by the same request with its defaults said another way.
+    /// Returns the first reply, if the id was taken by the same request with its defaults written differently.
     fn first_reply(&self, partition: &Partition, refusal: &Refusal) -> Result<Option<Reply>, Error> {
         if !matches!(refusal, Refusal::AlreadyExists(_)) {
             return Ok(None);
@@ -76,12 +76,13 @@ impl Asked {
     }
 }
 
-/// Requests of one call or stream, each with a tag of the caller's. Those of a partition share an item of its queue and keep their order.
+/// The requests of one call or stream, each with a tag that the caller chooses. The requests for one partition share an
+/// item of its queue, and keep their order.
 pub(super) struct Bulk<T>(Vec<(Commands, Group<T>)>);
 
 struct Group<T> {
     partition: Partition,
-    requests: Vec<(T, Asked)>,
+    requests: Vec<(T, Pending)>,
 }
 
 /// Requests of a [`Bulk`] that go into one entry.
@@ -95,8 +96,8 @@ impl<T> Bulk<T> {
         Bulk(Vec::new())
     }
 
-    /// Adds a request for a partition that this node leads, in a namespace that needs no [`Intake`](node::admission::Intake).
-    /// The caller has ruled out [`needs_upgrade`].
+    /// Adds a request for a partition that this node leads, in a namespace that needs no
+    /// [`Intake`](node::admission::Intake). The caller has ruled out [`needs_upgrade`].
     pub(super) fn add(&mut self, partition: &Partition, Scheduled { command, sent }: Scheduled, tag: T) {
         let (command, bytes_max) =
             (Command { kind: Some(Kind::Schedule(command)) }, partition.proposer().bulk_bytes_max());
@@ -108,10 +109,10 @@ impl<T> Bulk<T> {
             self.0.len() - 1
         });
         let Some(Kind::Schedule(command)) = command.kind else { unreachable!("it was made above") };
-        self.0[place].1.requests.push((tag, Asked { sent, namespace: command.namespace, id: command.id }));
+        self.0[place].1.requests.push((tag, Pending { sent, namespace: command.namespace, id: command.id }));
     }
 
-    /// Queues all, so that they share entries.
+    /// Queues all requests, so that they share log entries.
     pub(super) fn propose(self) -> Vec<Queued<T>> {
         let propose = |(commands, group): (Commands, Group<T>)| Queued {
             awaited: group.partition.proposer().propose_all(commands),
@@ -122,8 +123,8 @@ impl<T> Bulk<T> {
 }
 
 impl<T> Queued<T> {
-    /// Waits for the entry, or fails with `give_up`, and tells each request its answer.
-    pub(super) async fn finish(self, give_up: impl Future<Output = Error>, mut tell: impl FnMut(T, Answered)) {
+    /// Waits for the log entry, or fails when `give_up` resolves. Calls `respond` with the result of each request.
+    pub(super) async fn finish(self, give_up: impl Future<Output = Error>, mut respond: impl FnMut(T, Answered)) {
         let Queued { group: Group { partition, requests }, awaited } = self;
         let replies = tokio::select! {
             biased;
@@ -132,11 +133,11 @@ impl<T> Queued<T> {
         };
         match replies {
             Ok(replies) => {
-                for ((tag, asked), reply) in requests.into_iter().zip(replies) {
-                    tell(tag, asked.answer(&partition, reply));
+                for ((tag, pending), reply) in requests.into_iter().zip(replies) {
+                    respond(tag, pending.answer(&partition, reply));
                 }
             }
-            Err(error) => requests.into_iter().for_each(|(tag, _)| tell(tag, Err(error.clone()))),
+            Err(error) => requests.into_iter().for_each(|(tag, _)| respond(tag, Err(error.clone()))),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! ScheduleStream: items that have arrived together are proposed in bulk, and each is answered as soon as its entry is applied.
+//! ScheduleStream: items that have arrived together are proposed in bulk, and each is answered as soon as its entry is
+//! applied.
 
 use futures::FutureExt;
 use node::admission::Intake;
@@ -19,14 +20,14 @@ use super::propose::{Answered, Bulk};
 use super::service::{level_needed, missing_answer, with_id, within};
 use crate::convert;
 
-/// Items of a stream that may be unanswered.
+/// The maximum number of items in flight on one stream.
 const UNANSWERED_MAX: usize = 8_192;
-/// Items that are read before they are proposed.
+/// The maximum number of items that are read before they are proposed.
 const AT_ONCE: usize = 512;
 
 type Room = OwnedPermit<Result<v1::ScheduleStreamResponse, Status>>;
 
-/// Where the answer to an item goes.
+/// The reserved place for the response to an item.
 struct Slot {
     sequence: u64,
     room: Room,
@@ -39,7 +40,7 @@ impl Slot {
         self.room.send(Ok(v1::ScheduleStreamResponse { sequence: self.sequence, result: Some(result) }));
     }
 
-    /// With the whole path of wrong fields.
+    /// Sends the response, with the prefix `item.` on the paths of invalid fields.
     fn send_of_item(self, answer: Answered) {
         self.send(answer.map_err(|error| within("item.", error)));
     }
@@ -58,7 +59,8 @@ impl TriggerHandler {
         tokio::spawn(async move {
             let mut is_open = true;
             while is_open {
-                // Room for the answer is taken before an item is read, so that a caller who does not take answers is not read from either.
+                // Reserve room for the response before reading an item. That applies backpressure to a caller that does
+                // not read its responses.
                 let Ok(room) = answers.clone().reserve_owned().await else { return };
                 let item = tokio::select! {
                     item = items.next() => item,
@@ -73,7 +75,7 @@ impl TriggerHandler {
                 });
                 let (mut bulk, call) = (Bulk::new(), call.renewed());
                 for (item, room) in std::iter::once((item, room)).chain(arrived).take(AT_ONCE) {
-                    // The caller ended or broke off; what is under way still gets its answers.
+                    // The requests have ended or failed. Items in flight still get their responses.
                     let Some(Ok(item)) = item else {
                         is_open = false;
                         break;
@@ -89,7 +91,8 @@ impl TriggerHandler {
         Box::pin(ReceiverStream::new(stream))
     }
 
-    /// Adds an item to `bulk`. One that is for another leader, or has to be sealed or counted, gets a call of its own.
+    /// Adds an item to `bulk`. An item gets its own call if it is for another leader, or needs encryption or a quota
+    /// check.
     fn schedule_item(
         &self,
         item: Option<v1::ScheduleRequest>,

@@ -78,7 +78,7 @@ impl TriggerHandler {
         propose::one(partition, scheduled).await
     }
 
-    /// The namespace and partition of a request that has an id.
+    /// Returns the namespace and the partition of a request that has an id.
     pub(super) fn place_of<'m>(&self, message: &'m v1::ScheduleRequest) -> (&'m str, &Partition) {
         let namespace = if message.namespace.is_empty() { DEFAULT_NAMESPACE } else { &message.namespace };
         (namespace, self.node.partition_of(namespace, &message.id))
@@ -103,7 +103,7 @@ impl TriggerHandler {
             let (namespace, partition) = self.place_of(&item);
             let leads = partition.proposer().is_leading();
             if leads && !Intake::is_needless(&self.node, partition, namespace, &item.topic) {
-                // Side by side, because an item at a quota waits for the answers to those before it.
+                // Run these concurrently, because an item at a quota waits for the results of earlier items.
                 checked.push(Box::pin(async move {
                     (place, self.schedule_one(partition, item, &format!("items[{place}].")).await)
                 }));
@@ -131,7 +131,7 @@ impl TriggerHandler {
             let answer = self.pass_batch_on(&leader, v1::BatchScheduleRequest { items }, call).await;
             (places, answer)
         });
-        // One after the other: all are under way, and who waits for the first is not woken by each of the others.
+        // Await the groups in sequence. All are already in flight, and this avoids a wake-up for each of them.
         let here = async {
             for group in queued {
                 group.finish(std::future::pending(), |place, result| results[place] = Some(result)).await;
@@ -274,7 +274,7 @@ impl Lead<v1::GetRequest> for TriggerHandler {
     }
 }
 
-/// What is wrong with the fields of an item, with their whole path.
+/// Prefixes the invalid fields of an error with the path of their item.
 pub(super) fn within(item: &str, error: Error) -> Error {
     match error {
         Error::Invalid(mut found) => {
@@ -305,7 +305,7 @@ pub(super) fn missing_answer() -> Error {
     Error::OutcomeUnknown { reason: "no answer in time".into() }
 }
 
-/// The states of the core that a public state stands for.
+/// Converts public states to the states of the core.
 pub(crate) fn states_of(v: &mut Violations, field: &str, states: &[i32]) -> Vec<Outcome> {
     let mut found = Vec::new();
     for (place, state) in states.iter().enumerate() {
@@ -317,7 +317,7 @@ pub(crate) fn states_of(v: &mut Violations, field: &str, states: &[i32]) -> Vec<
             Ok(v1::TriggerState::Cancelled) => found.push(Outcome::Cancelled),
             Ok(v1::TriggerState::Aborted) => found.push(Outcome::Aborted),
             Ok(v1::TriggerState::Unspecified) | Err(_) => {
-                v.push(&format!("{field}[{place}]"), format!("expected a number of TriggerState, got {state}"));
+                v.push(&format!("{field}[{place}]"), format!("expected a value of TriggerState, got {state}"));
             }
         }
     }

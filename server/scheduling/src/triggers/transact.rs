@@ -1,4 +1,4 @@
-//! Transact: several changes of triggers with one tag, all or none.
+//! Transact: changes several triggers with the same tag atomically.
 
 use node::admission::Intake;
 use node::error::{Error, unexpected};
@@ -32,10 +32,10 @@ impl Lead<v1::TransactRequest> for TriggerHandler {
             }
         }
         let _admission = intake.admit_schedules(&schedules).await?;
-        let asked: Vec<Asked> = command.operations.iter().filter_map(Asked::of).collect();
+        let pending: Vec<Pending> = command.operations.iter().filter_map(Pending::of).collect();
         match at.partition.decide(Kind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {
-                let results = asked.into_iter().zip(replies).map(|(asked, reply)| asked.result(at, reply));
+                let results = pending.into_iter().zip(replies).map(|(pending, reply)| pending.result(at, reply));
                 Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })
             }
             other => Err(unexpected("Transact", other)),
@@ -51,40 +51,40 @@ impl Lead<v1::TransactRequest> for TriggerHandler {
     }
 }
 
-/// What the result of an operation needs beside its reply.
-enum Asked {
+/// The parts of an operation that are needed to build its result.
+enum Pending {
     Schedule { id: String },
     Cancel,
     Reschedule { local: Option<LocalTime> },
     RunNow,
 }
 
-impl Asked {
-    fn of(operation: &Operation) -> Option<Asked> {
+impl Pending {
+    fn of(operation: &Operation) -> Option<Pending> {
         Some(match operation.change.as_ref()? {
-            Change::Schedule(command) => Asked::Schedule { id: command.id.clone() },
-            Change::Cancel(_) => Asked::Cancel,
-            Change::Reschedule(command) => Asked::Reschedule { local: command.local.clone() },
-            Change::RunNow(_) => Asked::RunNow,
+            Change::Schedule(command) => Pending::Schedule { id: command.id.clone() },
+            Change::Cancel(_) => Pending::Cancel,
+            Change::Reschedule(command) => Pending::Reschedule { local: command.local.clone() },
+            Change::RunNow(_) => Pending::RunNow,
         })
     }
 
     fn result(self, at: At<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
         let partition = at.partition.number();
         let answer = match (self, reply) {
-            (Asked::Schedule { id }, reply) => {
+            (Pending::Schedule { id }, reply) => {
                 Answer::Schedule(propose::response(at.partition, at.namespace.to_owned(), id, reply)?)
             }
-            (Asked::Cancel, Reply::Ended(receipt)) => {
+            (Pending::Cancel, Reply::Ended(receipt)) => {
                 Answer::Cancel(v1::CancelResponse { receipt: Some(wire::receipt(partition, &receipt)) })
             }
-            (Asked::Reschedule { local }, Reply::Moved(receipt)) => Answer::Reschedule(v1::RescheduleResponse {
+            (Pending::Reschedule { local }, Reply::Moved(receipt)) => Answer::Reschedule(v1::RescheduleResponse {
                 due: Some(wire::moment(receipt.due)),
                 generation: receipt.generation.number(),
                 receipt: Some(wire::receipt(partition, &receipt)),
                 local_time: local.map(wire::local_time),
             }),
-            (Asked::RunNow, Reply::Moved(receipt)) => Answer::RunNow(v1::RunNowResponse {
+            (Pending::RunNow, Reply::Moved(receipt)) => Answer::RunNow(v1::RunNowResponse {
                 generation: receipt.generation.number(),
                 receipt: Some(wire::receipt(partition, &receipt)),
             }),

@@ -1,8 +1,8 @@
-//! Watching triggers: what matches now, then every change.
+//! Watches triggers: lists the current matches, then sends every change.
 //!
-//! Any node answers, from its own replicas: what they applied is committed, so nothing is shown that could be undone,
-//! though a replica may be a moment behind. Changes by command are kept for a while by [`node::replica::change_buffer`], which is what
-//! makes a watch resumable; a trigger that fires by time alone is found by looking at what fell due in between.
+//! Any node serves a watch from its own replicas. They apply only committed entries, so no event can be undone, but a
+//! replica may lag slightly. `node::replica::change_buffer` keeps the changes of commands for a while, which makes a
+//! watch resumable. Triggers that fire only because time passes are found by reading the rows between two watermarks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,26 +24,26 @@ use tonic::Status;
 use super::TriggerHandler;
 use super::list::query_of;
 
-/// Events made ahead of what the connection has taken.
+/// The number of events that are buffered for a slow connection.
 const EVENTS_AHEAD: usize = 64;
-/// Rows looked at in one go when many fire at once.
+/// The number of rows in one read.
 const ROWS_AT_ONCE: usize = 1_000;
 
 type Events = mpsc::Sender<Result<v1::WatchResponse, Status>>;
 
-/// Where a watch is in one partition.
+/// The position of a watch in one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place {
-    /// Changes up to this index have been told.
+    /// Changes up to this log index have been sent.
     index: u64,
-    /// What fired by time up to here has been told.
+    /// Triggers that fired up to this time have been sent.
     watermark: Timestamp,
 }
 
-/// What is watched.
+/// A running watch.
 struct Watch {
     namespace: String,
-    /// One trigger, or all that match.
+    /// The id of one trigger, or `None` for all that match.
     id: Option<String>,
     query: ListQuery,
     partitions: Vec<Partition>,
@@ -54,11 +54,11 @@ struct Watch {
 
 impl TriggerHandler {
     pub(crate) fn watch_triggers(&self, message: v1::WatchRequest) -> Result<Answers<v1::WatchResponse>, Error> {
-        Ok(self.begin_watch(message)?.stream())
+        Ok(self.prepare_watch(message)?.stream())
     }
 
-    /// Checks what is to be watched.
-    pub(crate) fn begin_watch(&self, message: v1::WatchRequest) -> Result<Begun, Error> {
+    /// Validates a watch request.
+    pub(crate) fn prepare_watch(&self, message: v1::WatchRequest) -> Result<PreparedWatch, Error> {
         let mut v = Violations::new();
         let namespace = v.namespace("namespace", message.namespace);
         if !message.id.is_empty() {
@@ -80,12 +80,12 @@ impl TriggerHandler {
         if resumed && partitions.iter().any(|partition| !places.contains_key(&partition.number())) {
             return Err(Error::invalid("cursor", "expected the cursor of a watch with the same id and filter"));
         }
-        Ok(Begun { node: self.node.clone(), namespace, id, query, partitions, places, resumed })
+        Ok(PreparedWatch { node: self.node.clone(), namespace, id, query, partitions, places, resumed })
     }
 }
 
-/// A watch that has been checked and not been begun.
-pub(crate) struct Begun {
+/// A validated watch that has not started yet.
+pub(crate) struct PreparedWatch {
     node: Node,
     namespace: String,
     id: Option<String>,
@@ -95,27 +95,26 @@ pub(crate) struct Begun {
     resumed: bool,
 }
 
-impl Begun {
-    /// Whose triggers.
+impl PreparedWatch {
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// Lists anew if the cursor is too old, where the stream would end with STALE_CURSOR.
-    pub(crate) fn or_anew(self) -> Begun {
+    /// Discards a cursor that is too old, so that the watch lists again instead of failing with STALE_CURSOR.
+    pub(crate) fn without_stale_cursor(self) -> PreparedWatch {
         let is_kept = |partition: &Partition| {
             self.places.get(&partition.number()).is_none_or(|place| partition.feed().is_kept(place.index))
         };
         if self.partitions.iter().all(is_kept) {
             self
         } else {
-            Begun { resumed: false, places: BTreeMap::new(), ..self }
+            PreparedWatch { resumed: false, places: BTreeMap::new(), ..self }
         }
     }
 
-    /// The events.
+    /// Starts the watch, and returns its events.
     pub fn stream(self) -> Answers<v1::WatchResponse> {
-        let Begun { node, namespace, id, query, partitions, places, resumed } = self;
+        let PreparedWatch { node, namespace, id, query, partitions, places, resumed } = self;
         let (events, stream) = mpsc::channel(EVENTS_AHEAD);
         let watch = Watch { namespace, id, query, partitions, places, holds: BTreeMap::new(), events: events.clone() };
         tokio::spawn(async move {
@@ -125,7 +124,7 @@ impl Begun {
                 () = node.stopping() => Err(Error::ShuttingDown),
             };
             if let Err(error) = result {
-                // The watcher may be gone already.
+                // The client may have disconnected already.
                 let _ = events.send(Err(error.into())).await;
             }
         });
@@ -143,13 +142,13 @@ impl Watch {
             for at in 0..self.partitions.len() {
                 self.list(at).await?;
             }
-            self.tell(v1::WatchEventKind::Synced, None).await?;
+            self.send(v1::WatchEventKind::Synced, None).await?;
         }
         let mut progress: Vec<_> = self.partitions.iter().map(|partition| partition.feed().progress()).collect();
         loop {
             for (at, progress) in progress.iter_mut().enumerate() {
                 progress.mark_unchanged();
-                self.tell_changes(at).await?;
+                self.send_changes(at).await?;
             }
             let changed = progress.iter_mut().map(|progress| Box::pin(progress.changed()));
             let (result, _, _) = futures::future::select_all(changed).await;
@@ -159,10 +158,10 @@ impl Watch {
         }
     }
 
-    /// Tells what matches now, and remembers from where to go on.
+    /// Sends the current matches, and records the position from which to continue.
     async fn list(&mut self, at: usize) -> Result<(), Error> {
         let partition = self.partitions[at].clone();
-        // Before the rows are read: what changes in between is told twice rather than never.
+        // Take the position before reading the rows, so that a concurrent change is sent twice and not missed.
         let progress = *partition.feed().progress().borrow();
         let place = Place { index: progress.index, watermark: progress.watermark };
         self.reach(&partition, place);
@@ -170,7 +169,7 @@ impl Watch {
         if let Some(id) = self.id.clone() {
             let found = self.get(&partition, &id)?;
             if let Some(view) = found.filter(|view| self.matches(view)) {
-                self.tell(v1::WatchEventKind::Listed, Some((&partition, view))).await?;
+                self.send(v1::WatchEventKind::Listed, Some((&partition, view))).await?;
             }
             return Ok(());
         }
@@ -178,7 +177,7 @@ impl Watch {
         loop {
             let page = partition.read_local(|rows| read::list(rows, &self.query, after))?;
             for view in page.items {
-                self.tell(v1::WatchEventKind::Listed, Some((&partition, view))).await?;
+                self.send(v1::WatchEventKind::Listed, Some((&partition, view))).await?;
             }
             after = page.next;
             if after.is_none() {
@@ -187,31 +186,33 @@ impl Watch {
         }
     }
 
-    /// Tells what changed since the last time.
-    async fn tell_changes(&mut self, at: usize) -> Result<(), Error> {
+    /// Sends the changes since the last call.
+    async fn send_changes(&mut self, at: usize) -> Result<(), Error> {
         let partition = self.partitions[at].clone();
         let number = partition.number();
         let place = self.places.get(&number).copied().unwrap_or_default();
         let now = *partition.feed().progress().borrow();
         if now.index < place.index {
-            // A cursor from a node that was ahead of this one.
+            // The cursor comes from a node that was ahead of this one.
             return Ok(());
         }
         let ids = match &self.id {
             Some(id) => self.has_changed(&partition, id, place, now.index)?.then(|| id.clone()).into_iter().collect(),
             None => self.changed_ids(&partition, place, now.watermark)?,
         };
-        // Events carry the old place, so that each can be resumed after: what is told twice is harmless, what is not told is not.
+        // Events carry the old position, so that a client can resume after any of them. A duplicate is harmless, and a
+        // gap is not.
         for id in ids {
             if let Some(view) = self.get(&partition, &id)?.filter(|view| self.matches(view)) {
-                self.tell(v1::WatchEventKind::Changed, Some((&partition, view))).await?;
+                self.send(v1::WatchEventKind::Changed, Some((&partition, view))).await?;
             }
         }
         self.reach(&partition, Place { index: now.index, watermark: now.watermark });
         Ok(())
     }
 
-    /// Everything up to a place is told, or about to be listed. Later changes are kept for a watch of many, however slow its reader is.
+    /// Records that everything up to `place` has been sent, or is about to be listed. For a watch of many triggers,
+    /// also keeps later changes in the buffer, however slow the client is.
     fn reach(&mut self, partition: &Partition, place: Place) {
         self.places.insert(partition.number(), place);
         if self.id.is_none() {
@@ -227,12 +228,13 @@ impl Watch {
         partition.find_local(|rows| read::get_at(rows, &self.namespace, id, now))
     }
 
-    /// Whether one trigger has changed between a place and an index. Its receipt says which entry changed it last, so no other trigger is read.
+    /// Returns whether a trigger changed between a position and an index. Its receipt has the index of its last change,
+    /// so no other trigger is read.
     fn has_changed(&self, partition: &Partition, id: &str, place: Place, index: u64) -> Result<bool, Error> {
         Ok(self.get(partition, id)?.is_some_and(|view| (place.index + 1..=index).contains(&view.receipt.log_index)))
     }
 
-    /// Triggers that a command has changed since a place, or that fired up to a watermark.
+    /// Returns the triggers that a command changed since `place`, or that fired up to `watermark`.
     fn changed_ids(
         &self,
         partition: &Partition,
@@ -245,7 +247,7 @@ impl Watch {
         for change in partition.feed().changes_after(place.index, is_ours).ok_or(Error::StaleCursor)? {
             match change.what {
                 Changed::Trigger { id, .. } => drop(ids.insert(id)),
-                // The first of several begins the earliest.
+                // Of several releases in a lane, the first has the earliest position.
                 Changed::Released { lane, after } => drop(released.entry(lane).or_insert(after)),
             }
         }
@@ -255,7 +257,7 @@ impl Watch {
         Ok(ids)
     }
 
-    /// Triggers that fired between two watermarks, because time came to them or because their lane let them pass.
+    /// Returns the triggers that fired between two watermarks, because they became due or their lane released them.
     fn fired_since(
         &self,
         rows: &dyn scheduler::store::Read,
@@ -288,14 +290,14 @@ impl Watch {
         self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.query.matches(view)
     }
 
-    async fn tell(&self, kind: v1::WatchEventKind, found: Option<(&Partition, TriggerView)>) -> Result<(), Error> {
+    async fn send(&self, kind: v1::WatchEventKind, found: Option<(&Partition, TriggerView)>) -> Result<(), Error> {
         let event = v1::WatchResponse {
             kind: kind as i32,
             trigger: found.map(|(partition, view)| node::partition::triggers::trigger(partition, view)),
-            // While listing there is nothing to resume: the next watch lists again.
+            // A listing cannot be resumed: the next watch lists again.
             cursor: if kind == v1::WatchEventKind::Listed { String::new() } else { cursor_text(&self.places) },
         };
-        // A watcher that hung up ends the task by itself.
+        // If the client has disconnected, the task ends through `events.closed()`.
         let _ = self.events.send(Ok(event)).await;
         Ok(())
     }

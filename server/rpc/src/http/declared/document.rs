@@ -1,4 +1,4 @@
-//! The OpenAPI description of declared calls, out of the descriptors and comments of the .proto files.
+//! Builds the OpenAPI description of declared calls from the descriptors and comments of the .proto files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -14,7 +14,7 @@ use super::required::Required;
 use super::{fields_in_path, name_in_path, over_http, route};
 use crate::http::exchange::Deadline;
 
-/// What calls that are written by hand answer and refer to.
+/// The messages that undeclared routes refer to.
 const BY_HAND: &[&str] = &[
     "bosingak.v1.Receipt",
     "bosingak.v1.ListResponse",
@@ -27,7 +27,7 @@ const BY_HAND: &[&str] = &[
     "bosingak.v1.ExtendLeasesResponse",
 ];
 
-/// Describes all of them.
+/// Returns the description of all declared calls.
 pub(in crate::http) fn document() -> OpenApi {
     let describe = |name: &str| POOL.get_message_by_name(name).expect("described");
     let by_hand = BY_HAND.iter().copied().filter(|name| name.ends_with("Request"));
@@ -58,7 +58,7 @@ pub(in crate::http) fn document() -> OpenApi {
     serde_json::from_value(document).expect("made to be one")
 }
 
-/// What a service is about: `bosingak.sale.v1.SaleService` about sales.
+/// Returns the tag of a service: `sales` for `bosingak.sale.v1.SaleService`.
 fn tag(service: &str) -> String {
     let name = service.rsplit('.').next().unwrap_or_default().trim_end_matches("Service");
     match name {
@@ -93,13 +93,13 @@ fn operation(call: &Call, method: &MethodDescriptor, tag: String, schemas: &mut 
     if call.line_token {
         parameters.push(json!({
             "name": "Line-Token", "in": "header", "required": false, "schema": { "type": "string" },
-            "description": "The token of a place, instead of an API key.",
+            "description": "The token of a place in a waiting line, instead of an API key.",
         }));
     }
     if !matches!(call.creates, "" | "*") || request.get_field_by_name("request_id").is_some() {
         parameters.push(json!({
             "name": "Idempotency-Key", "in": "header", "required": false, "schema": { "type": "string" },
-            "description": "Of your choice, best a UUID: a repeat is answered like the first.",
+            "description": "A unique value, such as a UUID. A retry with the same key gets the first response.",
         }));
     }
     parameters.push(json!(Deadline::parameter()));
@@ -110,14 +110,14 @@ fn operation(call: &Call, method: &MethodDescriptor, tag: String, schemas: &mut 
     let answer = json!({ "application/json": { "schema": schemas.refer(&whole(&response, call.response_body)) } });
     let problem = json!({ "application/problem+json": { "schema": { "$ref": "#/components/schemas/Problem" } } });
     let mut responses = json!({
-        "200": { "description": "Done, or answered as before.", "content": answer },
-        "default": { "description": "A problem.", "content": problem },
+        "200": { "description": "Success, or the replayed response to a retry.", "content": answer },
+        "default": { "description": "An error.", "content": problem },
     });
     if !call.creates.is_empty() {
         responses["201"] = json!({ "description": "Created.", "content": answer });
     }
     if response.get_field_by_name("etag").is_some() {
-        responses["304"] = json!({ "description": "It is still what If-None-Match names." });
+        responses["304"] = json!({ "description": "Not modified: the ETag matches If-None-Match." });
     }
     let name = if call.operation.is_empty() { snake_case(call.name) } else { call.operation.to_owned() };
     let mut operation = json!({
@@ -159,9 +159,10 @@ impl Schemas {
             schema["description"] = about_field(&field).into();
             let name = protojson::name(&field);
             if form(&field).text {
-                let text = json!({ "type": "string", "description": format!("{name} as text, when it is text.") });
+                let text = json!({ "type": "string", "description": format!("{name} as a string, if it is text.") });
                 // utoipa reads null as "no type", which client generators map to their type for any value.
-                let any = json!({ "type": null, "description": format!("In requests: any JSON, for {name}.") });
+                let any =
+                    json!({ "type": null, "description": format!("In requests: any JSON value, instead of {name}.") });
                 properties.extend([(format!("{name}Text"), text), (format!("{name}Json"), any)]);
             }
             if self.required.contains(&field) {
@@ -206,8 +207,8 @@ impl Schemas {
                 "google.rpc.Status" => json!({ "$ref": "#/components/schemas/Problem" }),
                 "google.protobuf.Duration" => json!({ "type": "string" }),
                 _ if form(field).day => json!({ "allOf": [self.refer(&message), { "type": "object", "properties": {
-                    "date": { "type": "string", "format": "date", "description": "A day, in place of a local time." },
-                    "time": { "type": "string", "description": "A time of that day, such as 09:30. Left out: its midnight." },
+                    "date": { "type": "string", "format": "date", "description": "A day, instead of a local time." },
+                    "time": { "type": "string", "description": "The time on that day, such as 09:30. Default: 00:00." },
                 } }] }),
                 _ => self.refer(&message),
             },
@@ -216,7 +217,7 @@ impl Schemas {
     }
 }
 
-/// The field at a path of one or two names.
+/// Returns the field at a path of one or two names.
 fn find(message: &MessageDescriptor, path: &str) -> Option<FieldDescriptor> {
     match path.split_once('.') {
         Some((outer, inner)) => message.get_field_by_name(outer)?.kind().as_message()?.get_field_by_name(inner),
@@ -227,10 +228,10 @@ fn find(message: &MessageDescriptor, path: &str) -> Option<FieldDescriptor> {
 fn about_field(field: &FieldDescriptor) -> String {
     let about = comment(field.parent_file().file_descriptor_proto(), field.path());
     let is_namespace = about.is_empty() && field.name() == "namespace";
-    if is_namespace { "The tenant: `default` unless there are several.".to_owned() } else { about }
+    if is_namespace { "The namespace (tenant). Use `default` if you have only one.".to_owned() } else { about }
 }
 
-/// What stands above something in its .proto file.
+/// Returns the leading comment of an element in a .proto file.
 fn comment(file: &FileDescriptorProto, path: &[i32]) -> String {
     let places = file.source_code_info.iter().flat_map(|info| &info.location);
     let found = places.into_iter().find(|place| place.path == path);
@@ -246,7 +247,8 @@ fn first_sentence(text: &str) -> String {
     }
 }
 
-/// `bosingak.sale.v1.Sale` is `Sale`. Where several packages have a name, that of `bosingak.v1` is short, and the others keep their package.
+/// Returns the schema name: `Sale` for `bosingak.sale.v1.Sale`. If several packages use a name, only the one in
+/// `bosingak.v1` is shortened.
 fn short(name: &str) -> String {
     let own = name.trim_start_matches("bosingak.");
     let last = name.rsplit('.').next().unwrap_or_default();
@@ -257,7 +259,7 @@ fn short(name: &str) -> String {
     }
 }
 
-/// In how many packages a name is used.
+/// The number of packages that use each name.
 static SHARED: LazyLock<BTreeMap<String, usize>> = LazyLock::new(|| {
     let messages = POOL.all_messages().map(|message| message.full_name().to_owned());
     let names = messages.chain(POOL.all_enums().map(|names| names.full_name().to_owned()));
@@ -268,7 +270,7 @@ static SHARED: LazyLock<BTreeMap<String, usize>> = LazyLock::new(|| {
     })
 });
 
-/// `PutSale` is `put_sale`.
+/// Converts `PutSale` to `put_sale`.
 fn snake_case(name: &str) -> String {
     let mut out = String::new();
     for (place, letter) in name.chars().enumerate() {

@@ -1,4 +1,4 @@
-//! Declared calls over HTTP/JSON: routes, and what is made of paths, queries, headers and bodies.
+//! Serves declared calls over HTTP/JSON: builds the request message from the path, query, headers and body.
 
 pub(crate) mod document;
 mod required;
@@ -31,10 +31,10 @@ use crate::auth::caller::Caller;
 use crate::calls::Served;
 use crate::gateway::Gateway;
 
-/// Names in a path, and what they are.
+/// The path parameters, by name.
 type Names = BTreeMap<String, String>;
 
-/// What the head of any request may say.
+/// The caller and the headers that apply to every call.
 struct Head {
     caller: Caller,
     address: Option<std::net::IpAddr>,
@@ -59,12 +59,12 @@ impl FromRequestParts<Api> for Head {
     }
 }
 
-/// The declared calls that are not for gRPC alone.
+/// Returns the declared calls that have an HTTP route.
 fn over_http() -> impl Iterator<Item = &'static Call> {
     CALLS.iter().filter(|call| !call.verb.is_empty())
 }
 
-/// A route for each of them. [`document`] describes them.
+/// Returns a router with a route for each declared call that has one.
 pub(super) fn routes(gateway: &Gateway) -> Router<Api> {
     gateway.calls.iter().filter(|served| !served.call.verb.is_empty()).fold(Router::new(), |router, served| {
         let (call, served, again) = (served.call, served.clone(), served.clone());
@@ -93,7 +93,8 @@ pub(super) fn routes(gateway: &Gateway) -> Router<Api> {
     })
 }
 
-/// The path as it is shown, with `{id}` for the id of the record: it is called otherwise in each request, and is the same place.
+/// Returns the public path template. It has `{id}` for the id of the record, because the request messages of one path
+/// use different names for that field.
 fn route(call: &Call) -> String {
     let parts =
         call.route.split('/').map(|part| match part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) {
@@ -115,7 +116,7 @@ fn name_in_path(call: &Call, field: &str) -> String {
     })
 }
 
-/// The fields that are in the path of a call.
+/// Returns the fields in the path template of a call.
 fn fields_in_path(declared: &str) -> impl Iterator<Item = &str> {
     declared.split(['{', '}']).skip(1).step_by(2)
 }
@@ -137,20 +138,20 @@ async fn answer(
         protojson::unset_nones(&mut request);
     }
     if let Some(token) = token {
-        // Last, so that nothing else in the request takes the place of what let it in.
+        // Set it last, so that no other part of the request can replace the token that passed authentication.
         request.set_field_by_name("token", Field::String(token));
     }
-    let id = identified(call, &mut request, key)?;
+    let id = apply_idempotency_key(call, &mut request, key)?;
     let handle = async |message, call: node::call::Call| {
         api.gateway.answer(&served, &head.caller, head.address, message, call.traced(head.trace)).await
     };
     let answer = api.call(call.name, head.deadline, request.encode_to_vec().into(), handle).await;
-    let answer = answer.map_err(|problem| problem.with_fields(|field| as_said(call, field)))?;
+    let answer = answer.map_err(|problem| problem.with_fields(|field| http_field_name(call, field)))?;
     let answer = DynamicMessage::decode(protojson::describe(call.response)?, answer).map_err(unreadable)?;
     let is = |name: &str| answer.get_field_by_name(name).and_then(|field| field.as_bool()).unwrap_or_default();
     let (replayed, existed) = (is("replayed"), is("existed"));
     let etag = answer.get_field_by_name("etag").and_then(|field| Some(format!("\"{}\"", field.as_str()?)));
-    // Also within a list, or marked as weak by a proxy that compresses.
+    // The ETag may be in a list, or marked as weak by a proxy that compresses.
     let is_known = etag
         .as_ref()
         .zip(head.if_none_match)
@@ -167,7 +168,7 @@ async fn answer(
     let shown = shown.map(|shown| protojson::answered(&shown)).transpose()?;
     let mut response = (caching, axum::Json(shown)).into_response();
     if call.line_token {
-        // All users ask for the same URL: no cache may answer one with the place of another.
+        // All users request the same URL, so a cache could return one user's place to another.
         response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     }
     if replayed {
@@ -188,7 +189,7 @@ async fn answer(
     Ok(response)
 }
 
-/// Any text as one segment of a path: everything but what RFC 3986 calls unreserved is encoded.
+/// Percent-encodes text as one path segment. Only the unreserved characters of RFC 3986 stay.
 fn path_segment(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -201,7 +202,7 @@ fn path_segment(text: &str) -> String {
     out
 }
 
-/// The message that a request over HTTP is.
+/// Builds the request message from the parts of an HTTP request.
 fn request(
     call: &Call,
     names: &Names,
@@ -214,7 +215,7 @@ fn request(
         "*" => protojson::read(descriptor.clone(), body)?,
         field => {
             let of_field = inner(&descriptor, field).ok_or_else(|| unreadable(format!("{field} is no message")))?;
-            // Fields of the request itself may stand among those of its record, such as expectedVersion.
+            // The body may mix fields of the request, such as expectedVersion, with those of its record.
             let is_beside =
                 |name: &str| called(&of_field, name).is_none() && name != field && called(&descriptor, name).is_some();
             let (beside, body): (Vec<_>, Vec<_>) =
@@ -232,7 +233,7 @@ fn request(
             None => (Some(&mut request), path),
         };
         let holder = holder.ok_or_else(|| unreadable(format!("{path} is no field")))?;
-        // What was read may be sent back whole, with the id that is in the path too.
+        // A client may send back a whole record that it has read, including the id that is also in the path.
         let before = holder.get_field_by_name(field).and_then(|field| field.as_str().map(str::to_owned));
         if before.is_some_and(|before| !before.is_empty() && before != given) {
             return Err(Problem::field(
@@ -254,21 +255,23 @@ fn request(
     Ok(request)
 }
 
-/// Where GET answers a record among other things, as a shop with its terminals, that answer may be sent back: the record is meant.
+/// Extracts the record from a body that has the shape of the GET response, such as a shop with its terminals. This lets
+/// a client send back what it has read.
 fn unwrapped(call: &Call, mut body: Map<String, Value>) -> Map<String, Value> {
     let Some(Value::Object(record)) = body.get(call.body).cloned() else { return body };
     let get = over_http().find(|other| other.verb == "GET" && route(other) == route(call));
     if let Some(answer) = get.and_then(|get| protojson::describe(get.response).ok()) {
         body.retain(|name, _| called(&answer, name).is_none());
-        // What stands beside the record was added by the caller, and wins.
+        // The remaining fields were added by the caller, and take precedence.
         return record.into_iter().chain(body).collect();
     }
     body
 }
 
-/// Puts the header Idempotency-Key where it belongs, and says the id of what is created; empty: nothing is.
-fn identified(call: &Call, request: &mut DynamicMessage, key: IdempotencyKey) -> Result<String, Problem> {
-    // The id of a trigger that is replaced is the same in many requests.
+/// Copies `Idempotency-Key` into the id or the request id. Returns the id of the record to create, or an empty string
+/// if there is none.
+fn apply_idempotency_key(call: &Call, request: &mut DynamicMessage, key: IdempotencyKey) -> Result<String, Problem> {
+    // Many requests replace the same trigger, so its id does not identify the request.
     let if_exists = request.get_field_by_name("if_exists").and_then(|field| field.as_enum_number());
     let replaces = [proto::v1::IfExists::Replace, proto::v1::IfExists::Restart].map(|rule| Some(rule.into()));
     let creates = if replaces.contains(&if_exists) { "" } else { call.creates };
@@ -281,8 +284,8 @@ fn identified(call: &Call, request: &mut DynamicMessage, key: IdempotencyKey) ->
     Ok(if creates.is_empty() { String::new() } else { id })
 }
 
-/// What a field that is wrong is called over HTTP.
-fn as_said(call: &Call, field: &str) -> String {
+/// Returns the name that an invalid field has over HTTP.
+fn http_field_name(call: &Call, field: &str) -> String {
     let Ok(mut message) = protojson::describe(call.request) else { return field.to_owned() };
     let mut rest = field;
     if let Some(within) = field.strip_prefix(call.body).and_then(|field| field.strip_prefix('.'))
@@ -295,7 +298,7 @@ fn as_said(call: &Call, field: &str) -> String {
     match message.get_field_by_json_name(first) {
         Some(found) if found.name() == call.record && called(&message, "id").is_none() => format!("id{behind}"),
         Some(found) => format!("{}{behind}", protojson::name(&found)),
-        // What the domain calls sendAt is said as a day in the field `send`.
+        // The domain's field `sendAt` is the field `send` of the request, which also accepts a day.
         None => match message.fields().find(|field| form(field).day && first == format!("{}At", field.json_name())) {
             Some(day) => day.json_name().to_owned(),
             None => rest.to_owned(),
@@ -307,7 +310,7 @@ fn unreadable(error: impl ToString) -> Problem {
     Error::Internal(error.to_string()).into()
 }
 
-/// The description of the message in a field.
+/// Returns the descriptor of the message in a field.
 fn inner(message: &MessageDescriptor, field: &str) -> Option<MessageDescriptor> {
     message.get_field_by_name(field)?.kind().as_message().cloned()
 }
@@ -330,7 +333,7 @@ mod tests {
     #[test]
     fn fields_are_called_as_in_the_request() {
         let call = |name: &str| CALLS.iter().find(|call| call.name == name).expect("declared");
-        for (name, field, said) in [
+        for (name, field, expected) in [
             ("PutProduct", "product.priceWon", "priceWon"),
             ("Reserve", "giftId", "id"),
             ("Reserve", "sendAt", "send"),
@@ -340,7 +343,7 @@ mod tests {
             ("GetGift", "giftId", "id"),
             ("PlaceOrder", "saleId", "saleId"),
         ] {
-            assert_eq!(as_said(call(name), field), said, "{name}");
+            assert_eq!(http_field_name(call(name), field), expected, "{name}");
         }
     }
 }
