@@ -5,13 +5,13 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocketUpgrade};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use futures::stream::{self, BoxStream};
-use futures::{FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, stream};
 use node::error::Error;
 use proto::sale::v1;
 use rpc::auth::caller::Caller;
 use rpc::authenticate::streams::cut_off;
 use rpc::http::json::{Path, Query};
+use rpc::http::sse::Started;
 use rpc::http::{Api, LineToken, Problem, origins, socket, sse};
 use serde::Deserialize;
 use serde_json::json;
@@ -44,9 +44,6 @@ struct PlaceQuery {
     /// The last position that the client has seen. No higher position is reported.
     seen: Option<u32>,
 }
-
-/// The first state of a record, and its later changes.
-type Started<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
 
 /// Watches an order.
 ///

@@ -11,6 +11,9 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Api, Problem, WATCHES_MAX};
 
+/// The first state of a record, and its later changes.
+pub type Started<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
+
 /// The right to keep one of the node's [`WATCHES_MAX`] watches open.
 pub struct Permit(OwnedSemaphorePermit);
 
@@ -27,7 +30,7 @@ impl Permit {
     pub async fn start<T>(
         self,
         items: impl Stream<Item = Result<T, Error>> + Send + 'static,
-    ) -> Result<(Option<T>, BoxStream<'static, Result<T, Error>>), Problem> {
+    ) -> Result<Started<T>, Problem> {
         let mut items = self.hold(items);
         Ok((items.next().await.transpose()?, items))
     }
