@@ -76,7 +76,7 @@ impl Lead<v1::ListMovementsRequest> for WalletHandler {
         let size = v.page_size("page_size", message.page_size);
         let after =
             if message.page_token.is_empty() { Some(Cursor::START) } else { Cursor::parse(&message.page_token) };
-        v.require(after.is_some(), "page_token", || "expected next_page_token of the page before".into());
+        v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let after = v.finish(after.unwrap_or(Cursor::START))?;
         // Read one extra movement to find out whether another page follows.
         let read = |rows: &dyn Read| wallet::history(rows, at.namespace, &message.user_id, after, size + 1);

@@ -142,8 +142,8 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         dumps = threads::of_nodes(&world.cluster);
     }
     if outcome.last_word() == crate::outcome::LastWord::Broken {
-        let walk = if arguments.crash_points { " --crash-points" } else { "" };
-        eprintln!("replay with: bosingak-chaos --minutes {} --seed {}{walk}", arguments.minutes, arguments.seed);
+        let given: Vec<String> = std::env::args().skip(1).collect();
+        eprintln!("replay with: bosingak-chaos {}", given.join(" "));
         keep(&world, arguments, directory.path(), &dumps)?;
     }
     let World { cluster, workload, network, disks, .. } = world;

@@ -24,7 +24,7 @@ impl Lead<v1::ListVoucherUsesRequest> for SaleHandler {
         let mut v = Violations::new();
         let size = v.page_size("page_size", message.page_size);
         let before = if message.page_token.is_empty() { Some(0) } else { message.page_token.parse::<u32>().ok() };
-        v.require(before.is_some(), "page_token", || "expected next_page_token of the page before".into());
+        v.require(before.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let before = v.finish(before.unwrap_or_default())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
         let read = |rows: &dyn Read| {
