@@ -61,7 +61,7 @@ impl Cache {
         self.firings.push_back(fired);
     }
 
-    /// Returns true if the lane certainly has no runs.
+    /// Returns true if the lane certainly has no runs (rows that merge many successes).
     pub fn without_runs(&self, lane: LaneId) -> bool {
         !self.runs.contains(&lane)
     }

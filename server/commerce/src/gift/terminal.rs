@@ -117,7 +117,7 @@ impl GiftHandler {
                 metrics::attempted(Attempt::Locked);
                 return refused(Refusal::locked(until, now));
             }
-            // A wrong secret is counted for every kind of code.
+            // The secret is wrong. Fall through, so that the attempt counts towards locking the terminal.
         }
         let count = Count {
             shop: shop.clone(),

@@ -64,7 +64,7 @@ impl Limit {
         let [one, other] = hashes.map(|hash| hash % cells.len());
         let arrival = cells[one].min(cells[other]);
         for cell in [one, other] {
-            // A larger value belongs to another client.
+            // Leave a larger value alone: another client that shares the cell has raised it.
             if cells[cell] == arrival {
                 cells[cell] = arrival.saturating_sub(self.interval_ns);
             }

@@ -40,7 +40,7 @@ pub enum Verb {
     /// Compares the provider's list of payments with the ledger, for example after a restore. Exits with 5 if they
     /// differ.
     Compare(compare::Options),
-    /// Records the result of a payment that has had none for a day (a gift) or for ten minutes (an order).
+    /// Records a payment's result manually, after it has been unknown for a day (gifts) or ten minutes (orders).
     Resolve {
         /// The id of the gift, or SALE=ORDER for an order.
         id: String,

@@ -89,7 +89,8 @@ pub struct ItemOptions {
     /// The refund of a cancellation, as days before the show and percent: 10=100,7=90,1=70.
     #[arg(long, value_name = "STEPS", value_delimiter = ',', value_parser = refund_step)]
     refund: Vec<RefundStep>,
-    /// Makes a cancellation free for this many days after the day of the order.
+    /// Makes a cancellation free for this many days after the day of the order. The last refund step and the start
+    /// of the show still end all cancellations.
     #[arg(long, value_name = "DAYS")]
     free_days: Option<u32>,
     /// The minimum cancellation fee per unit after the free days, in won.

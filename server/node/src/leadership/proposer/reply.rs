@@ -59,7 +59,7 @@ pub(super) enum ReplyTo {
     Client(oneshot::Sender<Result<Answer, Error>>),
     /// A client with several commands.
     Bulk(oneshot::Sender<Result<Vec<Reply>, Error>>),
-    /// The node itself. Its command must be applied even if it does not wait.
+    /// The node itself. Its command must be applied even if the node stops waiting.
     Node(oneshot::Sender<Result<Answer, Error>>),
 }
 
