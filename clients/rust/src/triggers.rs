@@ -52,7 +52,7 @@ impl Client {
         self.send(request).await
     }
 
-    /// Retries a failed trigger now, without waiting for its backoff. If no attempt has failed yet, the reason of the
+    /// Ends the wait of a trigger that has failed an attempt or was snoozed. If neither has happened, the reason of the
     /// error is [`Other`](crate::Reason::Other) with the text `NOT_RETRYING`.
     pub async fn retry_now(&self, request: RetryNowRequest) -> Result<RetryNowResponse, Error> {
         self.send(request).await

@@ -163,7 +163,7 @@ class Client:
     def retry_now(self, id: str, *, expected_generation: int | None = None, request_id: str | None = None) -> Receipt:
         """Ends the wait of a trigger for its next attempt, and returns the receipt of the last failed attempt.
 
-        Raises `ConflictError` with the reason NOT_RETRYING if no attempt has failed.
+        Raises `ConflictError` with the reason NOT_RETRYING if it has neither failed nor been snoozed.
         """
         return Receipt._read(self._change(id, "retry-now", {}, expected_generation, request_id)["receipt"])
 
