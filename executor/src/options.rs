@@ -40,7 +40,8 @@ pub struct RunOptions {
     /// a rotation the file has a second key, on a line that starts with "whsec_". See docs/guides/http-delivery.md.
     #[arg(long, requires = "http", value_name = "FILE")]
     pub sign_key_file: Option<PathBuf>,
-    /// Process the payments and messages of gifts, with the providers that this TOML file configures.
+    /// Process the payments of gifts and orders and the messages of gifts, with the providers that this TOML file
+    /// configures.
     #[arg(long, value_name = "FILE", group = "work", conflicts_with = "headers")]
     pub gift: Option<PathBuf>,
     /// Serve Prometheus metrics at http://ADDRESS/metrics, for example on 127.0.0.1:7303. They count the messages and

@@ -49,7 +49,7 @@ pub enum Command {
     /// Tests the delivery of operator alerts.
     #[command(subcommand)]
     Alert(alert::Verb),
-    /// Shows a chart of the number of triggers that are due over time.
+    /// Shows a chart of the number of triggers that are due over time, in all namespaces.
     Forecast(forecast::Options),
     /// Shows the health of the cluster, manages its nodes and leaders, and takes backups.
     #[command(subcommand)]

@@ -52,8 +52,8 @@ pub struct PutOptions {
     /// Rejects new gifts of this product.
     #[arg(long)]
     off_sale: bool,
-    /// The days before expiry on which the recipient is reminded, in descending order (default: 3,1). "" turns
-    /// reminders off.
+    /// The days before expiry on which the recipient is reminded, in descending order and below --valid-days (default:
+    /// 3,1). "" turns reminders off.
     #[arg(long, value_name = "DAYS", value_parser = days)]
     remind_days: Vec<Days>,
     /// The hour of the reminders in the recipient's time zone, 0 to 23 (default: 10).

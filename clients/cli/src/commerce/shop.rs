@@ -47,7 +47,9 @@ pub enum Verb {
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Unlocks a terminal that was locked after ten wrong codes or secrets.
+    /// Unlocks a terminal that was locked after ten wrong codes or secrets within an hour.
+    ///
+    /// A lock also ends by itself after an hour.
     UnlockTerminal(TerminalKey),
 }
 

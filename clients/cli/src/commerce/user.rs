@@ -47,7 +47,9 @@ pub enum Verb {
         #[arg(long)]
         undo: bool,
     },
-    /// Deletes a user, and overwrites names, addresses and messages in the user's gifts.
+    /// Deletes a user, and then erases names, addresses and messages from the gifts that the user has sent.
+    ///
+    /// Gifts that have not ended are erased when they end.
     Erase {
         /// A login or a user id.
         user: String,

@@ -15,7 +15,8 @@ const FILLING: &str = "Defaults for empty or missing cells";
 #[derive(clap::Args)]
 pub struct Options {
     /// A CSV or xlsx file with the columns id and due; - is standard input. The rows are triggers if a topic is given,
-    /// and gifts if a product is given.
+    /// and gifts if a product is given. Each gift also needs a sender, its own payment key, and a phone number or
+    /// e-mail address.
     pub file: PathBuf,
     /// Checks every row and changes nothing.
     #[arg(long)]
@@ -26,7 +27,8 @@ pub struct Options {
     /// Accepts triggers whose due time has passed. They fire at once.
     #[arg(long)]
     pub allow_past: bool,
-    /// The file for the result of each row (default: NAME.result.csv next to the input, and none in a dry run).
+    /// The file for the result of each row (default: NAME.result.csv next to the input, and none in a dry run or for
+    /// standard input).
     #[arg(long, value_name = "FILE")]
     result: Option<PathBuf>,
     /// The sheet to read from a workbook.

@@ -50,7 +50,7 @@ pub enum Role {
     Executor,
     /// Redeems gift codes and vouchers.
     Shop,
-    /// Reads everything except personal data.
+    /// Reads the cluster status, forecast, topics, products, shops, ledger and metrics, but no personal data.
     Reader,
 }
 

@@ -22,6 +22,8 @@ pub enum Verb {
     /// Shows the alarms, nodes, partitions and executors. Exits with 5 if the cluster is unhealthy.
     Status,
     /// Lists the latest late triggers with their causes, the newest first. Exits with 5 if a node did not respond.
+    ///
+    /// Each node keeps its newest 1,000 in memory, and loses them when it restarts.
     Late {
         /// Queries only this node (default: all nodes).
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "NODE")]

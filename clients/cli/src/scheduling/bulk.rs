@@ -16,9 +16,11 @@ use crate::scheduling::trigger::list::{Filter, label};
 
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Cancels triggers that have not fired.
+    /// Cancels triggers that have not fired, except those of gifts and orders.
     Cancel(Options),
-    /// Shifts the due time of triggers that have not fired. Pause their topic first if they must not fire meanwhile.
+    /// Shifts the due time of triggers that have not fired, except those of gifts and orders.
+    ///
+    /// Pause their topic first if they must not fire meanwhile.
     Shift {
         /// The amount to shift by, as in +30m or -1h.
         #[arg(allow_hyphen_values = true, value_parser = signed)]
@@ -26,11 +28,17 @@ pub enum Verb {
         #[command(flatten)]
         options: Options,
     },
-    /// Dead-letters the due triggers of paused topics. Gifts among them fail and are refunded.
+    /// Dead-letters due triggers that no executor holds. Gifts among them fail and are refunded.
+    ///
+    /// Pause their topics first: the command fails if a matching trigger is in a topic that is not paused.
     Skip(Options),
     /// Requeues dead letters, and resets their attempt counts.
+    ///
+    /// Dead letters of gifts, orders, payments and series are left out if it is not safe to run them again.
     Requeue(Options),
     /// Drops dead letters. They cannot be requeued afterwards.
+    ///
+    /// Dead letters that a gift, an order or a payment still waits for are left out.
     Drop(Options),
 }
 
@@ -42,16 +50,17 @@ pub struct Options {
     /// Only triggers with this label. Can be repeated.
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
-    /// Only triggers due at or after this time.
+    /// Only triggers due at or after this time. The default time zone is Asia/Seoul.
     #[arg(long, value_name = "TIME")]
     due_from: Option<String>,
-    /// Only triggers due before this time.
+    /// Only triggers due before this time. The default time zone is Asia/Seoul.
     #[arg(long, value_name = "TIME")]
     due_to: Option<String>,
     /// Shows the preview and its token, and changes nothing.
     #[arg(long, conflicts_with = "token")]
     dry_run: bool,
-    /// Changes the triggers of an earlier preview. Use it to finish an interrupted command: nothing is changed twice.
+    /// Changes the triggers of an earlier preview with the same filter, without a confirmation. Use it to finish an
+    /// interrupted command: nothing is changed twice.
     #[arg(long)]
     token: Option<String>,
     #[command(flatten)]

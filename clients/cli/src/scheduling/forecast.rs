@@ -14,13 +14,14 @@ const BAR: usize = 40;
 
 #[derive(clap::Args)]
 pub struct Options {
-    /// Only triggers of this topic.
+    /// Only triggers of topics with this name, in any namespace.
     #[arg(long)]
     topic: Option<String>,
-    /// The time that one bar covers. The finest step is 1s for the next hour, 1m for the next day, and 1h after that.
+    /// The time that one bar covers (default: 1m): whole seconds below 1m, whole minutes below 1h, or whole hours.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     step: Option<Duration>,
-    /// How far to look ahead (default: 60 steps).
+    /// How far to look ahead (default: 60 steps): at most 1,440 steps. A step below 1m reaches at most 1h ahead, and a
+    /// step below 1h at most 24h.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     span: Option<Duration>,
 }

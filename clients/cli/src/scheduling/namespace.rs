@@ -19,6 +19,8 @@ pub enum Verb {
     /// Changes the quotas or the payload encryption of a namespace. Omitted settings keep their values.
     Update(Update),
     /// Stops dispatching in all topics of a namespace. Payments are not confirmed during the pause.
+    ///
+    /// Operator alerts are still delivered.
     Pause {
         /// The name of the namespace, or '*' for all.
         name: String,

@@ -36,7 +36,7 @@ pub enum Verb {
         #[command(flatten)]
         options: pause::Options,
     },
-    /// Resumes a topic. Triggers that became due during the pause fire first.
+    /// Resumes a topic. Triggers that became due during the pause fire in due order.
     Resume {
         /// The name of the topic.
         name: String,
@@ -47,7 +47,7 @@ pub enum Verb {
 pub struct Update {
     /// The name of the topic.
     name: String,
-    /// How long an executor may work on a delivery: 1s to 12h.
+    /// How long an executor may work on a delivery unless it extends the lease: 1s to 12h.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     lease: Option<Duration>,
     /// How long one attempt may take, including lease extensions: 1s to 7d; 0s means no limit.
@@ -62,16 +62,17 @@ pub struct Update {
     /// The maximum delay between attempts.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_backoff: Option<Duration>,
-    /// The growth of the delay per attempt, in percent: 200 doubles it.
+    /// The growth of the delay per attempt, in percent: 100 to 1000, where 200 doubles it.
     #[arg(long, value_name = "PERCENT")]
     multiplier: Option<u32>,
-    /// The random part of the delay, in percent.
+    /// The largest random reduction of the delay, in percent: 0 to 100.
     #[arg(long, value_name = "PERCENT")]
     jitter: Option<u32>,
     /// The limit of fired triggers, and of deliveries, per second; 0 means no limit.
     #[arg(long, value_name = "N")]
     rate: Option<u32>,
-    /// The limit of deliveries in flight; 0 means no limit.
+    /// The limit of deliveries in flight; 0 means no limit. Each partition gets a share of at least one, so a limit
+    /// below the number of partitions can be exceeded.
     #[arg(long, value_name = "N")]
     max_concurrency: Option<u32>,
     /// How long a trigger can be read after it has ended: 1s to 400d.

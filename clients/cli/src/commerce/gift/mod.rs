@@ -24,6 +24,11 @@ use crate::common::{json, money, timestamp, when};
 #[derive(Subcommand)]
 pub enum Verb {
     /// Reserves a gift and captures its payment.
+    ///
+    /// The recipient needs a phone number, Kakao id or e-mail address. Otherwise the sender needs an address, and gets
+    /// the link to forward.
+    ///
+    /// The exit code is 4 if the payment is declined, and 0 if it has no result yet.
     Reserve(Box<reserve::Options>),
     /// Shows a gift and its history.
     Get {
@@ -54,6 +59,9 @@ pub enum Verb {
         limit: usize,
     },
     /// Changes the recipient, message or send time of a gift, until one hour before it is sent.
+    ///
+    /// A new phone number, Kakao id or e-mail address replaces all addresses of the recipient. The address can also be
+    /// corrected after sending, if the link has reached nobody.
     Edit(Box<EditOptions>),
     /// Cancels and refunds a gift that has not been sent yet.
     Cancel {

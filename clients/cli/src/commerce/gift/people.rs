@@ -22,10 +22,10 @@ pub struct Recipient {
     /// E-mail address of the recipient.
     #[arg(long, value_name = "ADDRESS")]
     to_email: Option<String>,
-    /// Time zone of the recipient (default: Asia/Seoul).
+    /// Time zone of the recipient (default for a new gift: Asia/Seoul).
     #[arg(long, value_name = "ZONE")]
     to_zone: Option<String>,
-    /// Language of the recipient: ko (default) or en.
+    /// Language of the recipient: ko (default for a new gift) or en.
     #[arg(long, value_name = "LANGUAGE")]
     to_language: Option<String>,
 }

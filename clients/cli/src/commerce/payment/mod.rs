@@ -41,12 +41,15 @@ pub enum Verb {
     /// differ.
     Compare(compare::Options),
     /// Records a payment's result manually, after it has been unknown for a day (gifts) or ten minutes (orders).
+    ///
+    /// A payment in the state UNKNOWN that is listed for manual review needs no wait. For an order whose payment is
+    /// still IN_PROGRESS, the time to pay must be over too.
     Resolve {
         /// The id of the gift, or SALE=ORDER for an order.
         id: String,
         #[command(flatten)]
         found: Found,
-        /// The captured amount in won (default: the price). Any other amount is refunded.
+        /// The captured amount in won (default: the price). If it differs from the price, all of it is refunded.
         #[arg(
             long,
             default_value_t = 0,
@@ -61,7 +64,7 @@ pub enum Verb {
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Records that you refunded a payment by other means, because the provider rejected the refund.
+    /// Records that you refunded a payment by other means, because its refund has failed. Not for wallet payments.
     ResolveRefund {
         /// The id of the gift, or SALE=ORDER for an order.
         id: String,

@@ -71,7 +71,7 @@ pub enum Verb {
     Top(top::Options),
     /// Takes items off sale and refunds all their orders in full, as when a show is cancelled. It is safe to run again.
     RefundAll(refund_all::Options),
-    /// Opens a sale now.
+    /// Opens a sale now. A sale that has closed needs --closes.
     Open {
         /// The id of the sale.
         id: String,

@@ -34,12 +34,15 @@ pub enum Verb {
         /// The seats, such as A-3-12,A-3-13.
         #[arg(long = "seat", alias = "seats", value_name = "SEATS", value_delimiter = ',')]
         seats: Vec<String>,
-        /// Your name, to issue the order manually. It is then free, and the opening times, the line and the user limit
-        /// do not apply.
+        /// Your name, to issue the order manually. It is then free, needs no approval, and ignores the opening times,
+        /// --off-sale, the line and the user limit.
         #[arg(long, value_name = "NAME")]
         given_by: Option<String>,
     },
     /// Captures the payment of an order, waits for the provider's response and prints the vouchers.
+    ///
+    /// The exit code is 1 if the payment is declined. It is 0, with a warning, if the payment has no result yet: run
+    /// the command again then.
     Pay {
         /// The id of the sale.
         sale: String,
@@ -61,7 +64,7 @@ pub enum Verb {
     Quote(refund::Cancellation),
     /// Refunds a chosen amount, for operators. Tickets and coupons stay valid; a gift card's balance is reduced.
     Refund(refund::RefundOptions),
-    /// Prints each change of an order until the order can change no more.
+    /// Prints each change of an order until it has failed, or has been cancelled and any refund is done.
     Watch {
         /// The id of the sale.
         sale: String,

@@ -27,7 +27,8 @@ pub struct Cancellation {
     /// Only these vouchers, counted from 1.
     #[arg(long = "voucher", group = "part", value_name = "NUMBERS", value_delimiter = ',')]
     vouchers: Vec<u32>,
-    /// Ignores the terms, and also cancels used vouchers. Refunds the whole price, or the balance of a gift card.
+    /// Ignores the terms, and also cancels used vouchers. Refunds the price less earlier refunds, or the balance of a
+    /// gift card.
     #[arg(long)]
     in_full: bool,
 }

@@ -21,7 +21,7 @@ pub struct SaleOptions {
     /// The opening time: "2027-03-01T12:00 Asia/Seoul", or RFC 3339 as in 2027-03-01T03:00:00Z.
     #[arg(long, value_name = "TIME")]
     opens: Option<String>,
-    /// The closing time.
+    /// The closing time, in the same form as --opens.
     #[arg(long, value_name = "TIME")]
     closes: Option<String>,
     /// Gives the sale a waiting line that admits this many users at a time.
@@ -44,7 +44,7 @@ pub struct ItemOptions {
     /// The blocks as CSV, with the columns section, rows, seats per row and, optionally, first row.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["stock", "seats"])]
     seats_file: Option<PathBuf>,
-    /// The number of units that one user can have. A new item has 1.
+    /// The number of units that one user can have: 1 to 100. A new item has 1.
     #[arg(long, value_name = "UNITS")]
     user_limit: Option<u32>,
     /// Accepts orders for the item, as a new item does.
@@ -53,10 +53,11 @@ pub struct ItemOptions {
     /// Rejects orders for the item.
     #[arg(long, conflicts_with = "on_sale")]
     off_sale: bool,
-    /// The days that vouchers are valid after the day of issue. A new item has 30, and a gift card 365.
+    /// The days that vouchers are valid after the day of issue, or after the day of the show. A new item has 30, and a
+    /// gift card 365.
     #[arg(long, value_name = "DAYS", conflicts_with = "valid_until")]
     valid_days: Option<u32>,
-    /// The time at which all vouchers expire.
+    /// The time at which all vouchers expire, in the same form as --opens. It must not be before the sale closes.
     #[arg(long, value_name = "TIME")]
     valid_until: Option<String>,
     /// The price of a unit, in won. With 0, orders need no payment.
@@ -80,13 +81,15 @@ pub struct ItemOptions {
     /// How long an order without a price waits for approval. A new item has 1 minute.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     approve_within: Option<Duration>,
-    /// Makes the item a price class of this show. The items of a show share their seats and their user limit.
+    /// Makes the item a price class of this show. The items of a show need the same start and user limit, which counts
+    /// across them. Two items have either the same seats or no row in common.
     #[arg(long, value_name = "ID")]
     show: Option<String>,
     /// The start of the show. From then on nothing is sold, and users cannot cancel.
     #[arg(long, value_name = "TIME")]
     starts: Option<String>,
-    /// The refund of a cancellation, as days before the show and percent: 10=100,7=90,1=70.
+    /// The refund of a cancellation, as days before the show and percent: 10=100,7=90,1=70. After the last step, users
+    /// cannot cancel. Needs --starts.
     #[arg(long, value_name = "STEPS", value_delimiter = ',', value_parser = refund_step)]
     refund: Vec<RefundStep>,
     /// Makes a cancellation free for this many days after the day of the order. The last refund step and the start

@@ -64,7 +64,7 @@ pub struct UseOptions {
     /// The name of the shop or gate.
     #[arg(long, default_value = "", hide_default_value = true)]
     shop: String,
-    /// The amount to spend from a gift card, in won.
+    /// The amount to spend, in won. Required for a gift card, and rejected for other vouchers.
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     amount: Option<u64>,
     /// Your id for this use (default: a new one). A retry with the same id spends nothing more.

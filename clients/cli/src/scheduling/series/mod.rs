@@ -56,7 +56,9 @@ pub enum Verb {
         #[arg(long)]
         undo: bool,
     },
-    /// Schedules the work of past occurrences now, the oldest first.
+    /// Schedules the work of up to 1,000 past occurrences now, the oldest first.
+    ///
+    /// The overlap policy does not apply. A period that includes a future occurrence is rejected.
     Backfill {
         /// The id of the series.
         id: String,
@@ -77,7 +79,8 @@ pub enum Verb {
     RunNow {
         /// The id of the series.
         id: String,
-        /// Your id for this request. A retry with the same id returns the first response, and starts no second run.
+        /// Your id for this request. A retry with the same id returns the first response, and starts no second run. A
+        /// series remembers its last 8 request ids.
         #[arg(long, value_name = "TEXT")]
         request_id: Option<String>,
     },

@@ -18,17 +18,18 @@ struct Rule {
     /// A cron rule of minute, hour, day, month and weekday, as in "30 9 * * MON-FRI".
     #[arg(long, value_name = "RULE", requires = "zone")]
     cron: Option<String>,
-    /// A fixed interval in whole seconds, as in 90s or 6h.
+    /// A fixed interval in whole seconds, as in 90s or 6h. It counts from --start, or without that from 1970-01-01 UTC.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     every: Option<Duration>,
-    /// An RFC 5545 recurrence rule, as in "FREQ=WEEKLY;INTERVAL=2;BYDAY=WE".
+    /// An RFC 5545 recurrence rule, as in "FREQ=WEEKLY;INTERVAL=2;BYDAY=WE". It may have FREQ (DAILY to YEARLY),
+    /// INTERVAL, BYDAY, BYMONTHDAY, BYMONTH, WKST, and COUNT or UNTIL. Needs --zone and --start.
     #[arg(long, value_name = "RULE", requires_all = ["zone", "start"])]
     rrule: Option<String>,
     /// The time zone of the rule, as in Asia/Seoul.
     #[arg(long, visible_alias = "time-zone")]
     zone: Option<String>,
-    /// The earliest local time at which the series runs, as in 2027-01-06T14:00. It also sets the time of day of
-    /// --rrule.
+    /// The earliest local time at which the series runs, as in 2027-01-06T14:00; UTC without --zone. It also sets the
+    /// time of day of --rrule.
     #[arg(long, value_name = "TIME")]
     start: Option<String>,
     /// The policy for a local time that a clock change skips or repeats.
@@ -54,7 +55,7 @@ enum Missed {
     Latest,
     /// None runs.
     None,
-    /// All run, oldest first.
+    /// All run, oldest first, up to 1,000 in a row.
     All,
 }
 

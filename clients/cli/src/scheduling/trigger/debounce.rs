@@ -12,7 +12,7 @@ use crate::common::{duration, timestamp};
 
 #[derive(clap::Args)]
 pub struct Options {
-    /// The debounce id. Calls with the same id are merged.
+    /// The debounce id: 1 to 64 characters of `[A-Za-z0-9._-]`. Calls with the same id are merged.
     id: String,
     /// The topic, which selects the handler.
     #[arg(long)]
@@ -20,12 +20,14 @@ pub struct Options {
     /// The trigger fires when there has been no further call for this long: 100ms to 1h.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     quiet: Duration,
-    /// The trigger fires at most this long after the first call: up to 24h (default: 10 times --quiet).
+    /// The trigger is due at most this long after the first call: from --quiet to 24h (default: 10 times --quiet). It
+    /// still waits until the previous trigger of this debounce id has ended.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_wait: Option<Duration>,
     #[command(flatten)]
     content: Content,
-    /// Your id for this request. A retry with the same id returns the first response, and does not count as a call.
+    /// Your id for this request. A retry with the same id returns the first response, and does not count as a call. A
+    /// debounce id remembers its last 32 request ids.
     #[arg(long, value_name = "TEXT")]
     request_id: Option<String>,
 }

@@ -67,7 +67,7 @@ pub enum Verb {
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
     },
-    /// Prints each change of one trigger, or of all triggers that match a filter.
+    /// Prints one trigger, or all triggers that match a filter, and then their changes.
     Watch(watch::Options),
     /// Fires a scheduled trigger now.
     RunNow {

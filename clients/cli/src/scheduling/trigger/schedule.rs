@@ -31,7 +31,7 @@ pub struct Options {
     #[arg(long, required_unless_present = "batch")]
     topic: Option<String>,
     /// The id of the trigger (default: a generated one). It is the idempotency key: repeating a request changes
-    /// nothing.
+    /// nothing, until the trigger has ended and its topic's retention is over.
     #[arg(long)]
     id: Option<String>,
     #[command(flatten)]
@@ -80,7 +80,7 @@ pub(super) struct Content {
     /// The maximum delay between attempts.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_backoff: Option<Duration>,
-    /// Dead-letters the trigger instead of delivering it if it is later than this.
+    /// Dead-letters the trigger if its first delivery would be later than this: 1s to 30d.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     skip_when_later_than: Option<Duration>,
     /// A W3C trace context, which is passed to the executor with every attempt.
@@ -97,7 +97,7 @@ enum Rule {
     Keep,
     /// Replaces the existing trigger, unless it has fired or ended.
     Replace,
-    /// Like replace, but also starts a new trigger if the old one has ended or is a dead letter.
+    /// Like replace, but also starts a new trigger if the old one has ended or is a dead letter. Needs an id.
     Restart,
 }
 

@@ -19,7 +19,7 @@ pub struct Options {
     /// Continues an earlier watch from the cursor that it printed.
     #[arg(long, default_value = "", hide_default_value = true)]
     cursor: String,
-    /// Stops after this many events; 0 means no limit.
+    /// Stops after this many events, counting the initial list and the event `synced`; 0 means no limit.
     #[arg(long, default_value_t = 0, value_name = "N")]
     count: u64,
     /// Stops after showing all triggers that matched at the start.
