@@ -47,8 +47,8 @@ struct PlaceQuery {
 
 /// Watches an order.
 ///
-/// Sends an `order` event with the current state, and one after each change until the order is FAILED or REFUNDED. If
-/// the stream ends earlier, a `problem` event gives the reason.
+/// Sends an `order` event with the current state, and one after each change until the order is FAILED, REFUNDED, or
+/// CANCELLED with nothing to refund. If the stream ends earlier, a `problem` event gives the reason.
 #[utoipa::path(
     get,
     path = "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch",
