@@ -19,7 +19,7 @@ use executor::options::RunOptions;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Run a command or send an HTTP request for each trigger of a topic, or process the payments and messages of gifts.
+/// Run a command or send an HTTP request for each trigger, or process the payments and messages of gifts and orders.
 ///
 /// Connection problems are logged when they begin and then every minute, and the executor keeps trying. On SIGTERM or
 /// SIGINT, it releases the jobs that have not started, finishes the running ones, and exits. SIGHUP reloads the files
