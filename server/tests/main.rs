@@ -19,6 +19,7 @@ mod golden;
 mod grpc;
 mod http;
 mod namespaces;
+mod reference;
 mod retention_on_disk;
 mod sale;
 mod secure;
