@@ -58,7 +58,7 @@ impl Lead<v1::DebitWalletRequest> for WalletHandler {
         v.require(!message.request_id.is_empty(), "request_id", || {
             "expected a request id, so that a retry does not debit twice".into()
         });
-        let id = hex::encode(&v.request_id("request_id", &message.request_id));
+        let id = hex::encode(v.request_id("request_id", &message.request_id));
         let kind = if message.payout { Kind::Payout } else { Kind::Correction };
         let v1::DebitWalletRequest { user_id: user, request_id: reference, amount_won: won, .. } = message;
         let command = v.finish(Command { kind: kind.into(), user, reference, id, part: 0, won })?;

@@ -86,7 +86,7 @@ async fn send_file(file: &Path, path: String, parts: &Parts) -> Result<manifest:
     let hash = hash.finalize();
     send(parts, Part::Chunk(BackupChunk { path: path.clone(), data: Bytes::new(), sha256: hash.to_vec().into() }))
         .await?;
-    Ok(manifest::File { path, bytes, sha256: hex::encode(&hash) })
+    Ok(manifest::File { path, bytes, sha256: hex::encode(hash) })
 }
 
 async fn send(parts: &Parts, part: Part) -> Result<(), Error> {

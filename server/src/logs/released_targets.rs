@@ -59,9 +59,9 @@ mod tests {
 
     #[test]
     fn a_released_target_selects_the_code_that_moved() {
-        let filter = EnvFilter::new(extend("warn,server::keys::layer=debug,server::keys=off"));
+        let filter = EnvFilter::new(extend("warn,server::keys::layer=info,server::keys=off"));
         tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
-            assert!(enabled!(target: "server_rpc::authenticate", Level::DEBUG));
+            assert!(enabled!(target: "server_rpc::authenticate", Level::INFO));
             assert!(!enabled!(target: "server_node::security::api_keys", Level::WARN));
             assert!(enabled!(target: "server_node::partition::term", Level::WARN));
         });

@@ -84,5 +84,5 @@ fn sha256(path: &Path) -> io::Result<String> {
         hash.update(file.buffer());
         file.consume(file.buffer().len());
     }
-    Ok(hex::encode(&hash.finalize()))
+    Ok(hex::encode(hash.finalize()))
 }

@@ -76,6 +76,6 @@ mod tests {
         };
         assert!(token(1).ends_with("iJSShz_ly-sH0p9WOVUSY"));
         assert_ne!(token(1), token(2));
-        assert_eq!(hex::encode(&dice::<8>(&vault, "code", "shop g 1 2 3 1")()), "f1e050e8db29873d");
+        assert_eq!(hex::encode(dice::<8>(&vault, "code", "shop g 1 2 3 1")()), "f1e050e8db29873d");
     }
 }

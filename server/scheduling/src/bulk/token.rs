@@ -56,7 +56,7 @@ impl Token {
     }
 
     pub fn text(&self) -> String {
-        hex::encode(&self.encode_to_vec())
+        hex::encode(self.encode_to_vec())
     }
 
     pub fn cursor(&self) -> Option<Cursor> {
