@@ -101,7 +101,8 @@ impl TriggerHandler {
             let mut item = with_id(item);
             call.fill_traceparent(&mut item.traceparent);
             let (namespace, partition) = self.place_of(&item);
-            let leads = partition.proposer().is_leading();
+            // A new leader must catch up first. Otherwise later items could take the fast path and overtake this one.
+            let leads = partition.leads() && partition.catch_up().await.is_ok();
             if leads && !Intake::is_needless(&self.node, partition, namespace, &item.topic) {
                 // Run these concurrently, because an item at a quota waits for the results of earlier items.
                 checked.push(Box::pin(async move {
