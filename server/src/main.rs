@@ -175,7 +175,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Dev { nodes, clock, secure, data, port, hosts, set, ready_file } => {
             let mut values = Values::defaults();
-            values.set("log.filter", "warn".into(), Origin::Default);
+            values.set("log.filter", "warn,openraft=error".into(), Origin::Default);
             values.read_environment(std::env::vars())?;
             set.iter().try_for_each(|text| values.read_flag(text))?;
             if !hosts.is_empty() {

@@ -157,14 +157,14 @@ impl Story {
 
     async fn reserve(&mut self, role: Role) -> Result<()> {
         let mut recipient = role.recipient();
+        let mut where_to = if role.address.is_empty() { "no address" } else { role.address };
         if role.id == SUA.id {
-            recipient.phone = SUA_BEFORE.into();
+            (recipient.phone, where_to) = (SUA_BEFORE.into(), SUA_BEFORE);
         }
         // A date without a time means midnight in the recipient's time zone.
         let local = LocalTime { date_time: self.day.to_string(), ..LocalTime::default() };
         let request = self.request(role, recipient, gift::send_time::When::Local(local))?;
         let now = self.world.clock().now().await?;
-        let where_to = if role.address.is_empty() { "no address" } else { role.address };
         self.timeline.act(now, "reserve", format!("{} for {} ({where_to})", role.id, role.name));
         let gift = self.world.reserve(request).await?;
         let expected = if role.end == GiftState::Failed { GiftState::Failed } else { GiftState::Reserved };

@@ -63,7 +63,7 @@ pub async fn of_cluster(client: &Client) -> Vec<Finding> {
     });
     let mut findings: Vec<_> = paused.chain(backlog.topics.iter().flat_map(of_topic)).collect();
     if !backlog.unconfirmed.is_empty() {
-        findings.push(note(format!("the work of partitions {:?} may be missing here", backlog.unconfirmed)));
+        findings.push(note(format!("the backlog of partitions {:?} is not confirmed yet", backlog.unconfirmed)));
     }
     findings
 }

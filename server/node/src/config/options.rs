@@ -506,7 +506,7 @@ pub const OPTIONS: &[Opt] = &[
     },
     Opt {
         key: "log.filter",
-        meaning: "Log levels by target, in the EnvFilter syntax of the Rust crate tracing.",
+        meaning: "Log levels by target, in the EnvFilter syntax of the Rust crate tracing. Keep `openraft=error` in it.",
         kind: Kind::Text,
         default: "info,openraft=error",
     },

@@ -9,6 +9,9 @@ use proto::v1::ForecastResponse;
 
 use crate::common::duration;
 
+/// The state of a node that was discovered in this round. It is not a problem.
+const NOT_ASKED: &str = "not asked yet";
+
 /// The responses of one polling round.
 #[derive(Clone, Debug, Default)]
 pub struct Round {
@@ -298,7 +301,7 @@ impl Round {
         }
         for node in nodes.values_mut() {
             if node.silent.is_empty() && !answered.contains(&node.node) {
-                node.silent = "not asked yet".into();
+                node.silent = NOT_ASKED.into();
             }
         }
         (nodes.into_values().collect(), unknown)
@@ -426,7 +429,7 @@ impl Snapshot {
     /// Returns the problems to show at the top: unresponsive nodes first, then alarms.
     pub fn notes(&self) -> Vec<String> {
         let asked = if self.answering() > 0 { "; the others were asked" } else { "" };
-        let silent = self.nodes.iter().filter(|node| !node.silent.is_empty());
+        let silent = self.nodes.iter().filter(|node| !node.silent.is_empty() && node.silent != NOT_ASKED);
         let mut notes: Vec<String> = silent
             .map(|node| format!("node {} at {} does not answer: {}{asked}", node.node, node.endpoint, node.silent))
             .collect();

@@ -149,6 +149,7 @@ fn nodes_that_are_named_are_asked() {
     assert_eq!(round.endpoints(), ["http://10.0.0.1:7300", "10.0.0.2:7300", "10.0.0.3:7300"]);
     let snapshot = round.snapshot(None);
     assert_eq!(snapshot.nodes[1].silent, "not asked yet");
+    assert!(snapshot.notes().iter().all(|note| !note.contains("not asked")));
 }
 
 #[test]
