@@ -143,7 +143,10 @@ impl Command {
             Command::Voucher(_) => Some(("the code as it was printed", "`bosingak voucher get`")),
             // The gift is new, so the missing object is the product.
             Command::Gift(verb) if matches!(**verb, gift::Verb::Reserve(_)) => Some(("`bosingak product list`", shows)),
-            Command::Gift(verb) if verb.is_of_shop() => Some(("the code as the recipient's page shows it now", shows)),
+            // A shop knows only the code of a gift.
+            Command::Gift(verb) if matches!(**verb, gift::Verb::Redeem(_)) => {
+                Some(("the code as the recipient's page shows it now", shows))
+            }
             Command::Payment(_) => Some(("`bosingak payment list`", "`bosingak payment get ID`")),
             Command::Gift(_) => Some(("`bosingak gift list --sender ID`", shows)),
             _ => None,

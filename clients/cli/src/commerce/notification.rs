@@ -7,9 +7,8 @@ use proto::notification::v1::{
 
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::Format;
 use crate::common::table::{Table, clean, cut};
-use crate::common::{json, timestamp};
+use crate::common::timestamp;
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -35,33 +34,16 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::List { gift } => {
             let request = ListNotificationsRequest { gift_id: gift, ..Default::default() };
             let found = context.client.list_notifications(request).await?;
-            if context.out.format == Format::Table {
-                context.out.table(&table(&found))?;
-            } else {
-                let values: Result<Vec<_>, _> = found.iter().map(json::value).collect();
-                context.out.list("notifications", values?, None)?;
-            }
+            context.out.print_list("notifications", &found, table)?;
         }
         Verb::Get { id } => {
             let one = context.client.get_notification(GetNotificationRequest { id, ..Default::default() }).await?;
-            if context.out.is_json() {
-                context.out.message(&one)?;
-                return Ok(0);
-            }
-            for (name, text) in detail(&one) {
-                if !text.is_empty() {
-                    context.out.line(&format!("{name:<12} {text}"))?;
-                }
-            }
+            context.out.print_fields(&one, &detail(&one))?;
         }
         Verb::Retry { id } => {
             let one = context.client.retry_notification(RetryNotificationRequest { id, ..Default::default() }).await?;
-            if context.out.is_json() {
-                context.out.message(&one)?;
-            } else {
-                // It may already have been delivered.
-                context.out.line(&format!("{} is being retried; its state is {}", clean(&one.id), state(&one)))?;
-            }
+            // It may already have been delivered.
+            context.out.print(&one, &format!("{} is being retried; its state is {}", clean(&one.id), state(&one)))?;
         }
     }
     Ok(0)

@@ -1,14 +1,12 @@
 //! `bosingak product`: manages the products that can be sent as gifts.
 
 use clap::{Args, Subcommand, ValueEnum};
-use futures::TryStreamExt;
 use proto::product::v1::{CodeForm, GetProductRequest, ListProductsRequest, Product, PutProductRequest};
 
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, remark};
 use crate::common::table::{Table, clean, cut};
-use crate::common::{json, money};
+use crate::common::{money, paging};
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -77,28 +75,20 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::Put(options) => {
             let product = context.client.put_product(request(*options)).await?;
-            if context.out.is_json() {
-                context.out.message(&product)?;
-            } else {
-                let (id, version) = (clean(&product.id), product.version);
-                let sale = if product.on_sale { "on sale" } else { "not on sale" };
-                let price = money::price(product.price_won);
-                context.out.line(&format!("{id} is {sale} for {price}, version {version}"))?;
-            }
+            let (id, version) = (clean(&product.id), product.version);
+            let sale = if product.on_sale { "on sale" } else { "not on sale" };
+            let price = money::price(product.price_won);
+            context.out.print(&product, &format!("{id} is {sale} for {price}, version {version}"))?;
         }
         Verb::Get { id } => {
             let product = context.client.get_product(GetProductRequest { id, ..Default::default() }).await?;
-            if context.out.is_json() {
-                context.out.message(&product)?;
-            } else {
-                for (name, text) in detail(&product) {
-                    if !text.is_empty() {
-                        context.out.line(&format!("{name:<12} {text}"))?;
-                    }
-                }
-            }
+            context.out.print_fields(&product, &detail(&product))?;
         }
-        Verb::List { limit } => return list(context, limit).await,
+        Verb::List { limit } => {
+            let request = ListProductsRequest { page_size: paging::page_size(limit), ..Default::default() };
+            let found = context.client.list_all_products(request);
+            paging::print_stream(&mut context.out, "products", found, limit, table).await?;
+        }
     }
     Ok(0)
 }
@@ -135,32 +125,6 @@ fn request(options: PutOptions) -> PutProductRequest {
         remind_hour: options.remind_hour,
     };
     PutProductRequest { product: Some(product), expected_version: options.expected, ..Default::default() }
-}
-
-async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
-    let page_size = if limit == 0 { 1_000 } else { u32::try_from(limit).unwrap_or(1_000).min(1_000) };
-    let request = ListProductsRequest { page_size, ..ListProductsRequest::default() };
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    let mut found = Box::pin(context.client.list_all_products(request));
-    let mut products: Vec<Product> = Vec::new();
-    let mut cut_off = false;
-    while let Some(product) = found.try_next().await? {
-        if products.len() == limit {
-            cut_off = true;
-            break;
-        }
-        products.push(product);
-    }
-    if context.out.format == Format::Table {
-        context.out.table(&table(&products))?;
-    } else {
-        let values: Result<Vec<_>, _> = products.iter().map(json::value).collect();
-        context.out.list("products", values?, None)?;
-    }
-    if cut_off {
-        remark(context.out.format, "there are more: --limit 0 for all");
-    }
-    Ok(0)
 }
 
 fn table(products: &[Product]) -> Table {

@@ -1,7 +1,6 @@
 //! `bosingak shop`: manages the shops and terminals that redeem gifts.
 
 use clap::{Args, Subcommand};
-use futures::TryStreamExt;
 use proto::shop::v1::{
     AddTerminalRequest, GetShopRequest, GetShopResponse, ListShopsRequest, PutShopRequest, RevokeTerminalRequest, Shop,
     Terminal, UnlockTerminalRequest,
@@ -10,9 +9,9 @@ use proto::shop::v1::{
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, remark};
+use crate::common::output::remark;
 use crate::common::table::{Table, clean, cut};
-use crate::common::{json, timestamp};
+use crate::common::{paging, timestamp};
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -62,50 +61,45 @@ pub struct TerminalKey {
     terminal: String,
 }
 
+impl TerminalKey {
+    fn describe(&self) -> String {
+        format!("{} of {}", clean(&self.terminal), clean(&self.shop))
+    }
+}
+
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::Put { id, name, expected } => {
             let shop = Some(Shop { id, name, version: 0 });
             let request = PutShopRequest { shop, expected_version: expected, ..Default::default() };
             let shop = context.client.put_shop(request).await?;
-            if context.out.is_json() {
-                context.out.message(&shop)?;
-            } else {
-                let (id, name) = (clean(&shop.id), clean(&shop.name));
-                context.out.line(&format!("{id} is {name}, version {}", shop.version))?;
-            }
+            let (id, name) = (clean(&shop.id), clean(&shop.name));
+            context.out.print(&shop, &format!("{id} is {name}, version {}", shop.version))?;
         }
         Verb::Get { id } => {
             let found = context.client.get_shop(GetShopRequest { id, ..Default::default() }).await?;
-            if context.out.is_json() {
-                context.out.message(&found)?;
-            } else {
-                show(context, &found)?;
-            }
+            show(context, &found)?;
         }
-        Verb::List { limit } => return list(context, limit).await,
+        Verb::List { limit } => {
+            let request = ListShopsRequest { page_size: paging::page_size(limit), ..Default::default() };
+            let found = context.client.list_all_shops(request);
+            paging::print_stream(&mut context.out, "shops", found, limit, table).await?;
+        }
         Verb::AddTerminal(at) => add(context, at).await?,
         Verb::RevokeTerminal { at, confirm } => {
-            confirm.ask(&format!("revoking {} of {}", clean(&at.terminal), clean(&at.shop)))?;
+            confirm.ask(&format!("revoking {}", at.describe()))?;
             let (shop_id, terminal_id) = (at.shop.clone(), at.terminal.clone());
             let request = RevokeTerminalRequest { shop_id, terminal_id, ..Default::default() };
             let answer = context.client.revoke_terminal(request).await?;
-            if context.out.is_json() {
-                context.out.message(&answer)?;
-            } else {
-                let terminal = answer.terminal.unwrap_or_default();
-                print_terminal(context, &at, &format!("is revoked since {}", timestamp::show(terminal.revoked)))?;
-            }
+            let since = timestamp::show(answer.terminal.as_ref().and_then(|terminal| terminal.revoked));
+            context.out.print(&answer, &format!("{} is revoked since {since}", at.describe()))?;
         }
         Verb::UnlockTerminal(at) => {
             let (shop_id, terminal_id) = (at.shop.clone(), at.terminal.clone());
             let request = UnlockTerminalRequest { shop_id, terminal_id, ..Default::default() };
             let answer = context.client.unlock_terminal(request).await?;
-            if context.out.is_json() {
-                context.out.message(&answer)?;
-            } else {
-                print_terminal(context, &at, if answer.replayed { "was not locked" } else { "is unlocked" })?;
-            }
+            let state = if answer.replayed { "was not locked" } else { "is unlocked" };
+            context.out.print(&answer, &format!("{} {state}", at.describe()))?;
         }
     }
     Ok(0)
@@ -116,61 +110,28 @@ async fn add(context: &mut Context, at: TerminalKey) -> Result<(), Failure> {
     let (shop_id, terminal_id) = (at.shop.clone(), at.terminal.clone());
     let request = AddTerminalRequest { shop_id, terminal_id, ..Default::default() };
     let answer = context.client.add_terminal(request).await?;
-    if context.out.is_json() {
-        return context.out.message(&answer);
-    }
-    let (shop, terminal) = (clean(&at.shop), clean(&at.terminal));
-    remark(
-        context.out.format,
-        &format!("{terminal} of {shop} is registered. Keep its secret in a private file; it is not shown again:"),
-    );
-    context.out.line(&clean(&answer.secret))
+    let note = format!("{} is registered. Keep its secret in a private file; it is not shown again:", at.describe());
+    remark(context.out.format, &note);
+    context.out.print(&answer, &clean(&answer.secret))
 }
 
-fn print_terminal(context: &mut Context, at: &TerminalKey, what: &str) -> Result<(), Failure> {
-    context.out.line(&format!("{} of {} {what}", clean(&at.terminal), clean(&at.shop)))
-}
-
-async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
-    let page_size = if limit == 0 { 1_000 } else { u32::try_from(limit).unwrap_or(1_000).min(1_000) };
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    let mut found =
-        Box::pin(context.client.list_all_shops(ListShopsRequest { page_size, ..ListShopsRequest::default() }));
-    let mut shops: Vec<Shop> = Vec::new();
-    let mut cut_off = false;
-    while let Some(shop) = found.try_next().await? {
-        if shops.len() == limit {
-            cut_off = true;
-            break;
-        }
-        shops.push(shop);
+fn table(shops: &[Shop]) -> Table {
+    let mut table = Table::new(&["ID", "NAME", "VERSION"]);
+    for shop in shops {
+        table.row([shop.id.clone(), cut(&clean(&shop.name), 60), shop.version.to_string()]);
     }
-    if context.out.format == Format::Table {
-        let mut table = Table::new(&["ID", "NAME", "VERSION"]);
-        for shop in &shops {
-            table.row([shop.id.clone(), cut(&clean(&shop.name), 60), shop.version.to_string()]);
-        }
-        context.out.table(&table)?;
-    } else {
-        let values: Result<Vec<_>, _> = shops.iter().map(json::value).collect();
-        context.out.list("shops", values?, None)?;
-    }
-    if cut_off {
-        remark(context.out.format, "there are more: --limit 0 for all");
-    }
-    Ok(0)
+    table
 }
 
 fn show(context: &mut Context, found: &GetShopResponse) -> Result<(), Failure> {
+    if context.out.is_json() {
+        return context.out.message(found);
+    }
     let shop = found.shop.clone().unwrap_or_default();
     for (name, text) in [("ID", clean(&shop.id)), ("NAME", clean(&shop.name)), ("VERSION", shop.version.to_string())] {
         context.out.line(&format!("{name:<12} {text}"))?;
     }
-    if !found.terminals.is_empty() {
-        context.out.line("")?;
-        context.out.table(&terminals(&found.terminals))?;
-    }
-    Ok(())
+    context.out.section(&terminals(&found.terminals))
 }
 
 fn terminals(terminals: &[Terminal]) -> Table {

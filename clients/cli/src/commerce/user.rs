@@ -137,6 +137,5 @@ fn show(context: &mut Context, user: Option<v1::User>) -> Result<u8, Failure> {
 }
 
 fn print(context: &mut Context, message: &impl prost::Name, text: &str) -> Result<u8, Failure> {
-    let printed = if context.out.is_json() { context.out.message(message) } else { context.out.line(&clean(text)) };
-    printed.map(|()| 0)
+    context.out.print(message, &clean(text)).map(|()| 0)
 }

@@ -9,9 +9,8 @@ use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::operation_id::{OperationId, warn_of_repeat};
-use crate::common::output::remark;
 use crate::common::table::{Table, clean};
-use crate::common::{json, money, timestamp};
+use crate::common::{money, paging, timestamp};
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -91,13 +90,9 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Payout(options) => debit(context, options, true).await?,
     };
     let wallet = wallet.unwrap_or_default();
-    if context.out.is_json() {
-        return context.out.message(&wallet).map(|()| 0);
-    }
-    context.out.line(&format!("{} has {}", clean(&wallet.user_id), money::price(wallet.balance_won)))?;
-    if !wallet.movements.is_empty() {
-        context.out.line("")?;
-        context.out.table(&table(&wallet.movements))?;
+    context.out.print(&wallet, &format!("{} has {}", clean(&wallet.user_id), money::price(wallet.balance_won)))?;
+    if !context.out.is_json() {
+        context.out.section(&table(&wallet.movements))?;
     }
     Ok(0)
 }
@@ -116,27 +111,14 @@ async fn debit(context: &mut Context, options: Debit, payout: bool) -> Result<Op
 }
 
 async fn movements(context: &mut Context, user_id: String, limit: usize) -> Result<u8, Failure> {
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    let mut request = ListMovementsRequest { user_id, page_size: 1_000, ..Default::default() };
-    let mut movements = Vec::new();
-    loop {
-        let page = context.client.send(request.clone()).await?;
-        movements.extend(page.movements);
-        request.page_token = page.next_page_token;
-        if request.page_token.is_empty() || movements.len() >= limit {
-            break;
-        }
-    }
-    let is_cut_off = movements.len() > limit || !request.page_token.is_empty();
-    movements.truncate(limit);
-    if context.out.is_json() {
-        context.out.list("movements", movements.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
-    } else {
-        context.out.table(&table(&movements))?;
-    }
-    if is_cut_off {
-        remark(context.out.format, "there are more: --limit 0 for all");
-    }
+    let request = ListMovementsRequest { user_id, page_size: 1_000, ..Default::default() };
+    let found = paging::pages(limit, async |_, page_token| {
+        let page = context.client.send(ListMovementsRequest { page_token, ..request.clone() }).await?;
+        Ok((page.movements, page.next_page_token))
+    });
+    let (movements, is_cut_off) = found.await?;
+    context.out.print_list("movements", &movements, table)?;
+    paging::remark_cut_off(&context.out, is_cut_off);
     Ok(0)
 }
 

@@ -16,6 +16,11 @@ pub fn value<M: Name>(message: &M) -> Result<Value, Failure> {
     Ok(value)
 }
 
+/// Converts each message as [`value`] does.
+pub fn values<M: Name>(messages: &[M]) -> Result<Vec<Value>, Failure> {
+    messages.iter().map(value).collect()
+}
+
 /// Parses a message from JSON, and rejects unknown fields.
 pub fn message<M: Name + Default>(value: Value) -> Result<M, String> {
     match value {

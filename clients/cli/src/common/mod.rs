@@ -12,6 +12,7 @@ pub mod json;
 pub mod money;
 pub mod operation_id;
 pub mod output;
+pub mod paging;
 pub mod plural;
 pub mod table;
 pub mod text_file;

@@ -10,6 +10,9 @@ pub use crate::common::format::Format;
 use crate::common::json;
 use crate::common::table::Table;
 
+/// The usual width of the labels of fields.
+pub const LABEL_COLUMNS: usize = 12;
+
 /// Standard output. If the reader closes the pipe, every method returns a failure that exits silently with code 0.
 pub struct Output {
     pub format: Format,
@@ -44,6 +47,26 @@ impl Output {
         self.json(&value)
     }
 
+    /// Prints a response: the message as JSON, or else the text as a line.
+    pub fn print(&mut self, message: &impl Name, text: &str) -> Result<(), Failure> {
+        if self.is_json() { self.message(message) } else { self.line(text) }
+    }
+
+    /// Prints a response: the message as JSON, or else its fields.
+    pub fn print_fields(&mut self, message: &impl Name, fields: &[(&str, String)]) -> Result<(), Failure> {
+        if self.is_json() { self.message(message) } else { self.fields(LABEL_COLUMNS, fields) }
+    }
+
+    /// Prints messages: as a JSON list under `key`, or else as a table.
+    pub fn print_list<M: Name>(
+        &mut self,
+        key: &str,
+        items: &[M],
+        table: impl FnOnce(&[M]) -> Table,
+    ) -> Result<(), Failure> {
+        if self.is_json() { self.list(key, json::values(items)?, None) } else { self.table(&table(items)) }
+    }
+
     /// Prints a list: as one document with the items under `key`, or one item per line. `more` is the next page token.
     pub fn list(&mut self, key: &str, items: Vec<Value>, more: Option<&str>) -> Result<(), Failure> {
         if self.format == Format::Jsonl {
@@ -73,6 +96,17 @@ impl Output {
     pub fn table(&mut self, table: &Table) -> Result<(), Failure> {
         write!(self.stdout, "{table}")?;
         Ok(())
+    }
+
+    /// Prints an empty line and a table, unless the table has no rows.
+    pub fn section(&mut self, table: &Table) -> Result<(), Failure> {
+        if table.is_empty() { Ok(()) } else { self.line("").and_then(|()| self.table(table)) }
+    }
+
+    /// Prints a line for each field that has a value, with its label padded to `width`.
+    pub fn fields(&mut self, width: usize, fields: &[(&str, String)]) -> Result<(), Failure> {
+        let mut present = fields.iter().filter(|(_, text)| !text.is_empty());
+        present.try_for_each(|(label, text)| self.line(&format!("{label:<width$} {text}")))
     }
 
     pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {

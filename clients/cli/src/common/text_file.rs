@@ -12,14 +12,22 @@ pub fn read(path: &Path) -> Result<String, String> {
 
 /// Reads a file of at most `mib_max` MiB; `-` is standard input.
 pub fn bytes(path: &Path, mib_max: u64) -> Result<Vec<u8>, String> {
-    let source: Box<dyn Read> = match path == Path::new("-") {
-        true => Box::new(std::io::stdin()),
-        false => Box::new(std::fs::File::open(path).map_err(|error| error.to_string())?),
-    };
+    let source = open(path).map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();
     source.take((mib_max << 20) + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     if bytes.len() as u64 > mib_max << 20 {
         return Err(format!("expected at most {mib_max} MiB"));
     }
     Ok(bytes)
+}
+
+/// Reads a file of any size; `-` is standard input.
+pub fn all_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    open(path)?.read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn open(path: &Path) -> std::io::Result<Box<dyn Read>> {
+    Ok(if path == Path::new("-") { Box::new(std::io::stdin()) } else { Box::new(std::fs::File::open(path)?) })
 }

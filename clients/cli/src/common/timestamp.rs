@@ -54,7 +54,7 @@ pub fn relative(moment: Option<Timestamp>) -> String {
 }
 
 /// Drops the milliseconds of a duration of one second or more.
-fn whole(duration: Duration) -> Duration {
+pub fn whole(duration: Duration) -> Duration {
     if duration < Duration::from_secs(1) { duration } else { Duration::from_secs(duration.as_secs()) }
 }
 

@@ -35,10 +35,6 @@ pub async fn run(context: &mut Context, Verb::Test: Verb) -> Result<u8, Failure>
         Some(receipt) if delivered => format!("the alert was delivered by {}", receipt.executor),
         _ => format!("the alert was not delivered: bosingak -n {} trigger explain {}", request.namespace, request.id),
     };
-    if context.out.is_json() {
-        context.out.message(&trigger)?
-    } else {
-        context.out.line(&clean(&text))?
-    }
+    context.out.print(&trigger, &clean(&text))?;
     Ok(if delivered { 0 } else { PARTIAL })
 }

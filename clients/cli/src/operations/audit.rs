@@ -7,7 +7,7 @@ use proto::admin::v1::{AuditEntry, ListAuditRequest};
 use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::table::Table;
-use crate::common::{duration, json, timestamp, when};
+use crate::common::{duration, json, paging, timestamp, when};
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -30,18 +30,14 @@ pub async fn run(context: &mut Context, Verb::List { since, key, method }: Verb)
     let matches = |entry: &AuditEntry| {
         key.as_ref().is_none_or(|key| *key == entry.key_id) && entry.method.to_lowercase().contains(&method)
     };
-    let mut request = ListAuditRequest { since: Some(start(&since)?), page_size: 1_000, page_token: String::new() };
-    let mut entries = Vec::new();
-    loop {
-        let page = context.client.send(request.clone()).await?;
-        entries.extend(page.entries.into_iter().filter(matches));
-        if page.next_page_token.is_empty() {
-            break;
-        }
-        request.page_token = page.next_page_token;
-    }
+    let from = Some(start(&since)?);
+    let found = paging::pages(0, async |page_size, page_token| {
+        let page = context.client.send(ListAuditRequest { since: from, page_size, page_token }).await?;
+        Ok((page.entries.into_iter().filter(matches).collect(), page.next_page_token))
+    });
+    let (entries, _) = found.await?;
     if context.out.is_json() {
-        context.out.list("entries", entries.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
+        context.out.list("entries", json::values(&entries)?, None)?;
     } else if entries.is_empty() {
         context.out.line(&format!("no entries match with --since {since}"))?;
     } else {

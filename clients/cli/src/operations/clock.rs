@@ -30,10 +30,6 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         (None, None) => None,
     };
     let answer = context.patient().advance_clock(AdvanceClockRequest { target }).await?;
-    if context.out.is_json() {
-        context.out.message(&answer)?;
-    } else {
-        context.out.line(&format!("it is {}; {} fired", timestamp::show(answer.now), answer.fired))?;
-    }
+    context.out.print(&answer, &format!("it is {}; {} fired", timestamp::show(answer.now), answer.fired))?;
     Ok(0)
 }

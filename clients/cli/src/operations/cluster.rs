@@ -113,11 +113,9 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Backup { dir } => return crate::operations::backup::run(context, &dir).await,
         Verb::SkipEntry { partition, index, digest, without } => {
             let answer = client.send(SkipEntryRequest { partition, index, digest, without }).await?;
-            print(
-                context,
-                &answer,
-                &format!("entry {index} of partition {partition} is skipped on {}", plural(answer.nodes.len(), "node")),
-            )?;
+            let text =
+                format!("entry {index} of partition {partition} is skipped on {}", plural(answer.nodes.len(), "node"));
+            context.out.print(&answer, &text)?;
         }
         Verb::TransferLeader { partition, to } => {
             let answer = client.transfer_leader(TransferLeaderRequest { partition, to }).await?;
@@ -126,11 +124,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 false => "the balancer may move it back until all nodes are upgraded".to_owned(),
             };
             let (leader, term) = (answer.leader, answer.term);
-            print(
-                context,
-                &answer,
-                &format!("partition {partition} is led by node {leader} in term {term}; {duration}"),
-            )?;
+            let text = format!("partition {partition} is led by node {leader} in term {term}; {duration}");
+            context.out.print(&answer, &text)?;
         }
         Verb::UnpinLeader { partition } => {
             let answer = client.send(UnpinLeaderRequest { partition }).await?;
@@ -138,39 +133,34 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 0 => format!("partition {partition} was not pinned"),
                 node => format!("partition {partition} is no longer pinned to node {node}"),
             };
-            print(context, &answer, &text)?;
+            context.out.print(&answer, &text)?;
         }
         Verb::AddNode { node, endpoint, peer_endpoint } => {
             let answer = context.patient().add_node(AddNodeRequest { node, endpoint, peer_endpoint }).await?;
-            print(context, &answer, &format!("node {node} votes in {}", plural(answer.partitions.len(), "partition")))?;
+            let text = format!("node {node} votes in {}", plural(answer.partitions.len(), "partition"));
+            context.out.print(&answer, &text)?;
         }
         Verb::RemoveNode { node, confirm } => {
             confirm.ask(&format!("removing node {node}"))?;
             let answer = context.patient().remove_node(RemoveNodeRequest { node }).await?;
-            print(
-                context,
-                &answer,
-                &format!("node {node} is removed from {}", plural(answer.partitions.len(), "partition")),
-            )?;
+            let text = format!("node {node} is removed from {}", plural(answer.partitions.len(), "partition"));
+            context.out.print(&answer, &text)?;
         }
         Verb::Drain { node, force } => {
             let answer = context.patient().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
-            print(
-                context,
-                &answer,
-                &format!("node {node} leads {}", plural(led(&answer.partitions, node), "partition")),
-            )?;
+            let text = format!("node {node} leads {}", plural(led(&answer.partitions, node), "partition"));
+            context.out.print(&answer, &text)?;
         }
         Verb::Undrain { node } => {
             let answer = context.patient().drain_node(DrainNodeRequest { node, undo: true, force: false }).await?;
-            print(context, &answer, &format!("node {node} may lead again"))?;
+            context.out.print(&answer, &format!("node {node} may lead again"))?;
         }
         Verb::AcceptClock { partition, confirm } => {
             confirm.ask(&format!(
                 "accepting the clock of partition {partition} fires all triggers that are due by that clock, which"
             ))?;
             let answer = client.accept_clock(AcceptClockRequest { partition }).await?;
-            print(context, &answer, &format!("accepted {}", timestamp::both(answer.accepted)))?;
+            context.out.print(&answer, &format!("accepted {}", timestamp::both(answer.accepted)))?;
         }
     }
     Ok(0)
@@ -183,10 +173,6 @@ fn host_and_port(text: &str) -> Result<String, String> {
         !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok_and(|port| port != 0)
     });
     if valid { Ok(address.to_string()) } else { Err("expected HOST:PORT, as in 10.0.0.4:7300".into()) }
-}
-
-fn print(context: &mut Context, answer: &impl prost::Name, text: &str) -> Result<(), Failure> {
-    if context.out.is_json() { context.out.message(answer) } else { context.out.line(text) }
 }
 
 fn led(partitions: &[PartitionStatus], node: u64) -> usize {
@@ -228,10 +214,7 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     out.table(&nodes(&status))?;
     out.line("")?;
     out.table(&partitions(&status))?;
-    if !status.executors.is_empty() {
-        out.line("")?;
-        out.table(&executor::table(&status))?;
-    }
+    out.section(&executor::table(&status.executors))?;
     if status.partitions.iter().any(|partition| partition.leader != 0 && partition.leader != node) {
         out.line("IN FLIGHT and executors are known only to a partition's leader; `bosingak top` shows them all")?;
     }
@@ -345,8 +328,7 @@ fn leader(partition: &PartitionStatus) -> String {
 async fn late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failure> {
     let answer = context.client.list_late(ListLateRequest { node, limit }).await?;
     if context.out.is_json() {
-        let values: Result<Vec<_>, _> = answer.triggers.iter().map(json::value).collect();
-        context.out.list("triggers", values?, None)?;
+        context.out.list("triggers", json::values(&answer.triggers)?, None)?;
     } else {
         let mut table =
             Table::new(&["DUE", "LATE MS", "CAUSE", "DETAIL", "NAMESPACE", "TOPIC", "ID", "PARTITION", "NODE"]);

@@ -1,16 +1,14 @@
 //! `bosingak dead-letter`: lists, requeues and drops dead-lettered triggers.
 
 use clap::Subcommand;
-use futures::TryStreamExt;
 use proto::v1::{DropDeadLetterRequest, ListDeadLettersRequest, RequeueDeadLetterRequest, Trigger};
 
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, remark};
 use crate::common::table::{Table, clean, cut};
-use crate::common::{json, timestamp};
-use crate::scheduling::trigger::Results;
+use crate::common::{paging, timestamp};
+use crate::scheduling::trigger::{Results, check_expected};
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -50,24 +48,21 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::List { topic, limit } => return list(context, topic, limit).await,
         Verb::Requeue { ids, expected } => {
-            single(&ids, expected)?;
+            check_expected(&ids, expected)?;
             for id in ids {
                 let request = RequeueDeadLetterRequest {
                     id: id.clone(),
                     expected_generation: expected,
                     ..RequeueDeadLetterRequest::default()
                 };
-                match context.client.requeue_dead_letter(request).await {
-                    Ok(answer) => {
-                        let sentence = format!("{} is requeued, generation {}", clean(&id), answer.generation);
-                        results.done(&id, json::value(&answer)?, sentence);
-                    }
-                    Err(error) => results.failed(&id, error),
-                }
+                let answer = context.client.requeue_dead_letter(request).await;
+                results.record(&id, answer, |answer| {
+                    format!("{} is requeued, generation {}", clean(&id), answer.generation)
+                })?;
             }
         }
         Verb::Drop { ids, expected, confirm } => {
-            single(&ids, expected)?;
+            check_expected(&ids, expected)?;
             confirm.ask(&format!("dropping {} dead letters", ids.len()))?;
             for id in ids {
                 let request = DropDeadLetterRequest {
@@ -75,49 +70,18 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                     expected_generation: expected,
                     ..DropDeadLetterRequest::default()
                 };
-                match context.client.drop_dead_letter(request).await {
-                    Ok(answer) => {
-                        results.done(&id, json::value(&answer)?, format!("{} is dropped", clean(&id)));
-                    }
-                    Err(error) => results.failed(&id, error),
-                }
+                let answer = context.client.drop_dead_letter(request).await;
+                results.record(&id, answer, |_| format!("{} is dropped", clean(&id)))?;
             }
         }
     }
     results.print(context)
 }
 
-fn single(ids: &[String], expected: u64) -> Result<(), Failure> {
-    match (expected, ids.len()) {
-        (0, _) | (_, 1) => Ok(()),
-        _ => Err(Failure::usage("--expected", "applies only to a single trigger", "one id")),
-    }
-}
-
 async fn list(context: &mut Context, topic: Option<String>, limit: usize) -> Result<u8, Failure> {
-    let page_size = if limit == 0 { 1_000 } else { u32::try_from(limit).unwrap_or(1_000).min(1_000) };
-    let request =
-        ListDeadLettersRequest { topic: topic.unwrap_or_default(), page_size, ..ListDeadLettersRequest::default() };
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    let mut found = Box::pin(context.client.list_all_dead_letters(request));
-    let mut triggers: Vec<Trigger> = Vec::new();
-    let mut cut_off = false;
-    while let Some(trigger) = found.try_next().await? {
-        if triggers.len() == limit {
-            cut_off = true;
-            break;
-        }
-        triggers.push(trigger);
-    }
-    if context.out.format == Format::Table {
-        context.out.table(&table(&triggers))?;
-    } else {
-        let values: Result<Vec<_>, _> = triggers.iter().map(json::value).collect();
-        context.out.list("triggers", values?, None)?;
-    }
-    if cut_off {
-        remark(context.out.format, "there are more: --limit 0 for all");
-    }
+    let (topic, page_size) = (topic.unwrap_or_default(), paging::page_size(limit));
+    let found = context.client.list_all_dead_letters(ListDeadLettersRequest { topic, page_size, ..Default::default() });
+    paging::print_stream(&mut context.out, "triggers", found, limit, table).await?;
     Ok(0)
 }
 

@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use ::executor::options::RunOptions;
 use ::executor::{Delivery, Outcome, Reloader, Summary, Trouble};
 use clap::Subcommand;
-use proto::admin::v1::StatusResponse;
+use proto::admin::v1::ExecutorStatus;
 use serde_json::json;
 use tokio::sync::{Notify, mpsc};
 
 use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL, UNAVAILABLE};
-use crate::common::output::{Format, remark};
+use crate::common::output::remark;
 use crate::common::table::{Table, clean, cut};
 use crate::common::{json, timestamp};
 use crate::scheduling::trigger::payload;
@@ -45,12 +45,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::List => {
             let status = context.client.cluster_status().await?;
-            if context.out.format == Format::Table {
-                context.out.table(&table(&status))?;
-            } else {
-                let values: Result<Vec<_>, _> = status.executors.iter().map(json::value).collect();
-                context.out.list("executors", values?, None)?;
-            }
+            context.out.print_list("executors", &status.executors, table)?;
             Ok(0)
         }
         Verb::Run { run, print, count } => work(context, *run, print, count).await,
@@ -169,9 +164,9 @@ fn finish(context: &mut Context, summary: Summary, print: bool) -> Result<u8, Fa
 }
 
 /// Returns the table of executors that `executor list` and `cluster status` print.
-pub fn table(status: &StatusResponse) -> Table {
+pub fn table(executors: &[ExecutorStatus]) -> Table {
     let mut table = Table::new(&["EXECUTOR", "PARTITION", "TOPICS", "IN FLIGHT", "CREDIT"]);
-    for executor in &status.executors {
+    for executor in executors {
         // `topics` lacks the topics that have had no trigger in this partition. Older nodes send nothing else.
         let topics = if executor.subscribed.is_empty() { &executor.topics } else { &executor.subscribed };
         table.row([

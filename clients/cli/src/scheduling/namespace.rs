@@ -7,7 +7,6 @@ use proto::v1::{
 
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::json;
 use crate::common::output::remark;
 use crate::common::table::{Table, clean};
 use crate::scheduling::pause::{self, Stopped};
@@ -90,9 +89,6 @@ async fn update(context: &mut Context, wanted: Update) -> Result<(), Failure> {
         sealed: (wanted.sealed || wanted.not_sealed).then_some(wanted.sealed),
     };
     let namespace = context.client.send(request).await?.namespace.unwrap_or_default();
-    if context.out.is_json() {
-        return context.out.message(&namespace);
-    }
     let mut line = format!("{}: {} pending", clean(&namespace.name), pending(&namespace));
     if namespace.schedules_per_second > 0 {
         line += &format!(", at most {} schedules per second", namespace.schedules_per_second);
@@ -100,7 +96,7 @@ async fn update(context: &mut Context, wanted: Update) -> Result<(), Failure> {
     if namespace.sealed {
         line += ", new payloads are sealed";
     }
-    context.out.line(&line)
+    context.out.print(&namespace, &line)
 }
 
 fn pending(namespace: &Namespace) -> String {
@@ -122,11 +118,12 @@ fn show(context: &mut Context, namespace: &Namespace) -> Result<(), Failure> {
 
 async fn list(context: &mut Context) -> Result<(), Failure> {
     let namespaces = context.client.send(ListNamespacesRequest {}).await?.namespaces;
-    if context.out.is_json() {
-        return context.out.list("namespaces", namespaces.iter().map(json::value).collect::<Result<_, _>>()?, None);
-    }
+    context.out.print_list("namespaces", &namespaces, table)
+}
+
+fn table(namespaces: &[Namespace]) -> Table {
     let mut table = Table::new(&["NAME", "TOPICS", "PENDING", "PER SECOND", "SEALED", "STATE"]);
-    for namespace in &namespaces {
+    for namespace in namespaces {
         let rate = match namespace.schedules_per_second {
             0 => "unlimited".to_owned(),
             max => format!("{} of {max}", namespace.schedules_per_second_used),
@@ -141,7 +138,7 @@ async fn list(context: &mut Context) -> Result<(), Failure> {
             state(namespace),
         ]);
     }
-    context.out.table(&table)
+    table
 }
 
 fn state(namespace: &Namespace) -> String {

@@ -9,10 +9,10 @@ use proto::v1::{
 };
 
 use crate::common::context::Context;
+use crate::common::duration;
 use crate::common::failure::{Failure, UPGRADE};
-use crate::common::output::{Format, remark};
+use crate::common::output::remark;
 use crate::common::table::{Table, clean};
-use crate::common::{duration, json};
 use crate::scheduling::pause::{self, Stopped};
 
 #[derive(Subcommand)]
@@ -105,17 +105,12 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Pause { name, options } => return stop(context, name, options).await,
         Verb::Resume { name } => client.resume_topic(ResumeTopicRequest { name, ..Default::default() }).await?,
     };
-    if context.out.is_json() {
-        context.out.message(&topic)?;
-    } else {
-        show(context, &topic)?;
-    }
+    if context.out.is_json() { context.out.message(&topic) } else { show(context, &topic) }?;
     Ok(0)
 }
 
 fn show(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
-    let mut rows = detail(topic).into_iter().filter(|(_, text)| !text.is_empty());
-    rows.try_for_each(|(name, text)| context.out.line(&format!("{name:<16} {text}")))
+    context.out.fields(16, &detail(topic))
 }
 
 async fn stop(context: &mut Context, name: String, options: pause::Options) -> Result<u8, Failure> {
@@ -178,11 +173,11 @@ impl Update {
 
 async fn list(context: &mut Context) -> Result<u8, Failure> {
     let topics = context.client.list_topics(ListTopicsRequest::default()).await?;
-    if context.out.format != Format::Table {
-        let values: Result<Vec<_>, _> = topics.iter().map(json::value).collect();
-        context.out.list("topics", values?, None)?;
-        return Ok(0);
-    }
+    context.out.print_list("topics", &topics, table)?;
+    Ok(0)
+}
+
+fn table(topics: &[Topic]) -> Table {
     let mut table =
         Table::new(&["NAME", "STATE", "SCHEDULED", "FIRED", "RETRYING", "DEAD", "COMPLETED", "RATE", "LEASE"]);
     for topic in topics {
@@ -190,7 +185,7 @@ async fn list(context: &mut Context) -> Result<u8, Failure> {
         let limits = topic.limits.unwrap_or_default();
         table.row([
             topic.name.clone(),
-            state(&topic),
+            state(topic),
             counts.scheduled.to_string(),
             counts.fired.to_string(),
             counts.retrying.to_string(),
@@ -200,8 +195,7 @@ async fn list(context: &mut Context) -> Result<u8, Failure> {
             length(limits.lease),
         ]);
     }
-    context.out.table(&table)?;
-    Ok(0)
+    table
 }
 
 fn state(topic: &Topic) -> String {

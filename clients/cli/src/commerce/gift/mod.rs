@@ -8,7 +8,6 @@ pub mod show;
 mod summary;
 
 use clap::{Args, Subcommand};
-use futures::{Stream, TryStreamExt};
 use proto::gift::v1::{
     CancelGiftRequest, EditGiftRequest, GetGiftRequest, Gift, GiftReceipt, GiftState, ListAttentionRequest,
     ListGiftsRequest, OpenGiftRequest, ResolveGiftRequest, SearchGiftsRequest, WatchGiftRequest,
@@ -17,9 +16,9 @@ use proto::gift::v1::{
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, remark};
-use crate::common::table::{Table, clean, cut};
-use crate::common::{json, money, timestamp, when};
+use crate::common::output::{Format, LABEL_COLUMNS};
+use crate::common::table::{clean, cut};
+use crate::common::{json, money, paging, timestamp, when};
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -114,13 +113,6 @@ pub enum Verb {
     Retention(privacy::RetentionOptions),
 }
 
-impl Verb {
-    /// Returns whether the caller is a shop, which knows only the code of a gift.
-    pub fn is_of_shop(&self) -> bool {
-        matches!(self, Verb::Redeem(_))
-    }
-}
-
 /// An optional check of the gift's sender.
 #[derive(Args, Debug, Default)]
 pub struct OfSender {
@@ -171,8 +163,9 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Summary { due } => summary::run(context, due).await,
         // Nodes of release 0.1.0 support this call too.
         Verb::List { sender: Some(sender_id), shop: None, day: None, limit } => {
-            let request = ListGiftsRequest { sender_id, page_size: page(limit), ..Default::default() };
-            list(context, context.client.clone().list_all_gifts(request), limit, show::table).await
+            let request = ListGiftsRequest { sender_id, page_size: paging::page_size(limit), ..Default::default() };
+            let found = context.client.list_all_gifts(request);
+            paging::print_stream(&mut context.out, "gifts", found, limit, show::table).await.map(|()| 0)
         }
         Verb::List { sender, shop, day, limit } => {
             let at = |time: &str| day.map(|day| when::resolved("--day", &format!("{day} {time}"))).transpose();
@@ -181,11 +174,11 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 shop: shop.unwrap_or_default(),
                 send_from: at("00:00")?,
                 send_to: at("24:00")?,
-                page_size: page(limit),
+                page_size: paging::page_size(limit),
                 ..Default::default()
             };
-            let client = context.client.clone();
-            list(context, client.search_all_gifts(request), limit, show::table).await
+            let found = context.client.search_all_gifts(request);
+            paging::print_stream(&mut context.out, "gifts", found, limit, show::table).await.map(|()| 0)
         }
         Verb::Edit(options) => edit(context, *options).await,
         Verb::Cancel { id, sender, expected } => {
@@ -196,11 +189,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 ..Default::default()
             };
             let answer = context.client.cancel_gift(request).await?;
-            if context.out.is_json() {
-                context.out.message(&answer)?;
-                return Ok(0);
-            }
-            let gift = answer.gift.unwrap_or_default();
+            let gift = answer.gift.clone().unwrap_or_default();
             let price = money::price(gift.product.as_ref().map_or(0, |product| product.price_won));
             let (id, decided) = (clean(&gift.id), decided(answer.receipt));
             let line = match gift.state() {
@@ -209,7 +198,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 }
                 _ => format!("{id} is cancelled in time, {price} will be refunded{decided}"),
             };
-            context.out.line(&line)?;
+            context.out.print(&answer, &line)?;
             Ok(0)
         }
         Verb::Watch { id, sender, count } => watch(context, id, sender, count).await,
@@ -218,28 +207,19 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Open { link } => open(context, &link).await,
         Verb::Redeem(options) => redeem::run(context, options).await,
         Verb::Attention { limit } => {
-            let request = ListAttentionRequest { page_size: page(limit), ..Default::default() };
-            let client = context.client.clone();
-            list(context, client.list_all_attention(request), limit, show::attention).await
+            let request = ListAttentionRequest { page_size: paging::page_size(limit), ..Default::default() };
+            let found = context.client.list_all_attention(request);
+            paging::print_stream(&mut context.out, "gifts", found, limit, show::attention).await.map(|()| 0)
         }
         Verb::Resolve { id, found, operator, confirm } => {
             let what = if found.sent { "was sent" } else { "was not sent, which refunds it," };
             confirm.ask(&format!("recording that {} {what}", clean(&id)))?;
             let request = ResolveGiftRequest { gift_id: id, was_sent: found.sent, operator, ..Default::default() };
             let gift = context.client.resolve_gift(request).await?;
-            if context.out.is_json() {
-                context.out.message(&gift)?;
-            } else {
-                context.out.line(&format!("{} is {}", clean(&gift.id), show::state(&gift)))?;
-            }
+            context.out.print(&gift, &format!("{} is {}", clean(&gift.id), show::state(&gift)))?;
             Ok(0)
         }
     }
-}
-
-/// Returns the page size for a `--limit`.
-fn page(limit: usize) -> u32 {
-    if limit == 0 { 1_000 } else { u32::try_from(limit).unwrap_or(1_000).min(1_000) }
 }
 
 fn day(text: &str) -> Result<jiff::civil::Date, &'static str> {
@@ -251,35 +231,6 @@ fn day(text: &str) -> Result<jiff::civil::Date, &'static str> {
         text => input::time::day(text),
     };
     day.ok_or("expected a day such as 2027-02-14")
-}
-
-async fn list(
-    context: &mut Context,
-    found: impl Stream<Item = Result<Gift, client::Error>>,
-    limit: usize,
-    table: fn(&[Gift]) -> Table,
-) -> Result<u8, Failure> {
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    let mut found = Box::pin(found);
-    let mut gifts: Vec<Gift> = Vec::new();
-    let mut cut_off = false;
-    while let Some(gift) = found.try_next().await? {
-        if gifts.len() == limit {
-            cut_off = true;
-            break;
-        }
-        gifts.push(gift);
-    }
-    if context.out.format == Format::Table {
-        context.out.table(&table(&gifts))?;
-    } else {
-        let values: Result<Vec<_>, _> = gifts.iter().map(json::value).collect();
-        context.out.list("gifts", values?, None)?;
-    }
-    if cut_off {
-        remark(context.out.format, "there are more: --limit 0 for all");
-    }
-    Ok(0)
 }
 
 async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure> {
@@ -299,14 +250,10 @@ async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure
         ..EditGiftRequest::default()
     };
     let answer = context.client.edit_gift(request).await?;
-    if context.out.is_json() {
-        context.out.message(&answer)?;
-        return Ok(0);
-    }
-    let gift = answer.gift.unwrap_or_default();
+    let gift = answer.gift.clone().unwrap_or_default();
     let line =
         format!("{} will be sent {}, version {}", clean(&gift.id), timestamp::with_korean(gift.send_at), gift.version);
-    context.out.line(&line)?;
+    context.out.print(&answer, &line)?;
     Ok(0)
 }
 
@@ -347,10 +294,8 @@ async fn open(context: &mut Context, link: &str) -> Result<u8, Failure> {
         return Ok(0);
     }
     let gift = page.gift.unwrap_or_default();
-    rows(context, &show::detail(&gift))?;
-    if !page.code.is_empty() {
-        context.out.line(&format!("{:<12} {}", "CODE", clean(&page.code)))?;
-    }
+    context.out.fields(LABEL_COLUMNS, &show::detail(&gift))?;
+    context.out.fields(LABEL_COLUMNS, &[("CODE", clean(&page.code))])?;
     Ok(0)
 }
 
@@ -365,23 +310,11 @@ fn token(link: &str) -> Result<String, Failure> {
 
 /// Prints a gift with its history.
 fn whole(context: &mut Context, gift: &Gift) -> Result<u8, Failure> {
-    if context.out.is_json() {
-        context.out.message(gift)?;
-        return Ok(0);
-    }
-    rows(context, &show::detail(gift))?;
-    if !gift.events.is_empty() {
-        context.out.line("")?;
-        context.out.table(&show::events(&gift.events))?;
+    context.out.print_fields(gift, &show::detail(gift))?;
+    if !context.out.is_json() {
+        context.out.section(&show::events(&gift.events))?;
     }
     Ok(0)
-}
-
-fn rows(context: &mut Context, rows: &[(&'static str, String)]) -> Result<(), Failure> {
-    for (name, text) in rows.iter().filter(|(_, text)| !text.is_empty()) {
-        context.out.line(&format!("{name:<12} {text}"))?;
-    }
-    Ok(())
 }
 
 /// Formats the position of the log entry that decided the request.

@@ -64,12 +64,9 @@ pub async fn erase(context: &mut Context, options: EraseOptions) -> Result<u8, F
             break;
         }
     }
-    if context.out.is_json() {
-        context.out.message(&total)?;
-    } else {
-        let EraseGiftDataResponse { erased, pending, .. } = total;
-        context.out.line(&format!("gifts erased: {erased}; gifts that will be erased when they end: {pending}"))?;
-    }
+    let EraseGiftDataResponse { erased, pending, .. } = total;
+    let text = format!("gifts erased: {erased}; gifts that will be erased when they end: {pending}");
+    context.out.print(&total, &text)?;
     Ok(0)
 }
 
@@ -80,11 +77,10 @@ pub async fn retention(context: &mut Context, options: RetentionOptions) -> Resu
     }
     if let Some(keep_days) = options.keep_days.or(options.forever.then_some(0)) {
         let answer = context.client.send(SetGiftRetentionRequest { keep_days, ..Default::default() }).await?;
-        if context.out.is_json() { context.out.message(&answer) } else { context.out.line(&describe(keep_days)) }?;
+        context.out.print(&answer, &describe(keep_days))?;
     } else {
         let answer = context.client.send(GetGiftRetentionRequest::default()).await?;
-        let text = describe(answer.keep_days);
-        if context.out.is_json() { context.out.message(&answer) } else { context.out.line(&text) }?;
+        context.out.print(&answer, &describe(answer.keep_days))?;
     }
     Ok(0)
 }

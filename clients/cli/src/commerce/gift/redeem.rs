@@ -43,14 +43,10 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         ..RedeemGiftRequest::default()
     };
     let answer = context.client.redeem_gift(request).await?;
-    if context.out.is_json() {
-        context.out.message(&answer)?;
-        return Ok(0);
-    }
-    let product = answer.gift.unwrap_or_default().product.unwrap_or_default();
+    let product = answer.gift.clone().unwrap_or_default().product.unwrap_or_default();
     let what = clean(&format!("{} {}", product.brand, product.name));
     let line = format!("{what} for {}{}", money::price(product.price_won), decided(answer.receipt));
-    context.out.line(&line)?;
+    context.out.print(&answer, &line)?;
     Ok(0)
 }
 

@@ -87,22 +87,18 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         })
         .await?;
     let gift = answer.gift.clone().unwrap_or_default();
-    if context.out.is_json() {
-        context.out.message(&answer)?;
-    } else {
-        let payment = answer.payment.unwrap_or_default();
-        let line = match gift.state() {
-            GiftState::Failed => format!("{} was not paid: {}", clean(&gift.id), clean(&payment.error)),
-            _ => format!(
-                "{} is {}, {} captured, to be sent {}",
-                clean(&gift.id),
-                show::state(&gift),
-                money::price(payment.captured_won),
-                timestamp::with_korean(gift.send_at),
-            ),
-        };
-        context.out.line(&line)?;
-    }
+    let payment = answer.payment.clone().unwrap_or_default();
+    let line = match gift.state() {
+        GiftState::Failed => format!("{} was not paid: {}", clean(&gift.id), clean(&payment.error)),
+        _ => format!(
+            "{} is {}, {} captured, to be sent {}",
+            clean(&gift.id),
+            show::state(&gift),
+            money::price(payment.captured_won),
+            timestamp::with_korean(gift.send_at),
+        ),
+    };
+    context.out.print(&answer, &line)?;
     if gift.state() == GiftState::PendingPayment {
         let id = clean(&gift.id);
         remark(

@@ -1,8 +1,7 @@
 //! `bosingak payment compare`: finds captures and refunds at the provider that the ledger does not have.
 
 use std::collections::BTreeSet;
-use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 use clap::Args;
@@ -18,7 +17,7 @@ use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL};
 use crate::common::output::remark;
 use crate::common::table::{Table, clean};
-use crate::common::when;
+use crate::common::{text_file, when};
 
 /// The number of payments that are read concurrently.
 const READS: usize = 32;
@@ -126,7 +125,8 @@ async fn load(options: &Options) -> Result<Statement, Failure> {
     let hint = "transactions of Toss Payments, or a CSV file with the columns order_id, captured_won, refunded_won";
     match (&options.file, &options.since, &options.toss_key_file) {
         (Some(file), ..) => {
-            let listed = read(file).map_err(|error| error.to_string()).and_then(|text| statement::parse(&text));
+            let text = text_file::all_bytes(file).and_then(|bytes| input::file::decode(&bytes));
+            let listed = text.map_err(|error| error.to_string()).and_then(|text| statement::parse(&text));
             listed.map_err(|error| Failure::usage(&file.display().to_string(), error, hint))
         }
         (None, Some(since), Some(key_file)) => {
@@ -192,15 +192,6 @@ fn is_gift_id(id: &str) -> bool {
 
 fn is_id(text: &str, min: usize, max: usize) -> bool {
     (min..=max).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
-}
-
-fn read(file: &Path) -> std::io::Result<String> {
-    if file != Path::new("-") {
-        return input::file::decode(&std::fs::read(file)?);
-    }
-    let mut bytes = Vec::new();
-    std::io::stdin().read_to_end(&mut bytes)?;
-    input::file::decode(&bytes)
 }
 
 async fn booked(client: &Client, id: &str) -> Result<Option<Payment>, Failure> {

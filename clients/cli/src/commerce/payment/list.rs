@@ -5,9 +5,8 @@ use proto::payment::v1::{ListPaymentsRequest, Payment, PaymentState};
 use super::{refund, state};
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::remark;
 use crate::common::table::{Table, clean, cut};
-use crate::common::{json, money};
+use crate::common::{money, paging};
 
 #[derive(clap::Args, Debug)]
 pub struct Options {
@@ -31,7 +30,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         (_, true) => PaymentState::InProgress,
         _ => PaymentState::Unspecified,
     };
-    let limit = if options.limit == 0 { usize::MAX } else { options.limit };
+    let limit = paging::items_max(options.limit);
     let sale_id = options.sale.unwrap_or_default();
     let mut request = ListPaymentsRequest { state: state.into(), sale_id, page_size: 1_000, ..Default::default() };
     let mut payments = Vec::new();
@@ -43,16 +42,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         }
         request.page_token = page.next_page_token;
     }
-    let is_cut_off = payments.len() > limit;
-    payments.truncate(limit);
-    if context.out.is_json() {
-        context.out.list("payments", payments.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
-    } else {
-        context.out.table(&table(&payments))?;
-    }
-    if is_cut_off {
-        remark(context.out.format, "there are more: --limit 0 for all");
-    }
+    paging::print_first(&mut context.out, "payments", &payments, limit, table)?;
     Ok(0)
 }
 

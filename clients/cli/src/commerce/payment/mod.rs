@@ -103,15 +103,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::Get { id } => {
             let payment = context.client.get_payment(GetPaymentRequest { id, ..Default::default() }).await?;
-            if context.out.is_json() {
-                context.out.message(&payment)?;
-                return Ok(0);
-            }
-            for (name, text) in detail(&payment) {
-                if !text.is_empty() {
-                    context.out.line(&format!("{name:<12} {text}"))?;
-                }
-            }
+            context.out.print_fields(&payment, &detail(&payment))?;
             Ok(0)
         }
         Verb::List(options) => list::run(context, options).await,
@@ -152,12 +144,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
 
 /// Prints the state of a payment after an operator's decision.
 fn decided(context: &mut Context, payment: &Payment) -> Result<u8, Failure> {
-    if context.out.is_json() {
-        context.out.message(payment)?;
-        return Ok(0);
-    }
     let refund = refund(payment).map(|refund| format!(", its refund is {refund}")).unwrap_or_default();
-    context.out.line(&format!("the payment of {} is {}{refund}", clean(&payment.id), state(payment)))?;
+    context.out.print(payment, &format!("the payment of {} is {}{refund}", clean(&payment.id), state(payment)))?;
     Ok(0)
 }
 

@@ -44,12 +44,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Join { key: EntryKey { sale, user }, priority } => {
             let joined =
                 client.send(JoinLineRequest { sale_id: sale, user_id: user, priority, ..Default::default() }).await?;
-            if out.is_json() {
-                return out.message(&joined).map(|()| 0);
-            }
-            return out
-                .line(&format!("{}\ntoken: {}", describe(&joined.place.unwrap_or_default()), clean(&joined.token)))
-                .map(|()| 0);
+            let place = describe(&joined.place.clone().unwrap_or_default());
+            return out.print(&joined, &format!("{place}\ntoken: {}", clean(&joined.token))).map(|()| 0);
         }
         Verb::Get(EntryKey { sale, user }) => {
             client.send(GetPlaceRequest { sale_id: sale, user_id: user, ..Default::default() }).await?.place
@@ -62,11 +58,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
     };
     let place = place.unwrap_or_default();
-    if out.is_json() {
-        out.message(&place)?
-    } else {
-        out.line(&describe(&place))?
-    }
+    out.print(&place, &describe(&place))?;
     Ok(0)
 }
 

@@ -24,9 +24,8 @@ use proto::sale::v1::{
 
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::json;
-use crate::common::output::{Format, remark};
-use crate::common::table::{Table, cut};
+use crate::common::output::remark;
+use crate::common::paging::pages;
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -104,11 +103,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::List { limit } => return list(context, limit).await,
     };
     let sale = sale.unwrap_or_default();
-    if context.out.is_json() {
-        context.out.message(&sale)?
-    } else {
-        view::show(context, &sale)?
-    }
+    view::print(&mut context.out, &sale)?;
     Ok(0)
 }
 
@@ -160,42 +155,9 @@ async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
         Ok((page.sales, page.next_page_token))
     });
     let (sales, more) = found.await?;
-    if context.out.format == Format::Table {
-        let mut table = Table::new(&["ID", "STATE", "OPENS", "CLOSES", "TITLE"]);
-        for sale in &sales {
-            let times = [
-                view::time(sale.opens_at, sale.opens_at_local.as_ref()),
-                view::time(sale.closes_at, sale.closes_at_local.as_ref()),
-            ];
-            let [opens, closes] = times.map(|time| cut(&time, 60));
-            table.row([sale.id.clone(), view::state(sale), opens, closes, cut(&sale.title, 40)]);
-        }
-        context.out.table(&table)?;
-    } else {
-        let values: Result<Vec<_>, _> = sales.iter().map(json::value).collect();
-        context.out.list("sales", values?, None)?;
-    }
+    context.out.print_list("sales", &sales, view::table)?;
     remark_more(context, more);
     Ok(0)
-}
-
-/// Reads up to `limit` items of a list (0 means all), and returns them and whether there may be more.
-async fn pages<T>(
-    limit: usize,
-    mut page: impl AsyncFnMut(u32, String) -> Result<(Vec<T>, String), client::Error>,
-) -> Result<(Vec<T>, bool), Failure> {
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    let (mut items, mut token) = (Vec::new(), String::new());
-    loop {
-        let (mut more, next) = page(u32::try_from(limit).unwrap_or(1_000).min(1_000), token).await?;
-        items.append(&mut more);
-        if items.len() >= limit || next.is_empty() {
-            let cut_off = items.len() > limit || !next.is_empty();
-            items.truncate(limit);
-            return Ok((items, cut_off));
-        }
-        token = next;
-    }
 }
 
 fn remark_more(context: &Context, more: bool) {

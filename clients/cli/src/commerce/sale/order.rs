@@ -6,10 +6,11 @@ use proto::sale::v1::{
     WatchOrderRequest,
 };
 
-use super::{export, pages, refund, remark_more};
+use super::{export, refund, remark_more};
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, remark, warn};
+use crate::common::output::{remark, warn};
+use crate::common::paging::pages;
 use crate::common::table::{Table, clean};
 use crate::common::{json, money, timestamp};
 
@@ -121,11 +122,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 ..Default::default()
             };
             let answer = context.client.send(request).await?;
-            if context.out.is_json() {
-                context.out.message(&answer)?;
-            } else {
-                show(context, &answer.order.unwrap_or_default())?;
-            }
+            print_answer(context, &answer, answer.order.as_ref())?;
         }
         Verb::Pay { sale, id, payment_key, amount, wallet } => {
             let amount = match amount {
@@ -148,11 +145,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 let text = "the payment has no result yet, and the order is not paid; the same command asks again";
                 warn(context.out.format, text);
             }
-            if context.out.is_json() {
-                context.out.message(&answer)?;
-            } else {
-                show(context, &answer.order.unwrap_or_default())?;
-            }
+            print_answer(context, &answer, answer.order.as_ref())?;
             return Ok(u8::from(state == Some(OrderState::Failed)));
         }
         Verb::Cancel(options) => {
@@ -169,9 +162,9 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             print(context, &order)?;
         }
         Verb::Watch { sale, id } => watch(context, sale, id).await?,
-        Verb::Export { sale } if context.out.is_json() => return list(context, (String::new(), sale, false), 0).await,
+        Verb::Export { sale } if context.out.is_json() => return list(context, String::new(), sale, false, 0).await,
         Verb::Export { sale } => return export::run(context, &sale).await,
-        Verb::List { user, sale, attention, limit } => return list(context, (user, sale, attention), limit).await,
+        Verb::List { user, sale, attention, limit } => return list(context, user, sale, attention, limit).await,
     }
     Ok(0)
 }
@@ -203,7 +196,12 @@ async fn watch(context: &mut Context, sale_id: String, order_id: String) -> Resu
 
 /// Prints an order in the chosen format.
 pub(super) fn print(context: &mut Context, order: &Order) -> Result<(), Failure> {
-    if context.out.is_json() { context.out.message(order) } else { show(context, order) }
+    print_answer(context, order, Some(order))
+}
+
+/// Prints a response as JSON, or its order as text.
+fn print_answer(context: &mut Context, answer: &impl prost::Name, order: Option<&Order>) -> Result<(), Failure> {
+    if context.out.is_json() { context.out.message(answer) } else { show(context, order.unwrap_or(&Order::default())) }
 }
 
 fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
@@ -241,15 +239,8 @@ fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
     } else if order.state() == OrderState::Pending {
         context.out.line(&format!("Its id at the payment provider: {}", clean(&order.payment_order_id)))?;
     }
-    if !order.events.is_empty() {
-        context.out.line("")?;
-        context.out.table(&events(&order.events))?;
-    }
-    if !order.vouchers.is_empty() {
-        context.out.line("")?;
-        context.out.table(&vouchers(&order.vouchers))?;
-    }
-    Ok(())
+    context.out.section(&events(&order.events))?;
+    context.out.section(&vouchers(&order.vouchers))
 }
 
 /// Returns the state of an order as a lowercase word.
@@ -298,11 +289,7 @@ pub(super) fn state(voucher: &Voucher) -> String {
     voucher.state().as_str_name().trim_start_matches("VOUCHER_STATE_").to_lowercase()
 }
 
-async fn list(
-    context: &mut Context,
-    (user, sale, attention): (String, String, bool),
-    limit: usize,
-) -> Result<u8, Failure> {
+async fn list(context: &mut Context, user: String, sale: String, attention: bool, limit: usize) -> Result<u8, Failure> {
     let client = context.client.clone();
     let found = pages(limit, async |page_size, page_token| {
         let (user_id, sale_id) = (user.clone(), sale.clone());
@@ -311,24 +298,23 @@ async fn list(
         Ok((page.orders, page.next_page_token))
     });
     let (orders, more) = found.await?;
-    if context.out.format == Format::Table {
-        let mut table = Table::new(&["SALE", "ORDER", "ITEM", "USER", "UNITS", "STATE", "PLACED"]);
-        for order in &orders {
-            table.row([
-                order.sale_id.clone(),
-                order.id.clone(),
-                order.item_id.clone(),
-                order.user_id.clone(),
-                order.units.to_string(),
-                order_state(order),
-                timestamp::show(order.placed),
-            ]);
-        }
-        context.out.table(&table)?;
-    } else {
-        let values: Result<Vec<_>, _> = orders.iter().map(json::value).collect();
-        context.out.list("orders", values?, None)?;
-    }
+    context.out.print_list("orders", &orders, table)?;
     remark_more(context, more);
     Ok(0)
+}
+
+fn table(orders: &[Order]) -> Table {
+    let mut table = Table::new(&["SALE", "ORDER", "ITEM", "USER", "UNITS", "STATE", "PLACED"]);
+    for order in orders {
+        table.row([
+            order.sale_id.clone(),
+            order.id.clone(),
+            order.item_id.clone(),
+            order.user_id.clone(),
+            order.units.to_string(),
+            order_state(order),
+            timestamp::show(order.placed),
+        ]);
+    }
+    table
 }

@@ -5,13 +5,14 @@ use proto::sale::v1::{Item, Sale};
 use proto::v1::LocalTime;
 
 use super::line;
-use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::table::{Table, clean};
+use crate::common::output::Output;
+use crate::common::table::{Table, clean, cut};
 use crate::common::{duration, money, timestamp};
 
-pub(super) fn show(context: &mut Context, sale: &Sale) -> Result<(), Failure> {
-    for (name, text) in [
+/// Prints a sale in the chosen format.
+pub(super) fn print(out: &mut Output, sale: &Sale) -> Result<(), Failure> {
+    let fields = [
         ("ID", clean(&sale.id)),
         ("TITLE", clean(&sale.title)),
         ("STATE", state(sale)),
@@ -19,25 +20,30 @@ pub(super) fn show(context: &mut Context, sale: &Sale) -> Result<(), Failure> {
         ("CLOSES", time(sale.closes_at, sale.closes_at_local.as_ref())),
         ("VERSION", sale.version.to_string()),
         ("LINE", sale.line.as_ref().map(line::counts).unwrap_or_default()),
-    ] {
-        if !text.is_empty() {
-            context.out.line(&format!("{name:<12} {text}"))?;
-        }
+    ];
+    out.print_fields(sale, &fields)?;
+    if out.is_json() {
+        return Ok(());
     }
-    context.out.line("")?;
-    context.out.table(&items(&sale.items))?;
+    out.line("")?;
+    out.table(&items(&sale.items))?;
+    let mut table = Table::new(&["ITEM", "TERMS"]);
     let rows = sale.items.iter().map(|item| [item.id.clone(), terms(item)]);
-    let rows: Vec<[String; 2]> = rows.filter(|[_, terms]| !terms.is_empty()).collect();
-    if !rows.is_empty() {
-        let mut table = Table::new(&["ITEM", "TERMS"]);
-        rows.into_iter().for_each(|row| table.row(row));
-        context.out.line("")?;
-        context.out.table(&table)?;
-    }
-    Ok(())
+    rows.filter(|[_, terms]| !terms.is_empty()).for_each(|row| table.row(row));
+    out.section(&table)
 }
 
-pub(super) fn state(sale: &Sale) -> String {
+pub(super) fn table(sales: &[Sale]) -> Table {
+    let mut table = Table::new(&["ID", "STATE", "OPENS", "CLOSES", "TITLE"]);
+    for sale in sales {
+        let opens = cut(&time(sale.opens_at, sale.opens_at_local.as_ref()), 60);
+        let closes = cut(&time(sale.closes_at, sale.closes_at_local.as_ref()), 60);
+        table.row([sale.id.clone(), state(sale), opens, closes, cut(&sale.title, 40)]);
+    }
+    table
+}
+
+fn state(sale: &Sale) -> String {
     sale.state().as_str_name().trim_start_matches("SALE_STATE_").to_lowercase()
 }
 

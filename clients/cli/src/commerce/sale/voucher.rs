@@ -9,11 +9,12 @@ use proto::sale::v1::{
 };
 
 use super::order::{self, grouped, state, worth};
-use super::{pages, remark_more, settings};
+use super::{remark_more, settings};
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::operation_id::warn_of_repeat;
+use crate::common::paging::pages;
 use crate::common::table::{Table, clean};
 use crate::common::{json, money, timestamp};
 
@@ -155,7 +156,7 @@ async fn uses(context: &mut Context, code: String, limit: usize) -> Result<(), F
     });
     let (uses, more) = found.await?;
     if context.out.is_json() {
-        return context.out.list("uses", uses.iter().map(json::value).collect::<Result<_, _>>()?, None);
+        return context.out.list("uses", json::values(&uses)?, None);
     }
     let mut table = Table::new(&["NUMBER", "AT", "SHOP", "KEY", "AMOUNT", "RETURNED"]);
     for one in uses {
@@ -179,7 +180,7 @@ async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), F
     // The server sorts each page only.
     vouchers.sort_by_key(|one| one.voucher.as_ref().and_then(|voucher| voucher.expires_at).map(|at| at.seconds));
     if context.out.is_json() {
-        return context.out.list("vouchers", vouchers.iter().map(json::value).collect::<Result<_, _>>()?, None);
+        return context.out.list("vouchers", json::values(&vouchers)?, None);
     }
     let mut table = Table::new(&["CODE", "SALE", "ORDER", "NUMBER", "ITEM", "STARTS", "VALID UNTIL", "FOR"]);
     for one in vouchers {
@@ -218,10 +219,7 @@ fn print(
     item: &str,
     voucher: Option<&Voucher>,
 ) -> Result<(), Failure> {
-    if context.out.is_json() {
-        return context.out.message(answer);
-    }
-    context.out.line(&describe(item, voucher.unwrap_or(&Voucher::default())))
+    context.out.print(answer, &describe(item, voucher.unwrap_or(&Voucher::default())))
 }
 
 fn named<'a>(name: &'a str, id: &'a str) -> &'a str {

@@ -13,7 +13,7 @@ use unicode_width::UnicodeWidthStr;
 use super::round::{Health, Partition, Snapshot, if_known};
 use super::view::{Span, View};
 use crate::common::table::{clean, cut};
-use crate::common::{duration, fit};
+use crate::common::{duration, fit, timestamp};
 
 /// The maximum number of notes on the screen. Further notes are only counted.
 const NOTES_MAX: usize = 4;
@@ -196,17 +196,13 @@ fn header<'a>(view: &View, snapshot: &Snapshot, style: &Styles, width: usize) ->
 }
 
 fn draw_forecast(view: &View, snapshot: &Snapshot, style: &Styles, frame: &mut Frame<'_>, area: Rect) {
-    let (name, cells) = match view.span {
-        Span::Hour => ("hour", &snapshot.hour),
-        Span::Day => ("day", &snapshot.day),
+    let (name, each, cells) = match view.span {
+        Span::Hour => ("hour", "minute", &snapshot.hour),
+        Span::Day => ("day", "quarter of an hour", &snapshot.day),
     };
     let cells: &[u64] = if snapshot.is_current() { cells } else { &[] };
     let largest = cells.iter().max().copied().unwrap_or(0);
     let total: u64 = cells.iter().sum();
-    let each = match view.span {
-        Span::Hour => "minute",
-        Span::Day => "quarter of an hour",
-    };
     let title = match cells.is_empty() {
         true => format!("due in the next {name}: unknown"),
         false => format!("due in the next {name}: {}, at most {} a {each}", grouped(total), grouped(largest)),
@@ -403,11 +399,7 @@ fn bound(bound: Option<Duration>) -> String {
 
 /// Formats a duration compactly. From one second on, milliseconds are dropped.
 fn brief(length: Duration) -> String {
-    if length >= Duration::from_secs(1) {
-        duration::show(Duration::from_secs(length.as_secs()))
-    } else {
-        duration::show(length)
-    }
+    duration::show(timestamp::whole(length))
 }
 
 fn per_second(rate: Option<f64>) -> String {

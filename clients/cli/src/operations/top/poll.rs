@@ -1,7 +1,7 @@
 //! Asks every node for its status, and one of them for the forecast.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use client::Client;
 use client::retry::Policy;
@@ -65,7 +65,7 @@ impl Poll {
         let (hour, day) = forecast.1.clone();
         self.forecast = Some(forecast);
         self.errors.clear();
-        let mut round = Round { at, now_s: now_s(), hour, day, ..Round::default() };
+        let mut round = Round { at, now_s: jiff::Timestamp::now().as_second(), hour, day, ..Round::default() };
         for (endpoint, answer) in answers {
             let answer = answer.map_err(|error| {
                 let why = brief(&error);
@@ -105,9 +105,4 @@ fn brief(error: &client::Error) -> String {
         client::Error::Disconnected { message, .. } => message.clone(),
         error => error.to_string(),
     }
-}
-
-fn now_s() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }

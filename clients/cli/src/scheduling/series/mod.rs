@@ -12,8 +12,8 @@ use proto::series::v1::{
 
 use crate::common::context::Context;
 use crate::common::failure::{CONFLICT, Failure, UPGRADE};
-use crate::common::json;
-use crate::common::output::remark;
+use crate::common::paging;
+use crate::common::plural::plural;
 use crate::common::table::clean;
 
 #[derive(Subcommand)]
@@ -106,7 +106,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             let answer = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
             show::detail(&mut context.out, &answer.series.unwrap_or_default())?;
         }
-        Verb::List { limit } => list(context, if limit == 0 { usize::MAX } else { limit }).await?,
+        Verb::List { limit } => list(context, paging::items_max(limit)).await?,
         Verb::Pause { id } => {
             let answer = client.send(PauseSeriesRequest { id, ..Default::default() }).await?;
             print_state(context, answer.series, answer.replayed)?;
@@ -123,8 +123,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
         Verb::Backfill { id, name, from: from_time, to: to_time } => {
             let answer = client.send(BackfillRequest { id, name, from_time, to_time, ..Default::default() }).await?;
-            let noun = if answer.scheduled == 1 { "trigger" } else { "triggers" };
-            print(context, &answer, &format!("{} {noun} scheduled, {} existed", answer.scheduled, answer.existed))?;
+            let text = format!("{} scheduled, {} existed", plural(answer.scheduled, "trigger"), answer.existed);
+            print(context, &answer, &text)?;
         }
         Verb::RunNow { id, request_id } => return run_now(context, id, request_id.unwrap_or_default()).await,
         Verb::Delete { id, abort_pending } => delete(context, id, abort_pending).await?,
@@ -159,13 +159,13 @@ async fn delete(context: &mut Context, id: String, abort_pending: bool) -> Resul
             let error = format!("{text}, but an older node has ignored --abort-pending");
             return Err(Failure::error(error).or_hint("the same command again when all nodes are upgraded"));
         };
-        text += &format!(", {aborted} {} aborted", if aborted == 1 { "trigger" } else { "triggers" });
+        text += &format!(", {} aborted", plural(aborted, "trigger"));
     }
     print(context, &answer, &text)
 }
 
 fn print(context: &mut Context, message: &impl Name, text: &str) -> Result<(), Failure> {
-    if context.out.is_json() { context.out.message(message) } else { context.out.line(&clean(text)) }
+    context.out.print(message, &clean(text))
 }
 
 fn print_state(context: &mut Context, series: Option<Series>, replayed: bool) -> Result<(), Failure> {
@@ -185,15 +185,5 @@ async fn list(context: &mut Context, limit: usize) -> Result<(), Failure> {
             break;
         }
     }
-    let has_more = all.len() > limit;
-    all.truncate(limit);
-    if context.out.is_json() {
-        context.out.list("series", all.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
-    } else {
-        context.out.table(&show::table(&all))?;
-    }
-    if has_more {
-        remark(context.out.format, "there are more: --limit 0 for all");
-    }
-    Ok(())
+    paging::print_first(&mut context.out, "series", &all, limit, show::table)
 }

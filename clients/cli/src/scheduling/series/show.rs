@@ -7,6 +7,7 @@ use crate::common::failure::Failure;
 use crate::common::output::{Output, remark};
 use crate::common::table::{Table, clean, cut};
 use crate::common::timestamp;
+use crate::scheduling::trigger::{UNREADABLE, payload};
 
 /// Describes the state of a series in one line.
 pub fn sentence(series: &Series) -> String {
@@ -54,14 +55,7 @@ pub fn detail(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("OVERLAP", word(series.overlap().as_str_name(), "OVERLAP_")),
         ("TOPIC", trigger.topic),
         ("LABELS", labels.join(" ")),
-        (
-            "PAYLOAD",
-            if trigger.unreadable {
-                crate::scheduling::trigger::UNREADABLE.to_owned()
-            } else {
-                crate::scheduling::trigger::payload(&trigger.payload)
-            },
-        ),
+        ("PAYLOAD", if trigger.unreadable { UNREADABLE.to_owned() } else { payload(&trigger.payload) }),
         ("NEXT", status.next.as_ref().map(date).unwrap_or_default()),
         ("WAITING", status.waiting.as_ref().map(date).unwrap_or_default()),
         ("EXCLUDED", status.excluded.join(" ")),
@@ -70,14 +64,8 @@ pub fn detail(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("DID NOT RUN", not_run(status.counts.unwrap_or_default())),
         ("SKIPPED", skipped),
     ];
-    for (name, text) in rows.iter().filter(|(_, text)| !text.is_empty()) {
-        out.line(&format!("{name:<13} {}", clean(text)))?;
-    }
-    if !status.not_run.is_empty() {
-        out.line("")?;
-        out.table(&occurrences(&status.not_run))?;
-    }
-    Ok(())
+    out.fields(13, &rows.map(|(label, text)| (label, clean(&text))))?;
+    out.section(&occurrences(&status.not_run))
 }
 
 pub fn table(all: &[Series]) -> Table {

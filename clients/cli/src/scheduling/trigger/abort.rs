@@ -6,7 +6,6 @@ use proto::v1::{AbortRequest, Execution, Outcome, Receipt};
 use super::batch::{Ids, Results};
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::json;
 use crate::common::output::remark;
 use crate::common::table::clean;
 
@@ -20,10 +19,7 @@ pub async fn run(context: &mut Context, options: Ids) -> Result<u8, Failure> {
     let answers: Vec<_> = futures::stream::iter(calls).buffered(CALLS_IN_FLIGHT_MAX).collect().await;
     let mut results = Results::new();
     for (id, answer) in ids.iter().zip(answers) {
-        match answer {
-            Ok(answer) => results.done(id, json::value(&answer)?, sentence(id, &answer.receipt.unwrap_or_default())),
-            Err(error) => results.failed(id, error),
-        }
+        results.record(id, answer, |answer| sentence(id, &answer.receipt.unwrap_or_default()))?;
     }
     if ids.len() != 1 {
         remark(context.out.format, &format!("{} stopped, {} refused", results.done, results.refused()));

@@ -1,7 +1,5 @@
 //! Commands that take many triggers and report a result for each.
 
-use std::io::Read;
-
 use client::{Error, Reason};
 use proto::v1::CancelRequest;
 use serde_json::{Value, json};
@@ -11,6 +9,7 @@ use crate::common::failure::{Failure, NOT_FOUND, PARTIAL};
 use crate::common::json;
 use crate::common::output::{Format, remark};
 use crate::common::table::clean;
+use crate::common::text_file;
 
 /// The maximum number of items in one call.
 const BATCH: usize = 1_000;
@@ -33,10 +32,16 @@ impl Ids {
             [dash] if dash == "-" => lines()?,
             ids => ids.to_vec(),
         };
-        if self.expected != 0 && ids.len() != 1 {
-            return Err(Failure::usage("--expected", "applies only to a single trigger", "one id"));
-        }
+        check_expected(&ids, self.expected)?;
         Ok(ids)
+    }
+}
+
+/// Rejects `--expected` unless there is exactly one id.
+pub fn check_expected(ids: &[String], expected: u64) -> Result<(), Failure> {
+    match (expected, ids.len()) {
+        (0, _) | (_, 1) => Ok(()),
+        _ => Err(Failure::usage("--expected", "applies only to a single trigger", "one id")),
     }
 }
 
@@ -61,10 +66,7 @@ pub async fn cancel(context: &mut Context, options: Ids) -> Result<u8, Failure> 
         match answers {
             Ok(answers) => {
                 for (id, answer) in chunk.iter().zip(answers) {
-                    match answer {
-                        Ok(answer) => results.done(id, json::value(&answer)?, format!("{} is cancelled", clean(id))),
-                        Err(error) => results.failed(id, error),
-                    }
+                    results.record(id, answer, |_| format!("{} is cancelled", clean(id)))?;
                 }
             }
             Err(error) => chunk.iter().for_each(|id| results.failed(id, error.clone())),
@@ -77,8 +79,7 @@ pub async fn cancel(context: &mut Context, options: Ids) -> Result<u8, Failure> 
 }
 
 fn lines() -> Result<Vec<String>, Failure> {
-    let mut bytes = Vec::new();
-    std::io::stdin().read_to_end(&mut bytes)?;
+    let bytes = text_file::all_bytes("-".as_ref())?;
     Ok(input::file::decode(&bytes)?.lines().map(input::text::plain).filter(|id| !id.is_empty()).collect())
 }
 
@@ -95,6 +96,20 @@ pub struct Results {
 impl Results {
     pub fn new() -> Self {
         Results { rows: Vec::new(), done: 0 }
+    }
+
+    /// Records a success or a failure. `sentence` describes a success.
+    pub fn record<M: prost::Name>(
+        &mut self,
+        id: &str,
+        answer: Result<M, Error>,
+        sentence: impl FnOnce(M) -> String,
+    ) -> Result<(), Failure> {
+        match answer {
+            Ok(answer) => self.done(id, json::value(&answer)?, sentence(answer)),
+            Err(error) => self.failed(id, error),
+        }
+        Ok(())
     }
 
     /// Records a success, with its response as JSON and as text.

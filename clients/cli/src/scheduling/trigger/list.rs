@@ -135,8 +135,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
             context.out.line(&trigger.id)?;
         }
     } else if context.out.format == Format::Json {
-        let values: Result<Vec<_>, _> = triggers.iter().map(json::value).collect();
-        context.out.list("triggers", values?, more)?;
+        context.out.list("triggers", json::values(&triggers)?, more)?;
     } else if context.out.format == Format::Table {
         context.out.table(&table(&triggers))?;
     }

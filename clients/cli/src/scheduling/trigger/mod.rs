@@ -19,7 +19,7 @@ use crate::common::table::clean;
 use crate::common::timestamp;
 use crate::common::when::WhenOptions;
 
-pub use batch::Results;
+pub use batch::{Results, check_expected};
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -92,11 +92,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::RetryNow { id, expected } => {
             let request = RetryNowRequest { id: id.clone(), expected_generation: expected, ..Default::default() };
             let answer = context.client.retry_now(request).await?;
-            if context.out.is_json() {
-                context.out.message(&answer)?;
-            } else {
-                context.out.line(&format!("the next attempt of {} is due now", clean(&id)))?;
-            }
+            context.out.print(&answer, &format!("the next attempt of {} is due now", clean(&id)))?;
             Ok(0)
         }
         Verb::Reschedule { id, when, expected } => {
@@ -107,23 +103,15 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 ..RescheduleRequest::default()
             };
             let answer = context.client.reschedule(request).await?;
-            if context.out.is_json() {
-                context.out.message(&answer)?;
-            } else {
-                let (due, generation) = (timestamp::both(answer.due), answer.generation);
-                context.out.line(&format!("{} is due {due}, generation {generation}", clean(&id)))?;
-            }
+            let (due, generation) = (timestamp::both(answer.due), answer.generation);
+            context.out.print(&answer, &format!("{} is due {due}, generation {generation}", clean(&id)))?;
             Ok(0)
         }
         Verb::Watch(options) => watch::run(context, options).await,
         Verb::RunNow { id, expected } => {
             let request = RunNowRequest { id: id.clone(), expected_generation: expected, ..RunNowRequest::default() };
             let answer = context.client.run_now(request).await?;
-            if context.out.is_json() {
-                context.out.message(&answer)?;
-            } else {
-                context.out.line(&format!("{} fires now, generation {}", clean(&id), answer.generation))?;
-            }
+            context.out.print(&answer, &format!("{} fires now, generation {}", clean(&id), answer.generation))?;
             Ok(0)
         }
     }
@@ -131,15 +119,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
 
 async fn get(context: &mut Context, id: String) -> Result<u8, Failure> {
     let trigger = context.client.get(GetRequest { id, ..GetRequest::default() }).await?;
-    if context.out.is_json() {
-        context.out.message(&trigger)?;
-    } else {
-        for (name, text) in detail(&trigger) {
-            if !text.is_empty() {
-                context.out.line(&format!("{name:<12} {text}"))?;
-            }
-        }
-    }
+    context.out.print_fields(&trigger, &detail(&trigger))?;
     Ok(0)
 }
 

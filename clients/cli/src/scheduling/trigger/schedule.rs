@@ -1,6 +1,5 @@
 //! `bosingak trigger schedule`: schedules one trigger from options, or many from lines of JSON.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -17,7 +16,7 @@ use crate::common::failure::Failure;
 use crate::common::output::{Format, remark};
 use crate::common::table::clean;
 use crate::common::when::WhenOptions;
-use crate::common::{duration, json, timestamp, when as words};
+use crate::common::{duration, json, text_file, timestamp, when as words};
 use crate::scheduling::trigger::batch::Results;
 use crate::scheduling::trigger::list::label;
 use crate::scheduling::trigger::state_name;
@@ -142,11 +141,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         ..options.content.request()?
     };
     let answer = context.client.schedule_request(request).await?;
-    if context.out.is_json() {
-        context.out.message(&answer)?;
-    } else {
-        context.out.line(&sentence(&answer, if_exists))?;
-    }
+    context.out.print(&answer, &sentence(&answer, if_exists))?;
     context.out.flush()?;
     warn_if_ended(context.out.format, &answer, if_exists);
     Ok(0)
@@ -283,10 +278,9 @@ fn take_text(object: &mut Map<String, Value>, key: &str) -> Result<Option<String
 
 /// Parses one line of a batch.
 fn item(line: &str) -> Result<ScheduleRequest, Failure> {
-    let wrong = |message: String| Failure::error(message);
-    let mut object = protojson::object(line).map_err(|error| wrong(error.to_string()))?;
+    let mut object = protojson::object(line).map_err(|error| Failure::error(error.to_string()))?;
     let (when, payload) = (take_when(&mut object)?, take_text(&mut object, "payloadText")?);
-    let mut request: ScheduleRequest = json::message(Value::Object(object)).map_err(wrong)?;
+    let mut request: ScheduleRequest = json::message(Value::Object(object)).map_err(Failure::error)?;
     if let Some(payload) = payload {
         request.payload = payload.into();
     }
@@ -294,10 +288,10 @@ fn item(line: &str) -> Result<ScheduleRequest, Failure> {
         request.when = when;
     }
     if request.when.is_none() {
-        return Err(wrong("a due time is required: at, in or when".to_owned()));
+        return Err(Failure::error("a due time is required: at, in or when"));
     }
     if request.topic.is_empty() {
-        return Err(wrong("topic: is missing".to_owned()));
+        return Err(Failure::error("topic: is missing"));
     }
     if request.id.is_empty() && !request.restarts() {
         request.id = new_id();
@@ -307,16 +301,10 @@ fn item(line: &str) -> Result<ScheduleRequest, Failure> {
 
 /// Reads a file, or standard input for `-`.
 pub fn read(file: &Path, flag: &str) -> Result<Bytes, Failure> {
-    let read = if file == Path::new("-") {
-        let mut bytes = Vec::new();
-        std::io::stdin().lock().read_to_end(&mut bytes).map(|_| bytes)
-    } else {
-        std::fs::read(file)
-    };
     let failed = |error: std::io::Error| {
         Failure::usage(flag, format!("{}: {error}", file.display()), "a file that can be read, or -")
     };
-    read.map(Bytes::from).map_err(failed)
+    text_file::all_bytes(file).map(Bytes::from).map_err(failed)
 }
 
 #[cfg(test)]

@@ -1,0 +1,71 @@
+//! Reads lists that the server returns in pages, up to the value of `--limit`. A limit of 0 means all items.
+
+use futures::{Stream, StreamExt, TryStreamExt};
+use prost::Name;
+
+use crate::common::failure::Failure;
+use crate::common::output::{Output, remark};
+use crate::common::table::Table;
+
+/// Returns the maximum number of items for a `--limit`.
+pub fn items_max(limit: usize) -> usize {
+    if limit == 0 { usize::MAX } else { limit }
+}
+
+/// Returns the page size for a `--limit`.
+pub fn page_size(limit: usize) -> u32 {
+    items_max(limit).min(1_000) as u32
+}
+
+/// Reads up to `limit` items, and returns them and whether there may be more. `page` takes a page size and a token, and
+/// returns the items and the next token.
+pub async fn pages<T>(
+    limit: usize,
+    mut page: impl AsyncFnMut(u32, String) -> Result<(Vec<T>, String), client::Error>,
+) -> Result<(Vec<T>, bool), Failure> {
+    let limit = items_max(limit);
+    let (mut items, mut token) = (Vec::new(), String::new());
+    loop {
+        let (mut more, next) = page(page_size(limit), token).await?;
+        items.append(&mut more);
+        if items.len() >= limit || next.is_empty() {
+            let cut_off = items.len() > limit || !next.is_empty();
+            items.truncate(limit);
+            return Ok((items, cut_off));
+        }
+        token = next;
+    }
+}
+
+/// Prints up to `limit` items of a stream. It reads one further item, to learn whether there are more.
+pub async fn print_stream<M: Name>(
+    out: &mut Output,
+    key: &str,
+    stream: impl Stream<Item = Result<M, client::Error>>,
+    limit: usize,
+    table: fn(&[M]) -> Table,
+) -> Result<(), Failure> {
+    let items: Vec<M> = stream.take(items_max(limit).saturating_add(1)).try_collect().await?;
+    print_first(out, key, &items, limit, table)
+}
+
+/// Prints up to `limit` items, and a note if there are more.
+pub fn print_first<M: Name>(
+    out: &mut Output,
+    key: &str,
+    items: &[M],
+    limit: usize,
+    table: fn(&[M]) -> Table,
+) -> Result<(), Failure> {
+    let shown = items.len().min(items_max(limit));
+    out.print_list(key, &items[..shown], table)?;
+    remark_cut_off(out, shown < items.len());
+    Ok(())
+}
+
+/// Notes that the limit has left items out.
+pub fn remark_cut_off(out: &Output, is_cut_off: bool) {
+    if is_cut_off {
+        remark(out.format, "there are more: --limit 0 for all");
+    }
+}
