@@ -15,7 +15,9 @@
 //! - [`sale`]: sales, orders, vouchers and waiting lines.
 //! - `users`: accounts, sessions, and the rights of a signed-in user.
 //! - [`steps`]: cross-partition steps, which are requests from one partition to another.
+//! - `watch`, `collisions`: the streams of changes and the retries with new codes that gifts and sales share.
 
+mod collisions;
 mod gift;
 mod notification;
 mod payment;
@@ -25,6 +27,7 @@ mod shop;
 pub mod steps;
 mod users;
 mod wallet;
+mod watch;
 
 use std::sync::Arc;
 
@@ -45,7 +48,7 @@ use tonic::service::RoutesBuilder;
 use utoipa::openapi::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 
-use gift::{Directory, GiftHandler, Setting};
+use gift::{Directory, GiftHandler};
 use notification::NotificationHandler;
 use payment::PaymentHandler;
 use product::ProductHandler;
@@ -69,20 +72,13 @@ pub struct Commerce {
 impl Commerce {
     /// Creates the handlers. Fails if the file `gift.kakao_directory` is unreadable or malformed.
     pub fn new(node: &Node) -> anyhow::Result<Commerce> {
-        let config = node.config();
-        let setting = match node.gift_vault() {
-            Ok(vault) => Some(Arc::new(Setting {
-                vault: vault.clone(),
-                link_base: config.gift_link_base.clone(),
-                directory: Directory::open(config.gift_kakao_directory.as_deref())?,
-            })),
-            Err(_) => None,
-        };
+        let directory = node.config().gift_kakao_directory.as_deref().filter(|_| node.gift_vault().is_ok());
+        let directory = Directory::open(directory)?;
         let sales = SaleHandler { node: node.clone(), memory: Arc::default() };
         let memory = Arc::new(users::Memory::new(node.partitions().len()));
         Ok(Commerce {
             node: node.clone(),
-            gifts: GiftHandler { node: node.clone(), setting, products: ProductHandler { node: node.clone() } },
+            gifts: GiftHandler { node: node.clone(), directory, products: ProductHandler { node: node.clone() } },
             users: UserHandler { node: node.clone(), memory, sales: sales.clone() },
             steps: StepHandler { node: node.clone(), fences: Arc::default() },
             sales,
@@ -163,7 +159,7 @@ impl Commerce {
 
     /// Reads the Kakao directory again.
     pub fn reload(&self) {
-        if let Some(Err(error)) = self.gifts.setting.as_ref().map(|setting| setting.directory.reload()) {
+        if let Err(error) = self.gifts.directory.reload() {
             tracing::error!(%error, "the Kakao directory is rejected; the previous one stays in use");
         }
     }

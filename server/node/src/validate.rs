@@ -53,6 +53,13 @@ impl Violations {
         Violations { found: Vec::new(), prefix: prefix.into() }
     }
 
+    /// Runs `checks`, and returns their value, or [`Error::Invalid`] with all invalid fields.
+    pub fn check<T>(checks: impl FnOnce(&mut Violations) -> T) -> Result<T, Error> {
+        let mut violations = Violations::new();
+        let value = checks(&mut violations);
+        violations.finish(value)
+    }
+
     /// Records an invalid field.
     pub fn push(&mut self, field: &str, description: impl Into<String>) {
         let field = format!("{}{field}", self.prefix);

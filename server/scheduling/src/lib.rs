@@ -66,7 +66,7 @@ impl Scheduling {
         Scheduling {
             executors: ExecutorHandler { node: node.clone(), triggers: triggers.clone() },
             topics: TopicHandler { node: node.clone(), topic_change: Arc::default() },
-            bulk: BulkHandler { node: node.clone(), slots: Default::default() },
+            bulk: BulkHandler::new(node.clone()),
             series: SeriesHandler { node: node.clone() },
             alerts: AlertHandler { node: node.clone(), triggers: triggers.clone() },
             triggers,

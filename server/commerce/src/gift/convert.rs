@@ -5,7 +5,7 @@ use domain::gift::{Event, Gift, State};
 use domain::notification::Channel;
 use node::time::zones::Zones;
 use node::validate::Violations;
-use node::wire::{local_time, moment, moment_of};
+use node::wire::{local_time, local_time_of, moment, moment_of};
 use proto::gift::v1;
 use scheduler::command::LocalTime;
 use scheduler::time::Timestamp;
@@ -123,24 +123,12 @@ pub(crate) fn send_time(
         Some(When::At(at)) => (moment_of(v, "send.at", &at).as_millis(), None),
         // The recipient's zone has already been reported as invalid.
         Some(When::Local(local)) if local.time_zone.is_empty() && zone.is_empty() => (0, None),
-        Some(When::Local(local)) => {
-            let date_time = input::time::day(&local.date_time).map_or(local.date_time, |day| format!("{day}T00:00"));
-            let zone = if local.time_zone.is_empty() { zone } else { &local.time_zone };
-            match zones.resolve(&date_time, zone, local.policy) {
-                Ok(found) => {
-                    let local = LocalTime {
-                        date_time: found.date_time,
-                        zone: found.zone,
-                        policy: found.policy as u32,
-                        tzdb: found.tzdb,
-                    };
-                    (found.moment.as_millis(), Some(local))
-                }
-                Err(error) => {
-                    v.push(&format!("send.local.{}", error.field()), error.to_string());
-                    (0, None)
-                }
+        Some(When::Local(mut local)) => {
+            local.date_time = input::time::day(&local.date_time).map_or(local.date_time, |day| format!("{day}T00:00"));
+            if local.time_zone.is_empty() {
+                zone.clone_into(&mut local.time_zone);
             }
+            local_time_of(v, "send.local", &local, zones).map_or((0, None), |(at, local)| (at, Some(local)))
         }
     }
 }

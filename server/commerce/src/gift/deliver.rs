@@ -13,8 +13,8 @@ use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
 use super::manage::check_id;
-use super::receive::{DRAWS_MAX, is_collision};
 use super::{GiftHandler, calendar, convert, link, people, restored};
+use crate::collisions;
 
 /// The maximum number of channel rejections that one call may report.
 const REJECTED_MAX: usize = 8;
@@ -43,7 +43,7 @@ impl GiftHandler {
         message: v1::BeginSendRequest,
         known: Option<Gift>,
     ) -> Result<v1::BeginSendResponse, Error> {
-        let setting = self.gifts()?;
+        let vault = self.node.gift_vault()?;
         check_id(&message.gift_id)?;
         if message.rejected.len() > REJECTED_MAX {
             return Err(Error::invalid("rejected", format!("expected at most {REJECTED_MAX}")));
@@ -71,54 +71,48 @@ impl GiftHandler {
                 ..Attempt::default()
             })
             .collect();
-        let mut draws = 0;
-        loop {
-            draws += 1;
+        let attempt = |draws| {
             let command = Kind::BeginSend(gift::BeginSend {
                 gift: gift.id.clone(),
                 round: message.round,
                 rejected: rejected.clone(),
-                draw: Some(restored::first_draw(&setting.vault, namespace, &gift, draws)),
+                draw: Some(restored::first_draw(vault, namespace, &gift, draws)),
                 expires_at: moments.expires_at,
                 remind_at: moments.remind_at.clone(),
                 turn: message.turn,
             });
-            match partition.commit(namespace, command).await {
-                Err(error) if is_collision(&error) && draws < DRAWS_MAX => {}
-                answer => {
-                    let reply = answer?;
-                    let turn = reply.turn.unwrap_or_default();
-                    let gift = reply.gift.unwrap_or_default();
-                    if turn.over {
-                        return Ok(v1::BeginSendResponse { over: true, ..Default::default() });
-                    }
-                    // An older executor would take a response without a channel to mean that the sender must forward
-                    // the gift.
-                    if turn.later && !message.can_wait {
-                        return Err(Error::WaitsForAccount);
-                    }
-                    if turn.later {
-                        return Ok(v1::BeginSendResponse { later: true, turn: turn.number, ..Default::default() });
-                    }
-                    return Ok(v1::BeginSendResponse {
-                        over: false,
-                        later: false,
-                        turn: turn.number,
-                        channel: convert::shown_channel(turn.channel()).into(),
-                        resumed: turn.resumed || gift.restored_at != 0,
-                        lost: restored::lost_sends(namespace, &gift, turn.resumed),
-                        begun: Some(restored::begun(&gift, turn.begun_at)),
-                        idempotency_key: key(namespace, &gift, turn.channel().name()),
-                        link: self.link_of(namespace, &gift)?,
-                        sender_name: gift.sender.unwrap_or_default().name,
-                        product: Some(crate::product::shown(gift.product.unwrap_or_default())),
-                        expires_at: Some(moment(Timestamp::from_millis(gift.expires_at))),
-                        recipient: Some(people::shown(gift.recipient.unwrap_or_default())),
-                        message: gift.message,
-                    });
-                }
-            }
+            partition.commit(namespace, command)
+        };
+        let reply = collisions::retry(attempt).await?;
+        let turn = reply.turn.unwrap_or_default();
+        let gift = reply.gift.unwrap_or_default();
+        if turn.over {
+            return Ok(v1::BeginSendResponse { over: true, ..Default::default() });
         }
+        // An older executor would take a response without a channel to mean that the sender must forward
+        // the gift.
+        if turn.later && !message.can_wait {
+            return Err(Error::WaitsForAccount);
+        }
+        if turn.later {
+            return Ok(v1::BeginSendResponse { later: true, turn: turn.number, ..Default::default() });
+        }
+        Ok(v1::BeginSendResponse {
+            over: false,
+            later: false,
+            turn: turn.number,
+            channel: convert::shown_channel(turn.channel()).into(),
+            resumed: turn.resumed || gift.restored_at != 0,
+            lost: restored::lost_sends(namespace, &gift, turn.resumed),
+            begun: Some(restored::begun(&gift, turn.begun_at)),
+            idempotency_key: key(namespace, &gift, turn.channel().name()),
+            link: self.link_of(namespace, &gift)?,
+            sender_name: gift.sender.unwrap_or_default().name,
+            product: Some(crate::product::shown(gift.product.unwrap_or_default())),
+            expires_at: Some(moment(Timestamp::from_millis(gift.expires_at))),
+            recipient: Some(people::shown(gift.recipient.unwrap_or_default())),
+            message: gift.message,
+        })
     }
 
     /// Reads the requested gifts from the partitions that this node leads, with one snapshot per partition. An element
@@ -148,10 +142,10 @@ impl GiftHandler {
     }
 
     fn link_of(&self, namespace: &str, gift: &Gift) -> Result<String, Error> {
-        let setting = self.gifts()?;
+        let vault = self.node.gift_vault()?;
         let secret = gift.draw.as_ref().and_then(|draw| draw.link.as_ref());
-        let token = link::open(&setting.vault, "link", namespace, &gift.id, secret)?;
-        Ok(format!("{}{}", setting.link_base, link::last_part(namespace, &token)))
+        let token = link::open(vault, "link", namespace, &gift.id, secret)?;
+        Ok(format!("{}{}", self.node.config().gift_link_base, link::last_part(namespace, &token)))
     }
 }
 
@@ -186,7 +180,7 @@ impl Anywhere<v1::BatchBeginSendRequest> for GiftHandler {
 
 impl Lead<v1::GetLinkRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetLinkRequest) -> Result<v1::GetLinkResponse, Error> {
-        self.gifts()?;
+        self.node.gift_vault()?;
         check_id(&message.gift_id)?;
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
         let gift = found.ok_or_else(|| not_found(at.partition.number(), "gift"))?;

@@ -25,11 +25,9 @@ impl Anywhere<v1::EraseGiftDataRequest> for GiftHandler {
         message: v1::EraseGiftDataRequest,
         call: Call,
     ) -> Result<v1::EraseGiftDataResponse, Error> {
-        self.person(&message)?;
+        Person::read(&message, &self.directory)?;
         let partitions = self.node.partitions().len();
-        let mut v = Violations::new();
-        let mut at = Page::read(&mut v, "page_token", &message.page_token, partitions);
-        v.finish(())?;
+        let mut at = Violations::check(|v| Page::read(v, "page_token", &message.page_token, partitions))?;
         let (mut total, reserve) = (v1::EraseGiftDataResponse::default(), call.left() / 2);
         loop {
             let step = v1::EraseGiftDataStepRequest {
@@ -66,7 +64,7 @@ impl Anywhere<v1::EraseGiftDataStepRequest> for GiftHandler {
         if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
-        let person = self.person(&message.request.unwrap_or_default())?;
+        let person = Person::read(&message.request.unwrap_or_default(), &self.directory)?;
         require_level(partition, LEVEL_CONTROL)?;
         let (gifts, next) = partition.read(|rows| search(rows, namespace, &person, &message.after)).await?;
         let erased = gifts.iter().filter(|gift| gift.has_ended()).count() as u32;
@@ -84,12 +82,6 @@ impl Anywhere<v1::EraseGiftDataStepRequest> for GiftHandler {
             }
         }
         Ok(v1::EraseGiftDataStepResponse { erased, pending, next })
-    }
-}
-
-impl GiftHandler {
-    fn person(&self, request: &v1::EraseGiftDataRequest) -> Result<Person, Error> {
-        Person::read(request, self.setting.as_ref().map(|setting| &setting.directory))
     }
 }
 

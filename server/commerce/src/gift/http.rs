@@ -4,7 +4,6 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::Event;
 use axum::response::{IntoResponse, Response};
-use futures::TryStreamExt;
 use proto::gift::v1;
 use rpc::auth::caller::Caller;
 use rpc::http::json::{Path, Query};
@@ -66,8 +65,8 @@ async fn watch(
     let path = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
     let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
     caller.claim(&mut message.sender_id)?;
-    let changes = api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_fields(of_path))?;
-    let (mut first, rest) = permit.start(changes.map_ok(|change| change.gift.unwrap_or_default())).await?;
+    let changes = api.handler.gifts(message).map_err(|error| Problem::from(error).with_fields(of_path))?;
+    let (mut first, rest) = permit.start(changes).await?;
     let already_seen = first.take_if(|gift| seen == Some(gift.version));
     if already_seen.is_some_and(|gift| gift.ended) {
         return Ok(StatusCode::NO_CONTENT.into_response());

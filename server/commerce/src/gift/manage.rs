@@ -42,17 +42,17 @@ impl GiftHandler {
     /// Makes one attempt at an edit. Omitted fields are filled in from the stored gift, so the command applies only to
     /// the version that was read. Otherwise it could undo a concurrent edit.
     async fn edit_gift_once(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
-        let setting = self.gifts()?;
+        let vault = self.node.gift_vault()?;
         check_id(&message.gift_id)?;
         let now = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
         let now = of_sender(at.partition, now, &message.sender_id)?;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
-        let checksum = checksum(&setting.vault, at.namespace, &message);
+        let checksum = checksum(vault, at.namespace, &message);
         let zones = self.node.zones();
-        let recipient = message.recipient.map(|given| {
-            people::changed(&mut v, "recipient", given, now.recipient().clone(), zones, &setting.directory)
-        });
+        let recipient = message
+            .recipient
+            .map(|given| people::changed(&mut v, "recipient", given, now.recipient().clone(), zones, &self.directory));
         let words = message.message.map(|given| v.message("message", &given, gift::MESSAGE_CHARS_MAX));
         let zone = recipient.as_ref().map_or(now.recipient().zone.clone(), |recipient| recipient.zone.clone());
         let (send_at, local) = match message.send.or_else(|| same_local_time(&now, &zone)) {
@@ -61,7 +61,7 @@ impl GiftHandler {
         };
         v.finish(())?;
         // The new link and code are used only if the current link has not reached the recipient.
-        let draw = now.state().is_held().then(|| drawn(&setting.vault, at.namespace, &now));
+        let draw = now.state().is_held().then(|| drawn(vault, at.namespace, &now));
         let command = Kind::Edit(gift::Edit {
             draw,
             gift: message.gift_id,
@@ -100,9 +100,7 @@ fn same_local_time(gift: &Gift, zone: &str) -> Option<v1::SendTime> {
 impl Lead<v1::CancelGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::CancelGiftRequest) -> Result<v1::CancelGiftResponse, Error> {
         check_id(&message.gift_id)?;
-        let mut v = Violations::new();
-        let request = v.request_id("request_id", &message.request_id);
-        v.finish(())?;
+        let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
         let command = Kind::Cancel(gift::Cancel {
             gift: message.gift_id,
             request,
@@ -167,9 +165,7 @@ impl GiftHandler {
 }
 
 pub(super) fn check_id(gift: &str) -> Result<(), Error> {
-    let mut v = Violations::new();
-    gift_id(&mut v, gift);
-    v.finish(())
+    Violations::check(|v| gift_id(v, gift))
 }
 
 /// Returns the gift, or NOT_FOUND if it is missing or belongs to another sender. An empty `sender` matches every gift.

@@ -19,13 +19,10 @@ mod summary;
 mod terminal;
 mod watch;
 
-use std::sync::Arc;
-
-use futures::Stream;
+use futures::TryStreamExt;
 use node::Node;
 use node::error::Error;
 use node::partition::Partition;
-use node::security::vault::Vault;
 use proto::gift::v1;
 use proto::gift::v1::gift_service_server::GiftService;
 use rpc::auth::caller::Caller;
@@ -46,8 +43,8 @@ use crate::product::ProductHandler;
 #[derive(Clone)]
 pub(crate) struct GiftHandler {
     pub node: Node,
-    /// `None` without `gift.key_file`.
-    pub(crate) setting: Option<Arc<Setting>>,
+    /// The directory that resolves Kakao ids. It is empty without `gift.key_file`.
+    pub(crate) directory: Directory,
     pub(crate) products: ProductHandler,
 }
 
@@ -59,17 +56,6 @@ rpc::handler! {
     }
 }
 
-/// The node's configuration for gifts.
-#[derive(Clone, Debug)]
-pub struct Setting {
-    /// The key that encrypts and hashes codes and links.
-    pub vault: Vault,
-    /// The prefix of links, such as `https://gift.example.com/g/`.
-    pub link_base: String,
-    /// The directory that resolves Kakao ids.
-    pub directory: Directory,
-}
-
 #[tonic::async_trait]
 impl GiftService for GiftHandler {
     async fn watch_gift(
@@ -79,19 +65,7 @@ impl GiftService for GiftHandler {
         let (caller, mut message) = (Caller::of(request.extensions()), request.into_inner());
         caller.check_namespace(&message.namespace)?;
         caller.claim(&mut message.sender_id)?;
-        let gifts = self.watch_gift(message).map_err(Status::from)?;
-        Ok(Response::new(answers(gifts)))
-    }
-}
-
-fn answers<T: Send + 'static>(stream: impl Stream<Item = Result<T, Error>> + Send + 'static) -> Answers<T> {
-    use futures::StreamExt;
-    Box::pin(stream.map(|item| item.map_err(Status::from)))
-}
-
-impl GiftHandler {
-    /// Returns the configuration for gifts, or NOT_CONFIGURED if the node has no `gift.key_file`.
-    pub fn gifts(&self) -> Result<&Setting, Error> {
-        self.setting.as_deref().ok_or(Error::NotConfigured { what: "gift.key_file" })
+        let gifts = self.gifts(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) });
+        Ok(Response::new(Box::pin(gifts.err_into())))
     }
 }

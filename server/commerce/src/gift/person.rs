@@ -18,7 +18,7 @@ pub(super) enum Person {
 }
 
 impl Person {
-    pub fn read(request: &v1::EraseGiftDataRequest, directory: Option<&Directory>) -> Result<Person, Error> {
+    pub fn read(request: &v1::EraseGiftDataRequest, directory: &Directory) -> Result<Person, Error> {
         match (request.sender_id.as_str(), plain(&request.recipient_address).as_str(), request.recipient_kakao.trim()) {
             ("", "", "") => {
                 Err(Error::invalid("sender_id", "expected one of sender_id, recipient_address and recipient_kakao"))
@@ -29,7 +29,7 @@ impl Person {
             }
             ("", address, "") => of_address(address)
                 .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),
-            ("", "", id) => Ok(Person::Kakao(id.to_owned(), directory.and_then(|known| known.resolve(id).ok()))),
+            ("", "", id) => Ok(Person::Kakao(id.to_owned(), directory.resolve(id).ok())),
             _ => Err(Error::invalid(
                 "sender_id",
                 "expected only one of sender_id, recipient_address and recipient_kakao",
@@ -69,7 +69,10 @@ mod tests {
     use super::*;
 
     fn by_address(typed: &str) -> Result<Person, Error> {
-        Person::read(&v1::EraseGiftDataRequest { recipient_address: typed.into(), ..Default::default() }, None)
+        Person::read(
+            &v1::EraseGiftDataRequest { recipient_address: typed.into(), ..Default::default() },
+            &Directory::default(),
+        )
     }
 
     #[test]
@@ -114,7 +117,7 @@ mod tests {
         let recipient = Party { kakao: "kakao-uid-1".into(), ..Party::default() };
         for (id, expected) in [("ryan", true), ("kakao-uid-1", true), ("apeach", false)] {
             let request = v1::EraseGiftDataRequest { recipient_kakao: id.into(), ..Default::default() };
-            let person = Person::read(&request, Some(&directory)).expect(id);
+            let person = Person::read(&request, &directory).expect(id);
             assert_eq!((person.is_recipient(&recipient), person.is_recipient(&Party::default())), (expected, false));
         }
     }

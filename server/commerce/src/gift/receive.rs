@@ -1,10 +1,10 @@
 //! The calls with which recipients open, accept and transfer gifts, and shops redeem them.
 
 use bytes::Bytes;
+use domain::Kind;
 use domain::gift::{self, Draw, Gift, Party, State};
 use domain::gifticon::Code;
 use domain::product::CodeForm;
-use domain::{Kind, Reason};
 use node::call::Call;
 use node::error::{Error, not_found};
 use node::partition::Partition;
@@ -19,14 +19,12 @@ use scheduler::time::Timestamp;
 
 use super::link::{self, Token};
 use super::{GiftHandler, convert, people, terminal};
-
-/// The maximum number of attempts to generate an unused code and link. In practice the first one succeeds.
-pub(super) const DRAWS_MAX: usize = 4;
+use crate::collisions;
 
 impl Lead<v1::OpenGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::OpenGiftRequest) -> Result<v1::OpenGiftResponse, Error> {
         let At { partition, namespace, .. } = at;
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         let token = link::token(vault, namespace, &message.token)?;
         let found = partition.read(|rows| {
             let gift = gift::by_link(rows, namespace, &token.hash)?;
@@ -49,7 +47,7 @@ impl Lead<v1::OpenGiftRequest> for GiftHandler {
 impl Lead<v1::AcceptGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::AcceptGiftRequest) -> Result<v1::AcceptGiftResponse, Error> {
         let At { partition, namespace, .. } = at;
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         let token = link::token(vault, namespace, &message.token)?;
         let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
         let reply = match gift.state() {
@@ -68,34 +66,27 @@ impl Lead<v1::AcceptGiftRequest> for GiftHandler {
 impl Lead<v1::TransferGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::TransferGiftRequest) -> Result<v1::TransferGiftResponse, Error> {
         let At { partition, namespace, .. } = at;
-        let setting = self.gifts()?;
-        let vault = &setting.vault;
+        let vault = self.node.gift_vault()?;
         let token = link::token(vault, namespace, &message.token)?;
-        let mut v = Violations::new();
-        let to = people::party(&mut v, "to", message.to.unwrap_or_default(), self.node.zones(), &setting.directory);
-        v.finish(())?;
+        let to = Violations::check(|v| {
+            people::party(v, "to", message.to.unwrap_or_default(), self.node.zones(), &self.directory)
+        })?;
         let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
         if is_same(&to, gift.recipient()) {
             // The error names the whole person and not an address field. The page recognizes this case by that name.
             return Err(Error::invalid("to", "expected a person other than the gift's current holder"));
         }
-        let mut draws = 0;
-        loop {
-            draws += 1;
+        let attempt = |_| {
             let command = Kind::Transfer(gift::Transfer {
                 link: token.hash.clone(),
                 request: Bytes::new(),
                 to: Some(to.clone()),
                 draw: Some(drawn(vault, namespace, &gift)),
             });
-            match partition.commit(namespace, command).await {
-                Err(error) if is_collision(&error) && draws < DRAWS_MAX => {}
-                answer => {
-                    let gift = answer?.gift.unwrap_or_default();
-                    return Ok(v1::TransferGiftResponse { gift: Some(convert::shown_to_recipient(gift)) });
-                }
-            }
-        }
+            partition.commit(namespace, command)
+        };
+        let gift = collisions::retry(attempt).await?.gift.unwrap_or_default();
+        Ok(v1::TransferGiftResponse { gift: Some(convert::shown_to_recipient(gift)) })
     }
 }
 
@@ -108,7 +99,7 @@ impl Anywhere<v1::RedeemGiftRequest> for GiftHandler {
         message: v1::RedeemGiftRequest,
         call: Call,
     ) -> Result<v1::RedeemGiftResponse, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
         let shop = shop_of_call(self.node.keys().shop_key(call.key_id())?.as_ref(), &message.shop)?;
@@ -152,7 +143,7 @@ impl GiftHandler {
         code: Code,
         call: Call,
     ) -> Result<v1::RedeemGiftResponse, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         let partition = self.node.partition_of_slot(code.slot);
         if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
@@ -182,7 +173,8 @@ impl GiftHandler {
         if !is_of(&gift, token) {
             return Err(stale("link"));
         }
-        if !self.gifts()?.vault.is_nonce(&nonce_names(namespace, &gift.id, gift.holder.to_string().as_str()), nonce) {
+        if !self.node.gift_vault()?.is_nonce(&nonce_names(namespace, &gift.id, gift.holder.to_string().as_str()), nonce)
+        {
             return Err(stale("nonce"));
         }
         Ok(gift)
@@ -235,9 +227,4 @@ pub(super) fn drawn(vault: &Vault, namespace: &str, gift: &Gift) -> Draw {
         link: Some(link::sealed_token(vault, namespace, &gift.id, &link::draw(slot))),
         code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),
     }
-}
-
-/// Returns whether a generated code or link is already in use.
-pub(super) fn is_collision(error: &Error) -> bool {
-    matches!(error, Error::Domain { refusal, .. } if refusal.reason() == Reason::Collision)
 }

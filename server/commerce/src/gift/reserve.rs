@@ -1,9 +1,7 @@
 //! Reserves gifts. The gift is committed before its payment starts, and the call waits for the payment's result.
 
-use std::time::Duration;
-
 use domain::gift::{self, Gift, State};
-use domain::payment::{self, Payment, PaymentState};
+use domain::payment::{self, Payment};
 use domain::{Kind, Reason, Reply};
 use node::admission::Intake;
 use node::error::Error;
@@ -15,24 +13,20 @@ use rpc::calls::{At, Lead};
 use sha2::{Digest, Sha256};
 
 use super::{GiftHandler, convert, people};
-
-/// The only payment provider that executors support.
-const PROVIDER: &str = "toss";
-/// The time before the call's deadline at which waiting ends, so that the response still arrives.
-const ANSWER_MARGIN: Duration = Duration::from_millis(300);
+use crate::payment::{PROVIDER, settled};
 
 impl Lead<v1::ReserveRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::ReserveRequest) -> Result<v1::ReserveResponse, Error> {
         let At { partition, namespace, call } = at;
-        let setting = self.gifts()?;
+        self.node.gift_vault()?;
         let mut v = Violations::new();
         id_of_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
         v.id("product_id", &message.product_id);
         let sender = message.sender.clone().unwrap_or_default();
         v.id("sender.id", &sender.id);
-        let sender = people::party(&mut v, "sender", sender, self.node.zones(), &setting.directory);
+        let sender = people::party(&mut v, "sender", sender, self.node.zones(), &self.directory);
         let recipient = message.recipient.clone().unwrap_or_default();
-        let recipient = people::party(&mut v, "recipient", recipient, self.node.zones(), &setting.directory);
+        let recipient = people::party(&mut v, "recipient", recipient, self.node.zones(), &self.directory);
         let words = v.message("message", &message.message, gift::MESSAGE_CHARS_MAX);
         let (send_at, local) = convert::send_time(&mut v, message.send.clone(), &recipient.zone, self.node.zones());
         let asked = message.payment.clone().unwrap_or_default();
@@ -69,14 +63,9 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
         let waiting = partition.feed().records().wait_for(namespace, &gift::watched(&message.gift_id));
         let reply = self.reserve_once(at, command).await?;
         let receipt = convert::receipt(partition.number(), &reply);
-        let settled = settled(partition, namespace, &message.gift_id, waiting);
-        let waited = tokio::time::timeout(call.left().saturating_sub(ANSWER_MARGIN), settled).await;
-        let (gift, payment) = match waited {
-            Ok(settled) => settled?,
-            // The payment continues, and a retry of the call returns its result.
-            Err(_) => read(partition, namespace, &message.gift_id)?,
-        };
-        let (Some(gift), payment) = (gift, payment) else {
+        let look = || read(partition, namespace, &message.gift_id);
+        let is_unpaid = |gift: &Option<Gift>| gift.as_ref().is_some_and(|gift| gift.state() == State::PendingPayment);
+        let (Some(gift), payment) = settled(call, waiting, look, is_unpaid).await? else {
             return Err(Error::PaymentNotReached { partition: partition.number() });
         };
         Ok(v1::ReserveResponse {
@@ -113,24 +102,6 @@ fn asks_for(command: &gift::Reserve, gift: &Gift, payment: &Payment) -> bool {
         == (&gift.sender, &gift.recipient, &gift.message, gift.send_at)
         && command.product.as_ref().is_some_and(|product| product.id == gift.product().id)
         && command.payment.as_ref().is_some_and(|ask| (&ask.payment_key, &ask.order_id, ask.amount_won) == paid)
-}
-
-/// Waits until the payment is no longer in progress. Its result may be UNKNOWN.
-async fn settled(
-    partition: &Partition,
-    namespace: &str,
-    id: &str,
-    mut waiting: node::replica::record_watchers::Waiting,
-) -> Result<(Option<Gift>, Option<Payment>), Error> {
-    loop {
-        let (gift, payment) = read(partition, namespace, id)?;
-        let open = gift.as_ref().is_some_and(|gift| gift.state() == State::PendingPayment)
-            && payment.as_ref().is_some_and(|payment| payment.state() == PaymentState::InProgress);
-        if !open {
-            return Ok((gift, payment));
-        }
-        waiting.changed().await;
-    }
 }
 
 fn read(partition: &Partition, namespace: &str, id: &str) -> Result<(Option<Gift>, Option<Payment>), Error> {

@@ -65,7 +65,7 @@ impl GiftHandler {
         code: Code,
         call: Call,
     ) -> Result<v1::RedeemGiftResponse, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         let partition = self.node.partition_of(namespace, &message.shop);
         if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);

@@ -2,9 +2,9 @@
 
 mod convert;
 
+use domain::gift;
 use domain::notification::{self, Notification};
 use domain::triggers::{self, Named, Purpose};
-use domain::{Refusal, gift};
 use node::Node;
 use node::error::{Error, not_found, unexpected};
 use node::validate::Violations;
@@ -38,9 +38,7 @@ impl Lead<v1::ListNotificationsRequest> for NotificationHandler {
         message: v1::ListNotificationsRequest,
     ) -> Result<v1::ListNotificationsResponse, Error> {
         let (id, sender) = (&message.gift_id, &message.sender_id);
-        let mut v = Violations::new();
-        gift_id(&mut v, id);
-        v.finish(())?;
+        Violations::check(|v| gift_id(v, id))?;
         let found = at.partition.read(|rows| {
             let gift = gift::get(rows, at.namespace, id)?;
             if gift.is_none_or(|gift| !sender.is_empty() && gift.sender().id != *sender) {
@@ -110,8 +108,8 @@ async fn known(at: At<'_>, named: &Named) -> Result<v1::Notification, Error> {
             one.map(|one| with_trigger(rows, at.namespace, &named.subject, one)).transpose()
         })
         .await?;
-    let missing = || Error::Domain { partition: at.partition.number(), refusal: Refusal::not_found("notification") };
-    Ok(convert::shown(&named.subject, found.ok_or_else(missing)?))
+    let found = found.ok_or_else(|| not_found(at.partition.number(), "notification"))?;
+    Ok(convert::shown(&named.subject, found))
 }
 
 fn with_trigger(rows: &dyn Read, namespace: &str, gift: &str, notification: Notification) -> Result<Known, StoreError> {

@@ -3,6 +3,7 @@
 mod convert;
 mod list;
 mod resolve;
+mod wait;
 
 use domain::ledger::{self, Report};
 use domain::payment;
@@ -17,6 +18,10 @@ use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
 pub(crate) use convert::shown;
+pub(crate) use wait::settled;
+
+/// The only external payment provider that executors support.
+pub(crate) const PROVIDER: &str = "toss";
 
 /// The handler of the calls about payments.
 #[derive(Clone)]
@@ -28,9 +33,7 @@ rpc::handler!(PaymentHandler: PaymentService);
 
 impl Lead<v1::GetPaymentRequest> for PaymentHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetPaymentRequest) -> Result<v1::GetPaymentResponse, Error> {
-        let mut v = Violations::new();
-        v.id("id", &message.id);
-        v.finish(())?;
+        Violations::check(|v| v.id("id", &message.id))?;
         let read = |rows: &dyn Read| match payment::get(rows, at.namespace, &message.id)? {
             None => payment::archived(rows, at.namespace, &message.id),
             found => Ok(found),
@@ -50,9 +53,7 @@ impl Anywhere<v1::ReconcileRequest> for PaymentHandler {
         message: v1::ReconcileRequest,
         call: Call,
     ) -> Result<v1::ReconcileResponse, Error> {
-        let mut v = Violations::new();
-        let asked = message.as_of.map(|as_of| moment_of(&mut v, "as_of", &as_of));
-        v.finish(())?;
+        let asked = Violations::check(|v| message.as_of.map(|as_of| moment_of(v, "as_of", &as_of)))?;
         node::peers::read_index::catch_up(&self.node, call).await;
         let mut reached = Timestamp::MAX;
         for partition in self.node.partitions() {

@@ -43,9 +43,7 @@ impl Lead<v1::PutProductRequest> for ProductHandler {
 
 impl Lead<v1::GetProductRequest> for ProductHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetProductRequest) -> Result<v1::GetProductResponse, Error> {
-        let mut v = Violations::new();
-        v.id("id", &message.id);
-        v.finish(())?;
+        Violations::check(|v| v.id("id", &message.id))?;
         let found = at.partition.find(|rows| product::get(rows, at.namespace, &message.id)).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "product"))?;
         Ok(v1::GetProductResponse { product: Some(shown(found)) })

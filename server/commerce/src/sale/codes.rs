@@ -1,18 +1,16 @@
 //! Voucher codes. The node that proposes an order generates them, and they are looked up by their keyed hashes.
 
+use domain::Answered;
 use domain::product::CodeForm;
 use domain::sale::{Kind, Order};
 use domain::secret::Secret;
-use domain::{Answered, Reason};
 use node::error::Error;
 use node::replica::routing;
 use node::security::vault::Vault;
 use rpc::calls::At;
 
 use super::{SaleHandler, convert};
-
-/// The maximum number of attempts to generate unused codes for one order.
-const DRAWS_MAX: u32 = 4;
+use crate::collisions;
 
 impl SaleHandler {
     /// Proposes a command about an order, with new codes for its vouchers. Retries with other codes after a collision.
@@ -24,18 +22,9 @@ impl SaleHandler {
         units: u32,
         command: impl Fn(Vec<Secret>) -> Kind,
     ) -> Result<Answered<Order>, Error> {
-        let mut draws = 0;
-        loop {
-            draws += 1;
-            let codes = (0..units).map(|_| draw(vault, at.namespace, order)).collect();
-            match self.sale(at, command(codes)).await {
-                Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::Collision && draws < DRAWS_MAX => {}
-                answered => {
-                    let Answered { answer, replayed, log_index, time } = answered?;
-                    return Ok(Answered { answer: answer.order.unwrap_or_default(), replayed, log_index, time });
-                }
-            }
-        }
+        let attempt = |_| self.sale(at, command((0..units).map(|_| draw(vault, at.namespace, order)).collect()));
+        let Answered { answer, replayed, log_index, time } = collisions::retry(attempt).await?;
+        Ok(Answered { answer: answer.order.unwrap_or_default(), replayed, log_index, time })
     }
 }
 

@@ -19,7 +19,8 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::{SaleHandler, Watched};
+use super::SaleHandler;
+use crate::watch::Watched;
 
 /// The id of the last event. EventSource reconnects with this id when the stream ends, and gets 204, which stops it.
 const LAST: &str = "last";

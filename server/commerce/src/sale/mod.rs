@@ -40,7 +40,6 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 pub use convert::names_of_code;
 pub use figures::{attention, figures, payments};
 pub use readiness::readiness;
-pub(crate) use watch::Watched;
 
 /// The handler of the calls about sales, orders, vouchers and waiting lines.
 #[derive(Clone)]
@@ -85,9 +84,8 @@ impl Lead<v1::PutSaleRequest> for SaleHandler {
 
     async fn lead(&self, at: At<'_>, message: v1::PutSaleRequest) -> Result<v1::PutSaleResponse, Error> {
         require_level(at.partition, <Self as Lead<v1::PutSaleRequest>>::level_needed(&message))?;
-        let mut v = Violations::new();
-        let (sale, items) = settings::stored(&mut v, message.sale.unwrap_or_default(), self.node.zones());
-        v.finish(())?;
+        let (sale, items) =
+            Violations::check(|v| settings::stored(v, message.sale.unwrap_or_default(), self.node.zones()))?;
         sale::check_sale(&sale, &items).map_err(invalid)?;
         let v1::PutSaleRequest { expected_version, create_only, .. } = message;
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };

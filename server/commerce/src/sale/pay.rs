@@ -1,22 +1,15 @@
 //! Pays an order, and waits for the result.
 
-use std::time::Duration;
-
-use domain::payment::{self, Payment, PaymentState, WALLET};
+use domain::payment::{self, Payment, WALLET};
 use domain::sale::{self, Kind, Order, OrderState, PayOrder};
 use domain::subject;
 use node::error::{Error, invalid, not_found};
-use node::replica::record_watchers::Waiting;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{At, Lead};
 
 use super::{SaleHandler, convert};
-
-/// The only external payment provider that executors support.
-pub(super) const PROVIDER: &str = "toss";
-/// The time before the call's deadline at which waiting ends, so that the response still arrives.
-const ANSWER_MARGIN: Duration = Duration::from_millis(300);
+use crate::payment::{PROVIDER, settled};
 
 impl Lead<v1::PayOrderRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::PayOrderRequest) -> Result<v1::PayOrderResponse, Error> {
@@ -46,12 +39,8 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
         };
         let answered = self.with_codes(at, vault, (&sale, &id), order.units, pay).await?;
         let receipt = convert::receipt(at.partition.number(), &answered);
-        let settled = tokio::time::timeout(at.call.left().saturating_sub(ANSWER_MARGIN), settled(at, &order, waiting));
-        let (order, payment) = match settled.await {
-            Ok(settled) => settled?,
-            // The payment continues, and a retry of the call returns its result.
-            Err(_) => read(at, &order)?,
-        };
+        let is_unpaid = |order: &Order| order.state() == OrderState::Pending;
+        let (order, payment) = settled(at.call, waiting, || read(at, &order), is_unpaid).await?;
         if payment.is_none() && order.state_at(at.partition.present()) == OrderState::Pending {
             return Err(Error::PaymentNotReached { partition: at.partition.number() });
         }
@@ -61,19 +50,6 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
             receipt: Some(receipt),
             replayed: answered.replayed,
         })
-    }
-}
-
-/// Waits until the payment is no longer in progress. Its result may be UNKNOWN.
-async fn settled(at: At<'_>, order: &Order, mut waiting: Waiting) -> Result<(Order, Option<Payment>), Error> {
-    loop {
-        let (order, payment) = read(at, order)?;
-        let is_open = order.state() == OrderState::Pending
-            && payment.as_ref().is_some_and(|payment| payment.state() == PaymentState::InProgress);
-        if !is_open {
-            return Ok((order, payment));
-        }
-        waiting.changed().await;
     }
 }
 

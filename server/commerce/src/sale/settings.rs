@@ -8,13 +8,13 @@ use domain::sale::{
 };
 use node::time::zones::Zones;
 use node::validate::Violations;
-use node::wire::{Range, delay, delay_of, local_time, moment, moment_of};
+use node::wire::{Range, delay, delay_of, local_time, local_time_of, moment, moment_of};
 use proto::sale::v1;
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
 
 use super::convert::{at, count, maybe_at};
-use super::pay::PROVIDER;
+use crate::payment::PROVIDER;
 
 /// The allowed range of `pay_within`, `approve_within` and a line's `active_for`, in milliseconds.
 const PAY_WITHIN: Range = Range(10_000, 86_400_000);
@@ -162,21 +162,12 @@ pub(super) fn moment_of_sale(
 ) -> (u64, Option<LocalTime>) {
     let at = at.map(|at| moment_of(v, field, &at).as_millis());
     let Some(local) = local else { return (at.unwrap_or_default(), None) };
-    match zones.resolve(&local.date_time, &local.time_zone, local.policy) {
-        Ok(found) => {
-            let meant = found.moment.as_millis();
-            v.require(at.is_none_or(|at| at == meant), field, || {
-                let shown = moment(found.moment);
-                format!("expected {shown} to match {field}_local, or only one of the two fields")
-            });
-            let policy = found.policy as u32;
-            (meant, Some(LocalTime { date_time: found.date_time, zone: found.zone, policy, tzdb: found.tzdb }))
-        }
-        Err(error) => {
-            v.push(&format!("{field}_local.{}", error.field()), error.to_string());
-            (0, None)
-        }
-    }
+    let Some((meant, local)) = local_time_of(v, &format!("{field}_local"), &local, zones) else { return (0, None) };
+    v.require(at.is_none_or(|at| at == meant), field, || {
+        let shown = moment(Timestamp::from_millis(meant));
+        format!("expected {shown} to match {field}_local, or only one of the two fields")
+    });
+    (meant, Some(local))
 }
 
 /// Converts a sale and its items as of `now`.

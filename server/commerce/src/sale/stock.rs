@@ -82,9 +82,7 @@ impl Anywhere<v1::ListSeatsRequest> for SaleHandler {
     ) -> Result<v1::ListSeatsResponse, Error> {
         let v1::ListSeatsRequest { sale_id, item_id, .. } = &message;
         sale::check_id("sale_id", sale_id).map_err(invalid)?;
-        let mut v = Violations::new();
-        v.id("item_id", item_id);
-        v.finish(())?;
+        Violations::check(|v| v.id("item_id", item_id))?;
         let partition = self.node.partition_of(namespace, sale_id);
         let read = || {
             let now = partition.log_time();

@@ -17,19 +17,10 @@ use tonic::{Request, Response, Status};
 
 use super::line::Asked;
 use super::{SaleHandler, convert};
+use crate::watch::{Watched, changes};
 
 /// One user must not take all streams of a node.
 const STREAMS_PER_PLACE_MAX: usize = 4;
-
-/// A record whose changes can be streamed.
-pub(crate) trait Watched: Clone + Send + Sync + 'static {
-    /// Returns whether this state should be sent after `told`, the last one that was sent.
-    fn follows(&self, told: &Self) -> bool;
-    /// Returns whether this state ends the stream.
-    fn is_last(&self) -> bool;
-    /// Returns the time after which to read the record again, even if its own row has not changed.
-    fn pause(&self) -> Duration;
-}
 
 impl Watched for v1::Order {
     fn follows(&self, told: &Self) -> bool {
@@ -72,11 +63,11 @@ impl SaleHandler {
         message: v1::WatchOrderRequest,
     ) -> Result<impl Stream<Item = Result<v1::Order, Error>> + use<>, Error> {
         let v1::WatchOrderRequest { namespace, sale_id, order_id } = message;
-        let namespace = checked(namespace)?;
+        let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
         sale::check_id("sale_id", &sale_id).map_err(invalid)?;
         let waiting = self.wait_for(&namespace, &sale_id, &sale::watched(&subject::of_order(&sale_id, &order_id)));
         let request = v1::GetOrderRequest { namespace, sale_id, order_id };
-        Ok(self.clone().changes(waiting, move |handler, call, _| handler.read_order(request.clone(), call)))
+        Ok(changes(self.clone(), waiting, timed_out, move |handler, call, _| handler.read_order(request.clone(), call)))
     }
 
     async fn read_order(self, request: v1::GetOrderRequest, call: Call) -> Result<v1::Order, Error> {
@@ -97,7 +88,7 @@ impl SaleHandler {
         message: v1::WatchPlaceRequest,
     ) -> Result<impl Stream<Item = Result<v1::Place, Error>> + use<>, Error> {
         let v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen } = message;
-        let namespace = checked(namespace)?;
+        let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
         let holder = self.holder(&namespace, &sale_id, &token, &user_id)?;
         self.memory.polls.take(Asked::Position, &sale_id, &holder)?;
         let waiting = self.wait_for(&namespace, &sale_id, &sale::watched_place(&sale_id, &holder.user));
@@ -108,7 +99,7 @@ impl SaleHandler {
             });
         }
         let request = v1::GetPlaceRequest { namespace, sale_id, token, user_id, seen };
-        Ok(self.clone().changes(waiting, move |handler, call, told: Option<v1::Place>| {
+        Ok(changes(self.clone(), waiting, timed_out, move |handler, call, told: Option<v1::Place>| {
             let (holder, request) = (
                 holder.clone(),
                 v1::GetPlaceRequest { seen: told.map_or(seen, |told| Some(told.position)), ..request.clone() },
@@ -124,40 +115,10 @@ impl SaleHandler {
     fn wait_for(&self, namespace: &str, sale: &str, record: &str) -> Waiting {
         self.node.partition_of(namespace, sale).feed().records().wait_for(namespace, record)
     }
-
-    /// Returns a stream of the results of `look` that are new. `look` receives the last state that was sent.
-    fn changes<T: Watched, F: Future<Output = Result<T, Error>>>(
-        self,
-        waiting: Waiting,
-        look: impl Fn(SaleHandler, Call, Option<T>) -> F,
-    ) -> impl Stream<Item = Result<T, Error>> {
-        futures::stream::try_unfold((self, waiting, look, None::<T>), |(handler, mut waiting, look, told)| async move {
-            loop {
-                match &told {
-                    Some(told) if told.is_last() => return Ok(None),
-                    Some(told) => tokio::select! {
-                        () = waiting.changed() => {}
-                        () = tokio::time::sleep(told.pause()) => {}
-                        () = handler.node.stopping() => return Err(Error::ShuttingDown),
-                    },
-                    None => {}
-                }
-                let call = Call::within(handler.node.config().call_timeout);
-                let found = tokio::time::timeout(call.left(), look(handler.clone(), call, told.clone())).await;
-                let found =
-                    found.map_err(|_| Error::OutcomeUnknown { reason: "the leader does not answer".into() })??;
-                if told.as_ref().is_none_or(|told| found.follows(told)) {
-                    return Ok(Some((found.clone(), (handler, waiting, look, Some(found)))));
-                }
-            }
-        })
-    }
 }
 
-fn checked(namespace: String) -> Result<String, Error> {
-    let mut v = Violations::new();
-    let namespace = v.namespace("namespace", namespace);
-    v.finish(namespace)
+fn timed_out() -> Error {
+    Error::OutcomeUnknown { reason: "the leader does not answer".into() }
 }
 
 #[tonic::async_trait]

@@ -23,21 +23,13 @@ pub(crate) struct ShopHandler {
 
 rpc::handler!(ShopHandler: ShopService);
 
-impl ShopHandler {
-    async fn shop(&self, at: At<'_>, command: Kind) -> Result<Reply, Error> {
-        at.partition.commit(at.namespace, command).await
-    }
-}
-
 impl Lead<v1::PutShopRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::PutShopRequest) -> Result<v1::PutShopResponse, Error> {
         let v1::Shop { id, name, .. } = message.shop.unwrap_or_default();
-        let mut v = Violations::new();
-        let name = v.name("shop.name", &name, 1..=shop::NAME_CHARS_MAX);
-        v.finish(())?;
+        let name = Violations::check(|v| v.name("shop.name", &name, 1..=shop::NAME_CHARS_MAX))?;
         shop::check(&id, &name).map_err(invalid)?;
         let command = PutShop { id, name, expected_version: message.expected_version };
-        let reply = self.shop(at, Kind::PutShop(command)).await?;
+        let reply = at.partition.commit(at.namespace, Kind::PutShop(command)).await?;
         Ok(v1::PutShopResponse { shop: reply.shop.map(convert::shop) })
     }
 }
@@ -78,13 +70,14 @@ impl Lead<v1::AddTerminalRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::AddTerminalRequest) -> Result<v1::AddTerminalResponse, Error> {
         let vault = self.node.gift_vault()?;
         check_ids(&message.shop_id, &message.terminal_id)?;
-        let mut v = Violations::new();
-        let request = v.request_id("request_id", &message.request_id);
-        v.finish(())?;
+        let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
         let drawn = secret::draw();
         let v1::AddTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         let secret = secret::secret_hash(vault, at.namespace, &shop, &terminal, &drawn);
-        let reply = self.shop(at, Kind::AddTerminal(AddTerminal { shop, terminal, secret, request })).await?;
+        let reply = at
+            .partition
+            .commit(at.namespace, Kind::AddTerminal(AddTerminal { shop, terminal, secret, request }))
+            .await?;
         Ok(v1::AddTerminalResponse { terminal: shown(&reply), secret: drawn })
     }
 }
@@ -93,7 +86,7 @@ impl Lead<v1::RevokeTerminalRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::RevokeTerminalRequest) -> Result<v1::RevokeTerminalResponse, Error> {
         let v1::RevokeTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
-        let reply = self.shop(at, Kind::RevokeTerminal(RevokeTerminal { shop, terminal })).await?;
+        let reply = at.partition.commit(at.namespace, Kind::RevokeTerminal(RevokeTerminal { shop, terminal })).await?;
         Ok(v1::RevokeTerminalResponse { terminal: shown(&reply), replayed: reply.replayed })
     }
 }
@@ -102,7 +95,7 @@ impl Lead<v1::UnlockTerminalRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::UnlockTerminalRequest) -> Result<v1::UnlockTerminalResponse, Error> {
         let v1::UnlockTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
-        let reply = self.shop(at, Kind::Unlock(Unlock { shop, terminal })).await?;
+        let reply = at.partition.commit(at.namespace, Kind::Unlock(Unlock { shop, terminal })).await?;
         Ok(v1::UnlockTerminalResponse { terminal: shown(&reply), replayed: reply.replayed })
     }
 }

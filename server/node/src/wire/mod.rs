@@ -6,5 +6,5 @@ pub mod status;
 pub mod trace;
 mod views;
 
-pub use scalars::{Range, delay, delay_of, moment, moment_of, token, token_of};
+pub use scalars::{Range, delay, delay_of, local_time_of, moment, moment_of, token, token_of};
 pub use views::{channel_of, late_trigger, local_time, receipt, schedule_response, state};

@@ -1,8 +1,9 @@
 //! Converts timestamps, durations and fencing tokens.
 
-use scheduler::command::Token;
+use scheduler::command::{LocalTime, Token};
 use scheduler::time::{Delay, Timestamp};
 
+use crate::time::zones::Zones;
 use crate::validate::Violations;
 
 /// Converts a timestamp to its protocol type.
@@ -28,6 +29,21 @@ pub fn moment_of(violations: &mut Violations, field: &str, given: &prost_types::
     }
     let Ok(seconds) = u64::try_from(given.seconds) else { return Timestamp::MIN };
     Timestamp::from_millis(seconds * 1_000 + (given.nanos as u64).div_ceil(1_000_000))
+}
+
+/// Resolves a local time of a request. Returns its timestamp in milliseconds, and the form in which it is stored.
+pub fn local_time_of(
+    violations: &mut Violations,
+    field: &str,
+    given: &proto::v1::LocalTime,
+    zones: &Zones,
+) -> Option<(u64, LocalTime)> {
+    let found = zones.resolve(&given.date_time, &given.time_zone, given.policy);
+    let found =
+        found.map_err(|error| violations.push(&format!("{field}.{}", error.field()), error.to_string())).ok()?;
+    let local =
+        LocalTime { date_time: found.date_time, zone: found.zone, policy: found.policy as u32, tzdb: found.tzdb };
+    Some((found.moment.as_millis(), local))
 }
 
 /// Converts a duration to its protocol type.

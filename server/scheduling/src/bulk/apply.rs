@@ -6,6 +6,7 @@ use node::call::Call;
 use node::error::Error;
 use node::leadership::dispatch::Event;
 use node::partition::Partition;
+use node::partition::commands::require_level;
 use proto::v1;
 use rpc::calls::Anywhere;
 use scheduler::dispatcher::Cause;
@@ -70,7 +71,7 @@ impl BulkHandler {
         if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
             return Ok(answer);
         }
-        let _slot = self.slots.take()?;
+        let _slot = self.take_slot()?;
         let mark = at.marks[at.partition as usize].clone();
         // Without the count of the preview there is no total.
         let mut tally = at.tally.filter(|_| mark.counted.is_some());
@@ -120,9 +121,7 @@ impl BulkHandler {
             let held = self.held_when_stopped(partition, plan, &views).await?;
             answer.outstanding = held.iter().filter(|held| **held).count() as u64;
             views = views.into_iter().zip(held).filter_map(|(view, held)| (!held).then_some(view)).collect();
-            if partition.writes_at() < LEVEL_CORRECTED {
-                return Err(Error::UpgradeUnfinished { partition: at.partition });
-            }
+            require_level(partition, LEVEL_CORRECTED)?;
         }
         // Queue all commands before awaiting any, so that they share log entries and keep their order.
         let proposed: Result<Vec<_>, _> =

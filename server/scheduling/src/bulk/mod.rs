@@ -21,7 +21,8 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 #[derive(Clone)]
 pub(crate) struct BulkHandler {
     pub(crate) node: Node,
-    pub(crate) slots: Slots,
+    /// Bounds the work that bulk calls put on a node.
+    slots: Arc<Semaphore>,
 }
 
 rpc::handler!(BulkHandler: BulkService);
@@ -29,19 +30,13 @@ rpc::handler!(BulkHandler: BulkService);
 /// The number of pages that a node processes concurrently.
 const PAGES_MAX: usize = 4;
 
-/// Bounds the work that bulk calls put on a node.
-#[derive(Clone)]
-pub(crate) struct Slots(Arc<Semaphore>);
-
-impl Default for Slots {
-    fn default() -> Slots {
-        Slots(Arc::new(Semaphore::new(PAGES_MAX)))
+impl BulkHandler {
+    pub(crate) fn new(node: Node) -> BulkHandler {
+        BulkHandler { node, slots: Arc::new(Semaphore::new(PAGES_MAX)) }
     }
-}
 
-impl Slots {
-    fn take(&self) -> Result<SemaphorePermit<'_>, Error> {
+    fn take_slot(&self) -> Result<SemaphorePermit<'_>, Error> {
         let full = |_| Error::Overloaded { what: "the list of bulk calls", retry_after: Duration::from_millis(200) };
-        self.0.try_acquire().map_err(full)
+        self.slots.try_acquire().map_err(full)
     }
 }

@@ -53,9 +53,7 @@ impl Plan {
         let hash =
             Sha256::new().chain_update(namespace).chain_update([0]).chain_update(change.encode_to_vec()).finalize();
         let digest = hash[..8].iter().fold(0, |digest, byte| digest << 8 | u64::from(*byte));
-        let mut v = Violations::new();
-        v.not_reserved_namespace("namespace", namespace);
-        v.finish(())?;
+        Violations::check(|v| v.not_reserved_namespace("namespace", namespace))?;
         let mut v = Violations::under("change.");
         let is_shift = change.action() == v1::BulkAction::Shift;
         v.require(is_shift || change.by.is_none(), "by", || "expected only with the action SHIFT".into());

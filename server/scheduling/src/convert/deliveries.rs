@@ -11,6 +11,8 @@ use scheduler::lane::Generation;
 use scheduler::record::Trigger;
 use scheduler::time::{Delay, Timestamp};
 
+use super::within;
+
 const DAY_MS: u64 = 86_400_000;
 
 /// Converts deliveries to messages for an executor.
@@ -51,16 +53,7 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
 
 /// Validates a lease that an executor sent. `field` is its path in the request.
 pub fn held_of(lease: v1::HeldLease, field: &str) -> Result<HeldLease, Error> {
-    held(lease).map_err(|error| under(error, field))
-}
-
-/// Prefixes the invalid fields with `path`, so that their paths are built only for an error.
-fn under(error: Error, path: &str) -> Error {
-    let Error::Invalid(mut found) = error else { return error };
-    for violation in &mut found {
-        violation.field = format!("{path}.{}", violation.field);
-    }
-    Error::Invalid(found)
+    held(lease).map_err(|error| within(&format!("{field}."), error))
 }
 
 fn held(lease: v1::HeldLease) -> Result<HeldLease, Error> {
@@ -92,7 +85,7 @@ pub fn lease(lease: HeldLease) -> v1::HeldLease {
 /// Validates an outcome that an executor reported. `sequence` replaces the executor's own number.
 pub fn outcome_of(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
     let given = outcome.sequence;
-    outcome_in(outcome, sequence).map_err(|error| under(error, &format!("outcomes[{given}]")))
+    outcome_in(outcome, sequence).map_err(|error| within(&format!("outcomes[{given}]."), error))
 }
 
 fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {

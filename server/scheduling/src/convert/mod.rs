@@ -10,6 +10,8 @@ mod sent;
 mod topics;
 pub(crate) mod transact;
 
+use node::error::Error;
+
 pub use debounce::debounce;
 pub use deliveries::{deliveries, held_of, lease, outcome_failed, outcome_of, outcome_results};
 pub use requests::{Scheduled, cancel, drop_letter, requeue, reschedule, run_now, schedule, topic_settings, when_of};
@@ -17,3 +19,12 @@ pub(crate) use requests::{class_of, retry_of};
 pub use sent::Sent;
 pub use topics::topic;
 pub use transact::transact;
+
+/// Prefixes the invalid fields of an error with the path of their item, such as `items[3].`.
+pub(crate) fn within(item: &str, error: Error) -> Error {
+    let Error::Invalid(mut found) = error else { return error };
+    for violation in &mut found {
+        violation.field = format!("{item}{}", violation.field);
+    }
+    Error::Invalid(found)
+}

@@ -5,7 +5,7 @@ use std::mem::take;
 use node::error::Error;
 use node::time::zones::Zones;
 use node::validate::Violations;
-use node::wire::{Range, delay_of, moment_of};
+use node::wire::{Range, delay_of, local_time_of, moment_of};
 use proto::v1;
 use scheduler::command::{self, IfExists, TopicSettings, When};
 use scheduler::lane::Class;
@@ -92,91 +92,69 @@ fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: 
 
 /// Validates a Cancel request.
 pub fn cancel(request: v1::CancelRequest, prefix: &str) -> Result<command::Cancel, Error> {
+    let v1::CancelRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::under(prefix);
-    let namespace = v.namespace("namespace", request.namespace);
-    v.id("id", &request.id);
-    v.callers_id("id", &request.id);
-    let request_id = v.request_id("request_id", &request.request_id);
-    v.finish(command::Cancel {
-        namespace,
-        id: request.id,
-        expected_generation: request.expected_generation,
-        request: request_id,
-    })
+    let namespace = v.namespace("namespace", namespace);
+    v.id("id", &id);
+    v.callers_id("id", &id);
+    let request = v.request_id("request_id", &request_id);
+    v.finish(command::Cancel { namespace, id, expected_generation, request })
 }
 
 /// Validates a Reschedule request.
 pub fn reschedule(request: v1::RescheduleRequest, zones: &Zones) -> Result<command::Reschedule, Error> {
+    let v1::RescheduleRequest { namespace, id, expected_generation, request_id, when } = request;
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", request.namespace);
-    v.id("id", &request.id);
-    v.not_reserved("id", &request.id);
-    let request_id = v.request_id("request_id", &request.request_id);
-    let (when, local) = when_of(&mut v, request.when, zones);
-    v.finish(command::Reschedule {
-        namespace,
-        id: request.id,
-        expected_generation: request.expected_generation,
-        request: request_id,
-        when,
-        local,
-    })
+    let namespace = v.namespace("namespace", namespace);
+    v.id("id", &id);
+    v.not_reserved("id", &id);
+    let request = v.request_id("request_id", &request_id);
+    let (when, local) = when_of(&mut v, when, zones);
+    v.finish(command::Reschedule { namespace, id, expected_generation, request, when, local })
 }
 
 /// Validates a RunNow request.
 pub fn run_now(request: v1::RunNowRequest) -> Result<command::RunNow, Error> {
+    let v1::RunNowRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", request.namespace);
-    v.id("id", &request.id);
-    v.not_reserved("id", &request.id);
-    let request_id = v.request_id("request_id", &request.request_id);
-    v.finish(command::RunNow {
-        namespace,
-        id: request.id,
-        expected_generation: request.expected_generation,
-        request: request_id,
-    })
+    let namespace = v.namespace("namespace", namespace);
+    v.id("id", &id);
+    v.not_reserved("id", &id);
+    let request = v.request_id("request_id", &request_id);
+    v.finish(command::RunNow { namespace, id, expected_generation, request })
 }
 
 /// Validates a RequeueDeadLetter request. An internal trigger can be requeued only if it is safe to run again, such as
 /// the reminder or the expiry of a gift.
 pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue, Error> {
+    let v1::RequeueDeadLetterRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", request.namespace);
-    v.id("id", &request.id);
-    if domain::triggers::Business::of(&request.id).is_none() {
-        v.callers_id("id", &request.id);
-    } else if let Err(instead) = domain::triggers::check_requeue(&request.id) {
+    let namespace = v.namespace("namespace", namespace);
+    v.id("id", &id);
+    if domain::triggers::Business::of(&id).is_none() {
+        v.callers_id("id", &id);
+    } else if let Err(instead) = domain::triggers::check_requeue(&id) {
         v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {instead}"));
     }
-    let request_id = v.request_id("request_id", &request.request_id);
-    v.finish(command::Requeue {
-        namespace,
-        id: request.id,
-        expected_generation: request.expected_generation,
-        request: request_id,
-    })
+    let request = v.request_id("request_id", &request_id);
+    v.finish(command::Requeue { namespace, id, expected_generation, request })
 }
 
 /// Validates a DropDeadLetter request.
 pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, Error> {
+    let v1::DropDeadLetterRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
-    let namespace = v.namespace("namespace", request.namespace);
-    v.id("id", &request.id);
+    let namespace = v.namespace("namespace", namespace);
+    v.id("id", &id);
     // A series replaces a timer that was dead-lettered, so nothing depends on it.
-    let is_timer = domain::series::series_of_timer(&request.id).is_some();
-    if !is_timer && domain::triggers::Business::of(&request.id).is_none() {
-        v.callers_id("id", &request.id);
-    } else if let Err(instead) = domain::triggers::check_drop(&request.id) {
+    let is_timer = domain::series::series_of_timer(&id).is_some();
+    if !is_timer && domain::triggers::Business::of(&id).is_none() {
+        v.callers_id("id", &id);
+    } else if let Err(instead) = domain::triggers::check_drop(&id) {
         v.push("id", format!("expected a dead letter that nothing waits for; {instead}"));
     }
-    let request_id = v.request_id("request_id", &request.request_id);
-    v.finish(command::Drop {
-        namespace,
-        id: request.id,
-        expected_generation: request.expected_generation,
-        request: request_id,
-    })
+    let request = v.request_id("request_id", &request_id);
+    v.finish(command::Drop { namespace, id, expected_generation, request })
 }
 
 /// Validates `limits`, and returns the settings with these changes. Cluster-wide limits are stored as totals.
@@ -190,20 +168,11 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
     if let Some(given) = &limits.retry {
         let given = retry_of(&mut v, "retry", given);
         let policy = after.retry.get_or_insert_default();
-        let take = |new: u32, old: &mut u32| {
-            if new != 0 {
-                *old = new
-            }
-        };
-        take(given.max_attempts, &mut policy.max_attempts);
-        take(given.multiplier_percent, &mut policy.multiplier_percent);
-        take(given.jitter_percent_plus_one, &mut policy.jitter_percent_plus_one);
-        if given.initial_backoff_ms != 0 {
-            policy.initial_backoff_ms = given.initial_backoff_ms;
-        }
-        if given.max_backoff_ms != 0 {
-            policy.max_backoff_ms = given.max_backoff_ms;
-        }
+        set_unless_zero(&mut policy.max_attempts, given.max_attempts);
+        set_unless_zero(&mut policy.multiplier_percent, given.multiplier_percent);
+        set_unless_zero(&mut policy.jitter_percent_plus_one, given.jitter_percent_plus_one);
+        set_unless_zero(&mut policy.initial_backoff_ms, given.initial_backoff_ms);
+        set_unless_zero(&mut policy.max_backoff_ms, given.max_backoff_ms);
         let (initial, max) = (policy.initial_backoff_ms, policy.max_backoff_ms);
         v.require(initial <= max, "retry.initial_backoff", || {
             format!("expected at most max_backoff, {max} ms, got {initial} ms")
@@ -227,6 +196,12 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
     v.finish(after)
 }
 
+fn set_unless_zero<T: Default + PartialEq>(setting: &mut T, given: T) {
+    if given != T::default() {
+        *setting = given;
+    }
+}
+
 /// Validates a due time. For a local time, also returns how it was resolved.
 pub fn when_of(
     v: &mut Violations,
@@ -244,21 +219,9 @@ pub fn when_of(
             let after = delay_of(v, "when.after", &after, Range(0, AFTER_MS_MAX));
             (Some(When::After(after.as_millis())), None)
         }
-        Some(Given::Local(local)) => match zones.resolve(&local.date_time, &local.time_zone, local.policy) {
-            Ok(found) => {
-                let local = command::LocalTime {
-                    date_time: found.date_time,
-                    zone: found.zone,
-                    policy: found.policy as u32,
-                    tzdb: found.tzdb,
-                };
-                (Some(When::At(found.moment.as_millis())), Some(local))
-            }
-            Err(error) => {
-                v.push(&format!("when.local.{}", error.field()), error.to_string());
-                (None, None)
-            }
-        },
+        Some(Given::Local(local)) => {
+            local_time_of(v, "when.local", &local, zones).map(|(at, local)| (When::At(at), local)).unzip()
+        }
     }
 }
 

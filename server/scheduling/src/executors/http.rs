@@ -116,9 +116,7 @@ async fn complete(
     Path(namespace): Path<String>,
     Json(body): Json,
 ) -> Result<Answer<Value>, Problem> {
-    let mut v = Violations::new();
-    let namespace = v.namespace("namespace", namespace);
-    v.finish(())?;
+    let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
     let mut message: v1::CompleteRequest = protojson::message(body)?;
     for (place, outcome) in message.outcomes.iter_mut().enumerate() {
         take_from_path(&mut outcome.namespace, &namespace, &format!("outcomes[{place}].namespace"))?;

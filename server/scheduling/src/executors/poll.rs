@@ -379,14 +379,9 @@ impl Remote {
         let Remote { requests, answers } = self;
         // The other node ends the session, sends the remaining deliveries, and ends the stream.
         drop(requests);
-        let rest = futures::stream::unfold(answers, |mut answers| async move {
-            let answer = answers.message().await.ok()??;
-            Some((answer, answers))
-        });
-        let until = tokio::time::sleep(REMOTE_TIMEOUT);
         let mut found = Vec::new();
-        let mut rest = std::pin::pin!(rest.take_until(until));
-        while let Some(answer) = rest.next().await {
+        let mut rest = std::pin::pin!(answers.take_until(tokio::time::sleep(REMOTE_TIMEOUT)));
+        while let Some(Ok(answer)) = rest.next().await {
             if let Some(v1::work_response::Message::Deliveries(more)) = answer.message {
                 found.extend(more.deliveries);
             }

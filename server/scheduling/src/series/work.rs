@@ -3,6 +3,7 @@
 use domain::series::{self, Command, Kind, Recurring, RunNow, RunResult};
 use node::admission::Intake;
 use node::error::{Error, invalid};
+use node::partition::commands::require_level;
 use node::validate::Violations;
 use proto::series::v1;
 use rpc::calls::{At, Lead};
@@ -20,12 +21,8 @@ const CHUNK: usize = 100;
 impl Lead<v1::RunSeriesNowRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, message: v1::RunSeriesNowRequest) -> Result<v1::RunSeriesNowResponse, Error> {
         series::check_id("id", &message.id).map_err(invalid)?;
-        let mut v = Violations::new();
-        let request = v.request_id("request_id", &message.request_id);
-        let request = v.finish(request)?;
-        if at.partition.writes_at() < LEVEL_CONTROL {
-            return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
-        }
+        let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
+        require_level(at.partition, LEVEL_CONTROL)?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let is_new = |series: &series::Series| series.manual_runs.iter().all(|run| run.request != request);
         let found = at.partition.find_local(|rows| series::get(rows, at.namespace, &message.id))?;

@@ -11,7 +11,7 @@ use node::peers::settings_sync::Change;
 use node::validate::{RESERVED_NAMESPACE, Violations};
 use proto::v1;
 use rpc::calls::{At, Lead};
-use scheduler::command::{NamespaceSettings, Pause};
+use scheduler::command::NamespaceSettings;
 use scheduler::read;
 use scheduler::record::{EVERY_NAMESPACE, Namespace};
 
@@ -55,7 +55,10 @@ impl Lead<v1::UpdateNamespaceRequest> for TopicHandler {
 
 impl Lead<v1::PauseNamespaceRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::PauseNamespaceRequest) -> Result<v1::PauseNamespaceResponse, Error> {
-        let change = self.set_pause(at, |before| pause::noted(at, &message.reason, before).map(Some)).await?;
+        let paused = |stored: &Namespace| {
+            Ok(Namespace { pause: Some(pause::noted(at, &message.reason, stored.pause.clone())?), ..stored.clone() })
+        };
+        let change = self.change_namespace(at, paused).await?;
         let (outstanding, unconfirmed) = self.confirm_pause(at, "", &change).await;
         Ok(v1::PauseNamespaceResponse { namespace: Some(self.namespace(at).await?), outstanding, unconfirmed })
     }
@@ -63,7 +66,8 @@ impl Lead<v1::PauseNamespaceRequest> for TopicHandler {
 
 impl Lead<v1::ResumeNamespaceRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, _: v1::ResumeNamespaceRequest) -> Result<v1::ResumeNamespaceResponse, Error> {
-        self.set_pause(at, |_| Ok(None)).await?.spread(&self.node).await;
+        let resumed = |stored: &Namespace| Ok(Namespace { pause: None, ..stored.clone() });
+        self.change_namespace(at, resumed).await?.spread(&self.node).await;
         Ok(v1::ResumeNamespaceResponse { namespace: Some(self.namespace(at).await?) })
     }
 }
@@ -84,25 +88,13 @@ impl Lead<v1::ListNamespacesRequest> for TopicHandler {
 type TopicNames = BTreeMap<String, BTreeSet<String>>;
 
 impl TopicHandler {
-    /// Changes the pause of a namespace in partition 0.
-    async fn set_pause(
-        &self,
-        at: At<'_>,
-        pause: impl Fn(Option<Pause>) -> Result<Option<Pause>, Error>,
-    ) -> Result<Change, Error> {
-        self.change_namespace(at, |stored| Ok(Namespace { pause: pause(stored.pause.clone())?, ..stored.clone() }))
-            .await
-    }
-
     /// Changes the row of a namespace in partition 0.
     async fn change_namespace(
         &self,
         at: At<'_>,
         change: impl Fn(&Namespace) -> Result<Namespace, Error>,
     ) -> Result<Change, Error> {
-        let mut v = Violations::new();
-        v.not_reserved_namespace("namespace", at.namespace);
-        v.finish(())?;
+        Violations::check(|v| v.not_reserved_namespace("namespace", at.namespace))?;
         // If a concurrent change takes the version, apply this one again on top of it.
         loop {
             let stored = at.partition.read(|rows| read::namespace(rows, at.namespace)).await?;

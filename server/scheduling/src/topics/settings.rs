@@ -146,8 +146,8 @@ impl TopicHandler {
         let At { partition: meta, namespace, call } = at;
         check(namespace, name)?;
         // The lock does not replace the loop: the change of a cancelled call may still be in flight.
-        let turn = self.topic_change.lock().await;
-        let decided = loop {
+        let _turn = self.topic_change.lock().await;
+        loop {
             let stored = self.stored(namespace, name).await?;
             let found = stored.as_ref().map_or(0, |topic| topic.version);
             if expected_version != 0 && expected_version != found {
@@ -161,7 +161,7 @@ impl TopicHandler {
                 // Apply also returns Done for an equal version. Only the stored settings show whether this change won.
                 Ok(Reply::Done) => match self.stored(namespace, name).await? {
                     Some(topic) if topic.version == found + 1 && Some(&topic.settings) == command.settings.as_ref() => {
-                        break Change::Topic(command);
+                        return Ok(Change::Topic(command));
                     }
                     Some(topic) if topic.version > found + 1 && expected_version != 0 => {
                         return Err(Error::OutcomeUnknown {
@@ -180,9 +180,7 @@ impl TopicHandler {
                     reason: "concurrent changes of the topic kept conflicting with this one".into(),
                 });
             }
-        };
-        drop(turn);
-        Ok(decided)
+        }
     }
 
     /// Returns a topic with its counts over all partitions, from this node's replicas.

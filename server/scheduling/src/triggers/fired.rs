@@ -4,6 +4,7 @@ use bytes::Bytes;
 use node::error::{Error, unexpected};
 use node::leadership::dispatch::Event;
 use node::partition::Partition;
+use node::partition::commands::require_level;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -53,9 +54,7 @@ pub(crate) async fn abort(
 ) -> Result<(Receipt, bool), Error> {
     let number = partition.number();
     let dispatcher = partition.ready().await?;
-    if partition.writes_at() < LEVEL_CONTROL {
-        return Err(Error::UpgradeUnfinished { partition: number });
-    }
+    require_level(partition, LEVEL_CONTROL)?;
     let (reply, results) = oneshot::channel();
     dispatcher.tell(number, Event::Abort { command, generation, reply }).await?;
     let result = results.await.ok().and_then(|mut results| results.pop());
@@ -83,8 +82,6 @@ fn check(at: At<'_>, id: &str, request_id: &str) -> Result<Bytes, Error> {
     }
     let request = v.request_id("request_id", request_id);
     let request = v.finish(request)?;
-    if at.partition.writes_at() < LEVEL_CONTROL {
-        return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
-    }
+    require_level(at.partition, LEVEL_CONTROL)?;
     Ok(request)
 }

@@ -36,17 +36,10 @@ impl Anywhere<v1::ForecastRequest> for TriggerHandler {
             NextEntry::Owed | NextEntry::Never => None,
         });
         let from = waiting.fold(self.node.clock().wall(), Timestamp::min);
-        let grid = match Grid::new(from, step, span) {
-            Ok(grid) => Some(grid),
-            Err(error) => {
-                let field = match error {
-                    scheduler::forecast::Error::Step { .. } => "step",
-                    scheduler::forecast::Error::Span { .. } => "span",
-                };
-                v.push(field, error.to_string());
-                None
-            }
-        };
+        let grid = v.include(Grid::new(from, step, span).map_err(|error| match error {
+            scheduler::forecast::Error::Step { .. } => Error::invalid("step", error.to_string()),
+            scheduler::forecast::Error::Span { .. } => Error::invalid("span", error.to_string()),
+        }))?;
         let grid = v.finish(grid)?.ok_or_else(|| Error::Internal("a forecast was rejected without a reason".into()))?;
 
         let mut forecast = Forecast::new(grid);

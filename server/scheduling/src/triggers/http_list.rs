@@ -98,9 +98,7 @@ async fn list(
     Query(query): Query<ListParams>,
 ) -> Result<Answer<Value>, Problem> {
     let filter = filter_of(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
-    let mut v = Violations::new();
-    let namespace = v.namespace("namespace", namespace);
-    v.finish(())?;
+    let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
     let message = v1::ListRequest {
         namespace: namespace.clone(),
         filter: Some(filter),

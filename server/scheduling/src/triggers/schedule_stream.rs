@@ -17,8 +17,8 @@ use tonic::{Request, Status, Streaming};
 
 use super::TriggerHandler;
 use super::propose::{Answered, Bulk};
-use super::service::{level_needed, missing_answer, with_id, within};
-use crate::convert;
+use super::service::{level_needed, missing_answer, with_id};
+use crate::convert::{self, within};
 
 /// The maximum number of items in flight on one stream.
 const UNANSWERED_MAX: usize = 8_192;

@@ -9,6 +9,7 @@ use node::partition::Partition;
 use node::validate::{DEFAULT_NAMESPACE, Violations};
 use node::wire::{self, status};
 use proto::v1;
+use proto::v1::batch_schedule_result::Result as BatchItem;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::scheduler_service_server::SchedulerService;
 use rpc::auth::caller::Caller;
@@ -20,8 +21,8 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::TriggerHandler;
-use super::propose::{self, Bulk};
-use crate::convert;
+use super::propose::{self, Answered, Bulk};
+use crate::convert::{self, within};
 
 #[tonic::async_trait]
 impl SchedulerService for TriggerHandler {
@@ -56,8 +57,7 @@ impl SchedulerService for TriggerHandler {
 
     async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Answers<v1::WatchResponse>>, Status> {
         Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
-        let stream = self.watch_triggers(request.into_inner()).map_err(Status::from)?;
-        Ok(Response::new(stream))
+        Ok(Response::new(self.prepare_watch(request.into_inner())?.stream()))
     }
 }
 
@@ -89,11 +89,8 @@ impl TriggerHandler {
         message: v1::BatchScheduleRequest,
         call: Call,
     ) -> Result<v1::BatchScheduleResponse, Error> {
-        let mut v = Violations::new();
-        v.batch("items", message.items.len());
-        v.finish(())?;
-        let mut results: Vec<Option<Result<v1::ScheduleResponse, Error>>> = Vec::new();
-        results.resize_with(message.items.len(), || None);
+        Violations::check(|v| v.batch("items", message.items.len()))?;
+        let mut results = vec![None; message.items.len()];
         let mut bulk = Bulk::new();
         let mut checked = Vec::new();
         let mut elsewhere: BTreeMap<String, Vec<(usize, v1::ScheduleRequest)>> = BTreeMap::new();
@@ -111,18 +108,18 @@ impl TriggerHandler {
             } else if leads {
                 match convert::schedule(item, self.node.zones(), "") {
                     Ok(scheduled) if propose::needs_upgrade(partition, &scheduled) => {
-                        results[place] = Some(Err(Error::UpgradeUnfinished { partition: partition.number() }));
+                        results[place] = batch_item(Err(Error::UpgradeUnfinished { partition: partition.number() }));
                     }
                     Ok(scheduled) => bulk.add(partition, scheduled, place),
-                    Err(error) => results[place] = Some(Err(within(&format!("items[{place}]."), error))),
+                    Err(error) => results[place] = batch_item(Err(within(&format!("items[{place}]."), error))),
                 }
             } else if self.node.levels().has_build_below(level_needed(&item)) {
-                results[place] = Some(Err(Error::UpgradeUnfinished { partition: partition.number() }));
+                results[place] = batch_item(Err(Error::UpgradeUnfinished { partition: partition.number() }));
             } else {
                 let error = partition.not_leader();
                 match call.pass_on_to(&error) {
                     Some(leader) => elsewhere.entry(leader).or_default().push((place, item)),
-                    None => results[place] = Some(Err(error)),
+                    None => results[place] = batch_item(Err(error)),
                 }
             }
         }
@@ -135,42 +132,25 @@ impl TriggerHandler {
         // Await the groups in sequence. All are already in flight, and this avoids a wake-up for each of them.
         let here = async {
             for group in queued {
-                group.finish(std::future::pending(), |place, result| results[place] = Some(result)).await;
+                group.finish(std::future::pending(), |place, result| results[place] = batch_item(result)).await;
             }
         };
         let (passed_on, (), checked) =
             tokio::join!(futures::future::join_all(passed_on), here, futures::future::join_all(checked));
         for (place, result) in checked {
-            results[place] = Some(result);
+            results[place] = batch_item(result);
         }
-        let mut statuses: BTreeMap<usize, proto::RpcStatus> = BTreeMap::new();
         for (places, answer) in passed_on {
             match answer {
                 Ok(answer) => {
-                    for (place, item) in places.into_iter().zip(answer.results) {
-                        use v1::batch_schedule_result::Result as Item;
-                        match item.result {
-                            Some(Item::Ok(ok)) => results[place] = Some(Ok(ok)),
-                            Some(Item::Error(error)) => {
-                                statuses.insert(place, error);
-                            }
-                            None => {}
-                        }
-                    }
+                    places.into_iter().zip(answer.results).for_each(|(place, item)| results[place] = item.result)
                 }
-                Err(error) => places.into_iter().for_each(|place| results[place] = Some(Err(error.clone()))),
+                Err(error) => places.into_iter().for_each(|place| results[place] = batch_item(Err(error.clone()))),
             }
         }
-        let results = results.into_iter().enumerate().map(|(place, result)| {
-            use v1::batch_schedule_result::Result as Item;
-            let item = match (statuses.remove(&place), result) {
-                (Some(status), _) => Item::Error(status),
-                (None, Some(Ok(ok))) => Item::Ok(ok),
-                (None, Some(Err(error))) => Item::Error(status::rpc_status(error)),
-                (None, None) => Item::Error(status::rpc_status(missing_answer())),
-            };
-            v1::BatchScheduleResult { result: Some(item) }
-        });
+        let results = results
+            .into_iter()
+            .map(|result| v1::BatchScheduleResult { result: result.or_else(|| batch_item(Err(missing_answer()))) });
         Ok(v1::BatchScheduleResponse { results: results.collect() })
     }
 
@@ -192,9 +172,7 @@ impl TriggerHandler {
         message: v1::BatchCancelRequest,
         call: Call,
     ) -> Result<v1::BatchCancelResponse, Error> {
-        let mut v = Violations::new();
-        v.batch("items", message.items.len());
-        v.finish(())?;
+        Violations::check(|v| v.batch("items", message.items.len()))?;
         // Polled in order, so that all are queued before any is answered.
         let items = message.items.into_iter().map(|item| self.ask(item, call));
         let results = futures::future::join_all(items).await.into_iter().enumerate().map(|(place, result)| {
@@ -261,9 +239,7 @@ impl Lead<v1::RunNowRequest> for TriggerHandler {
 
 impl Lead<v1::GetRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetRequest) -> Result<v1::GetResponse, Error> {
-        let mut v = Violations::new();
-        v.id("id", &message.id);
-        v.finish(())?;
+        Violations::check(|v| v.id("id", &message.id))?;
         let found =
             at.partition.find(|rows| read::get_at(rows, at.namespace, &message.id, at.partition.present())).await?;
         let view = found.ok_or_else(|| Error::NoSuchTrigger {
@@ -275,15 +251,9 @@ impl Lead<v1::GetRequest> for TriggerHandler {
     }
 }
 
-/// Prefixes the invalid fields of an error with the path of their item.
-pub(super) fn within(item: &str, error: Error) -> Error {
-    match error {
-        Error::Invalid(mut found) => {
-            found.iter_mut().for_each(|one| one.field = format!("{item}{}", one.field));
-            Error::Invalid(found)
-        }
-        error => error,
-    }
+/// Converts the result of one item of a batch.
+fn batch_item(answer: Answered) -> Option<BatchItem> {
+    Some(answer.map_or_else(|error| BatchItem::Error(status::rpc_status(error)), BatchItem::Ok))
 }
 
 /// Returns the feature level that the request's `if_exists` needs.

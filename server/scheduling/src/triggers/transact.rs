@@ -2,6 +2,7 @@
 
 use node::admission::Intake;
 use node::error::{Error, unexpected};
+use node::partition::commands::require_level;
 use node::wire;
 use proto::v1;
 use proto::v1::operation_result::Result as Answer;
@@ -19,9 +20,7 @@ impl Lead<v1::TransactRequest> for TriggerHandler {
         at.call.fill_traceparent(&mut message.traceparent);
         let level = <Self as Lead<v1::TransactRequest>>::level_needed(&message);
         let mut command = convert::transact(message, self.node.zones())?;
-        if at.partition.writes_at() < level {
-            return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
-        }
+        require_level(at.partition, level)?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {

@@ -53,10 +53,6 @@ struct Watch {
 }
 
 impl TriggerHandler {
-    pub(crate) fn watch_triggers(&self, message: v1::WatchRequest) -> Result<Answers<v1::WatchResponse>, Error> {
-        Ok(self.prepare_watch(message)?.stream())
-    }
-
     /// Validates a watch request.
     pub(crate) fn prepare_watch(&self, message: v1::WatchRequest) -> Result<PreparedWatch, Error> {
         let mut v = Violations::new();
@@ -142,7 +138,7 @@ impl Watch {
             for at in 0..self.partitions.len() {
                 self.list(at).await?;
             }
-            self.send(v1::WatchEventKind::Synced, None).await?;
+            self.send(v1::WatchEventKind::Synced, None).await;
         }
         let mut progress: Vec<_> = self.partitions.iter().map(|partition| partition.feed().progress()).collect();
         loop {
@@ -169,7 +165,7 @@ impl Watch {
         if let Some(id) = self.id.clone() {
             let found = self.get(&partition, &id)?;
             if let Some(view) = found.filter(|view| self.matches(view)) {
-                self.send(v1::WatchEventKind::Listed, Some((&partition, view))).await?;
+                self.send(v1::WatchEventKind::Listed, Some((&partition, view))).await;
             }
             return Ok(());
         }
@@ -177,7 +173,7 @@ impl Watch {
         loop {
             let page = partition.read_local(|rows| read::list(rows, &self.query, after))?;
             for view in page.items {
-                self.send(v1::WatchEventKind::Listed, Some((&partition, view))).await?;
+                self.send(v1::WatchEventKind::Listed, Some((&partition, view))).await;
             }
             after = page.next;
             if after.is_none() {
@@ -204,7 +200,7 @@ impl Watch {
         // gap is not.
         for id in ids {
             if let Some(view) = self.get(&partition, &id)?.filter(|view| self.matches(view)) {
-                self.send(v1::WatchEventKind::Changed, Some((&partition, view))).await?;
+                self.send(v1::WatchEventKind::Changed, Some((&partition, view))).await;
             }
         }
         self.reach(&partition, Place { index: now.index, watermark: now.watermark });
@@ -290,7 +286,7 @@ impl Watch {
         self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.query.matches(view)
     }
 
-    async fn send(&self, kind: v1::WatchEventKind, found: Option<(&Partition, TriggerView)>) -> Result<(), Error> {
+    async fn send(&self, kind: v1::WatchEventKind, found: Option<(&Partition, TriggerView)>) {
         let event = v1::WatchResponse {
             kind: kind as i32,
             trigger: found.map(|(partition, view)| node::partition::triggers::trigger(partition, view)),
@@ -299,7 +295,6 @@ impl Watch {
         };
         // If the client has disconnected, the task ends through `events.closed()`.
         let _ = self.events.send(Ok(event)).await;
-        Ok(())
     }
 }
 

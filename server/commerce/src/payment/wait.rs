@@ -1,0 +1,31 @@
+//! Waits for the result of the payment that a call has started.
+
+use std::time::Duration;
+
+use domain::payment::{Payment, PaymentState};
+use node::call::Call;
+use node::error::Error;
+use node::replica::record_watchers::Waiting;
+
+/// The time before the call's deadline at which waiting ends, so that the response still arrives.
+const ANSWER_MARGIN: Duration = Duration::from_millis(300);
+
+/// Waits until the payment of a gift or an order is no longer in progress, and returns both. The result may be UNKNOWN.
+/// Near the call's deadline it returns their current state: the payment continues, and a retry gets its result.
+pub(crate) async fn settled<T>(
+    call: Call,
+    mut waiting: Waiting,
+    read: impl Fn() -> Result<(T, Option<Payment>), Error>,
+    is_unpaid: impl Fn(&T) -> bool,
+) -> Result<(T, Option<Payment>), Error> {
+    let wait = async {
+        loop {
+            match read()? {
+                (record, Some(payment)) if is_unpaid(&record) && payment.state() == PaymentState::InProgress => {}
+                found => return Ok(found),
+            }
+            waiting.changed().await;
+        }
+    };
+    tokio::time::timeout(call.left().saturating_sub(ANSWER_MARGIN), wait).await.unwrap_or_else(|_| read())
+}
