@@ -6,6 +6,7 @@ use proto::v1::{DropDeadLetterRequest, ListDeadLettersRequest, RequeueDeadLetter
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
+use crate::common::plural::plural;
 use crate::common::table::{Table, clean, cut};
 use crate::common::{paging, timestamp};
 use crate::scheduling::trigger::{Results, check_expected};
@@ -63,7 +64,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
         Verb::Drop { ids, expected, confirm } => {
             check_expected(&ids, expected)?;
-            confirm.ask(&format!("dropping {} dead letters", ids.len()))?;
+            confirm.ask(&format!("dropping {}", plural(ids.len(), "dead letter")))?;
             for id in ids {
                 let request = DropDeadLetterRequest {
                     id: id.clone(),
