@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use node::Node;
-use node::config::{Config, MemberAddress, Origin, Values};
+use node::config::{Config, Origin, Values};
 use node::security::vault::Vault;
 use node::time::clock::{Clock, machine_time};
 use tls::folder::{Folder, KEYS, OPERATOR, TLS_FILES};
@@ -80,7 +80,7 @@ impl Cluster {
                 config.gift_link_base =
                     link_base.get_or_insert_with(|| format!("{scheme}://{}/g/", addresses.client)).clone();
             }
-            members.push(MemberAddress {
+            members.push(raft::Member {
                 node: config.node,
                 endpoint: addresses.client.to_string(),
                 peer_endpoint: addresses.peers.to_string(),
@@ -149,7 +149,7 @@ fn certify(folder: &mut Folder, node: u64, values: &mut Values) -> Result<(), tl
 }
 
 /// Returns the operator's access file, with the ports of this start.
-fn write_keys(mut folder: Folder, members: &[MemberAddress]) -> Result<PathBuf, tls::Error> {
+fn write_keys(mut folder: Folder, members: &[raft::Member]) -> Result<PathBuf, tls::Error> {
     let (nodes, addresses): (Vec<_>, Vec<_>) =
         members.iter().map(|it| (it.node, format!("https://{}", it.endpoint))).unzip();
     folder.share_keys(&nodes, &addresses)?;

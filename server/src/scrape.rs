@@ -35,19 +35,14 @@ pub async fn page(node: &Node) -> String {
 }
 
 fn partitions(page: &mut Page, node: &Node) {
-    let label = |partition: u32| [("partition", partition.to_string())];
     page.gauge(m::HAS_LEADER, "1 if this node knows a leader of the partition. Labels: partition.");
     for status in node.raft().status() {
-        page.value(&label(status.partition), status.led.into());
+        page.value(&[("partition", status.partition.to_string())], status.led.into());
     }
     page.gauge(m::PENDING, "Triggers that wait for their due time. Labels: partition.");
-    for partition in node.partitions() {
-        page.value(&label(partition.number()), partition.feed().pending() as f64);
-    }
+    by_partition(page, node.partitions(), |partition| Some(partition.feed().pending() as f64));
     page.gauge(m::CLOCK_HELD, "1 while the partition's time is held after a clock jump. Labels: partition.");
-    for partition in node.partitions() {
-        page.value(&label(partition.number()), partition.clock_hold().is_some().into());
-    }
+    by_partition(page, node.partitions(), |partition| Some(partition.clock_hold().is_some().into()));
 }
 
 fn canaries(page: &mut Page, led: &[&Partition]) {
@@ -55,17 +50,9 @@ fn canaries(page: &mut Page, led: &[&Partition]) {
         m::CANARY_AGE,
         "Time since the last completed canary was due, or since this node started. Labels: partition.",
     );
-    for partition in led {
-        if let Some(age) = partition.canary_age() {
-            page.value(&[("partition", partition.number().to_string())], age.as_secs_f64());
-        }
-    }
+    by_partition(page, led.iter().copied(), |partition| Some(partition.canary_age()?.as_secs_f64()));
     page.gauge(m::CANARY_AGE_MAX, "Age at which a canary is overdue: 3 intervals plus 5 s. Labels: partition.");
-    for partition in led {
-        if let Some(age_max) = partition.canary_age_max() {
-            page.value(&[("partition", partition.number().to_string())], age_max.as_secs_f64());
-        }
-    }
+    by_partition(page, led.iter().copied(), |partition| Some(partition.canary_age_max()?.as_secs_f64()));
 }
 
 fn forecast(page: &mut Page, led: &[&Partition], now: Timestamp) {
@@ -85,13 +72,20 @@ fn forecast(page: &mut Page, led: &[&Partition], now: Timestamp) {
 
 fn dead_letters(page: &mut Page, led: &[&Partition]) {
     page.gauge(m::DEAD_LETTERS, "Dead letters in partitions that this node leads. Labels: partition.");
-    for partition in led {
+    by_partition(page, led.iter().copied(), |partition| {
         let topics = partition.feed().topics();
         let own = topics.iter().filter(|topic| !canary::is_own(topic));
         let count = |rows: &dyn Read| own.map(|topic| read::dead_letter_count(rows, topic.id)).sum::<Result<u64, _>>();
         // A replica that is still opening is left out.
-        if let Ok(count) = partition.read_local(count) {
-            page.value(&[("partition", partition.number().to_string())], count as f64);
+        Some(partition.read_local(count).ok()? as f64)
+    });
+}
+
+/// Writes the current metric for each partition that has a value.
+fn by_partition<'a>(page: &mut Page, all: impl IntoIterator<Item = &'a Partition>, of: fn(&Partition) -> Option<f64>) {
+    for partition in all {
+        if let Some(value) = of(partition) {
+            page.value(&[("partition", partition.number().to_string())], value);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use commerce::Commerce;
-use node::config::{Config, MemberAddress};
+use node::config::Config;
 use node::time::clock::Clock;
 use node::{Node, tasks};
 use scheduling::Scheduling;
@@ -104,16 +104,8 @@ impl Server {
 
     /// Bootstraps the cluster, unless the data directory already belongs to one.
     async fn found(&self, me: raft::Member) -> anyhow::Result<()> {
-        let member = |one: &MemberAddress| raft::Member {
-            node: one.node,
-            endpoint: one.endpoint.clone(),
-            peer_endpoint: one.peer_endpoint.clone(),
-        };
-        let config = self.node.config();
-        let members = match config.members.is_empty() {
-            true => vec![me],
-            false => config.members.iter().map(member).collect(),
-        };
+        let given = &self.node.config().members;
+        let members = if given.is_empty() { vec![me] } else { given.clone() };
         Ok(self.node.raft().init(&members).await?)
     }
 
@@ -141,15 +133,9 @@ impl Server {
     /// entries that it has acknowledged.
     pub async fn fatal(&self) -> String {
         let mut fatal = self.node.raft().fatal();
-        loop {
-            let reason = fatal.borrow_and_update().clone();
-            if let Some(reason) = reason {
-                return reason;
-            }
-            if fatal.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        }
+        let reason = fatal.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
+        let Some(reason) = reason else { return std::future::pending().await };
+        reason
     }
 
     /// Transfers leadership, rejects new commands, finishes the calls in flight, and closes the log. The transfer and

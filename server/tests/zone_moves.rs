@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use node::config::{Config, MemberAddress};
+use node::config::Config;
 use node::time::clock::Clock;
 use proto::gift::v1 as gift;
 use proto::series::v1 as series;
@@ -147,7 +147,7 @@ async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term()
         config.time_zone_database = zone_data(dir.path(), "2999a", "America/Los_Angeles").filter(|_| node == 2);
         let listeners = Listeners::bind(&config).await.unwrap();
         let addresses = listeners.addresses().unwrap();
-        members.push(MemberAddress {
+        members.push(raft::Member {
             node,
             endpoint: addresses.client.to_string(),
             peer_endpoint: addresses.peers.to_string(),

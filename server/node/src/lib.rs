@@ -13,6 +13,7 @@
 //!
 //! A module imports only modules that are above it in this list.
 //!
+//! - `sync`: the locking of mutexes.
 //! - [`config`]: the options, their sources and their bounds.
 //! - [`error`], [`validate`]: the errors of a call, and the checks of request fields.
 //! - [`time`]: the clock and the time zone data.
@@ -46,6 +47,7 @@ pub mod peers;
 pub mod ports;
 pub mod replica;
 pub mod security;
+mod sync;
 pub mod tasks;
 pub mod time;
 pub mod validate;

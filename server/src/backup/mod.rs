@@ -11,7 +11,7 @@ use node::Node;
 use node::error::Error;
 use node::metrics::gauges::Page;
 use node::partition::Partition;
-use node::partition::commands::wrapped;
+use node::partition::commands::{require_level, wrapped};
 use node::validate::{DEFAULT_NAMESPACE, Violations};
 use node::wire::moment_of;
 use proto::admin::v1::{RecordBackupRequest, RecordBackupResponse};
@@ -35,9 +35,7 @@ impl Lead<RecordBackupRequest> for AdminHandler {
 
 /// Commits a command, also while the disk is low.
 async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
-    if partition.writes_at() < Recovery::LEVEL {
-        return Err(Error::UpgradeUnfinished { partition: partition.number() });
-    }
+    require_level(partition, Recovery::LEVEL)?;
     let awaited = partition.proposer().propose_internal(wrapped::<Recovery>(DEFAULT_NAMESPACE, &command))?;
     awaited.answer().await?.accepted(partition.number()).map(drop)
 }

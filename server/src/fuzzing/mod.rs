@@ -10,7 +10,7 @@ mod requests;
 use std::sync::LazyLock;
 
 use fuzz::Target;
-use node::config::units::{format_duration, format_size, parse_duration, parse_size};
+use node::config::units::{format_duration, format_size, parse_size};
 use node::config::{Config, Values};
 use node::time::zones::Zones;
 
@@ -78,9 +78,9 @@ fn config(input: &[u8]) -> bool {
 
 fn units(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
-    let (duration, size) = (parse_duration(text), parse_size(text));
+    let (duration, size) = (input::duration::parse(text), parse_size(text));
     if let Some(duration) = duration {
-        assert_eq!(parse_duration(&format_duration(duration)), Some(duration));
+        assert_eq!(input::duration::parse(&format_duration(duration)), Some(duration));
     }
     if let Some(size) = size {
         assert_eq!(parse_size(&format_size(size)), Some(size));

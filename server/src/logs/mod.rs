@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use node::config::Config;
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -25,7 +24,8 @@ pub fn start(config: &Config) -> anyhow::Result<()> {
     let builder = tracing_subscriber::fmt().with_ansi(colour).log_internal_errors(false).with_env_filter(filter);
     match config.log_json {
         true => {
-            let lines = Lines { origin: origin(&config.cluster, config.node) };
+            let origin = origin(&config.cluster, config.node);
+            let lines = move || Line { origin: origin.clone(), out: io::stderr() };
             builder.json().flatten_event(true).with_writer(lines).finish().with(LoggedErrors).init();
         }
         false => builder.with_writer(io::stderr).finish().with(LoggedErrors).init(),
@@ -40,18 +40,6 @@ fn origin(cluster: &str, node: u64) -> Arc<str> {
 }
 
 /// Inserts `origin` at the start of every JSON line.
-struct Lines {
-    origin: Arc<str>,
-}
-
-impl<'a> MakeWriter<'a> for Lines {
-    type Writer = Line<io::Stderr>;
-
-    fn make_writer(&'a self) -> Self::Writer {
-        Line { origin: self.origin.clone(), out: io::stderr() }
-    }
-}
-
 struct Line<W> {
     origin: Arc<str>,
     out: W,

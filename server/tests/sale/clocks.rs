@@ -1,7 +1,7 @@
 //! A follower whose clock is ahead reports the same states as the leader.
 
 use futures::future::try_join_all;
-use node::config::{Config, MemberAddress, Origin, Values};
+use node::config::{Config, Origin, Values};
 use node::time::clock::Clock;
 use scheduler::time::Delay;
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
         let listeners = Listeners::bind(&config).await.expect("free ports");
         let addresses = listeners.addresses().expect("bound");
         let (endpoint, peer_endpoint) = (addresses.client.to_string(), addresses.peers.to_string());
-        members.push(MemberAddress { node, endpoint, peer_endpoint });
+        members.push(raft::Member { node, endpoint, peer_endpoint });
         nodes.push((config, listeners));
     }
     let starting = nodes.into_iter().map(|(mut config, listeners)| {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use client::{Access, Builder, Client};
-use node::config::{Config, MemberAddress, Origin, Values};
+use node::config::{Config, Origin, Values};
 use node::time::clock::Clock;
 use server::start::{Listeners, Server};
 use tls::folder::{Folder, GIFT_KEY, KEYS, OPERATOR, TLS_FILES};
@@ -110,7 +110,7 @@ type Recording = Arc<Mutex<Vec<u8>>>;
 /// Nodes on a virtual clock. They know each other by the addresses of proxies that record all traffic.
 struct Nodes {
     servers: Vec<Server>,
-    members: Vec<MemberAddress>,
+    members: Vec<raft::Member>,
     traffic: Recording,
     clock: Clock,
 }
@@ -126,7 +126,7 @@ impl Nodes {
             let (endpoint, peer_endpoint) =
                 (proxy(addresses.client, traffic.clone()).await, proxy(addresses.peers, traffic.clone()).await);
             (config.advertise_client, config.advertise_peers) = (Some(endpoint.clone()), Some(peer_endpoint.clone()));
-            members.push(MemberAddress { node, endpoint, peer_endpoint });
+            members.push(raft::Member { node, endpoint, peer_endpoint });
             bound.push((config, listeners));
         }
         let starting = bound.into_iter().map(|(config, listeners)| {

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
+
+use crate::sync::lock;
 
 /// The nodes that an operator has drained, as far as this node knows. Clones share the set.
 #[derive(Clone, Debug, Default)]
@@ -12,19 +14,15 @@ pub struct Drained(Arc<Mutex<BTreeSet<u64>>>);
 
 impl Drained {
     pub fn contains(&self, node: u64) -> bool {
-        self.lock().contains(&node)
+        lock(&self.0).contains(&node)
     }
 
     pub fn set(&self, node: u64, drained: bool) {
         if drained {
-            self.lock().insert(node);
+            lock(&self.0).insert(node);
         } else {
-            self.lock().remove(&node);
+            lock(&self.0).remove(&node);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.0.lock().expect("the lock of the drained nodes is never held over a panic")
     }
 }
 

@@ -2,7 +2,7 @@
 //! support it (see `scheduler::upgrade`).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use scheduler::upgrade::{LEVEL_FIRST, level_to_write};
 use super::protocol;
 use crate::partition::Partition;
 use crate::replica::machine::Adapter;
+use crate::sync::lock;
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
 const ANSWER_WITHIN: Duration = Duration::from_millis(400);
@@ -23,7 +24,7 @@ pub struct Levels(Arc<Mutex<BTreeMap<u64, u32>>>);
 impl Levels {
     /// Returns the level that another node has reported. This node's level is [`FEATURE_LEVEL`].
     pub fn of(&self, node: u64) -> Option<u32> {
-        self.lock().get(&node).copied()
+        lock(&self.0).get(&node).copied()
     }
 
     /// Returns whether another node is known to run the first release.
@@ -33,17 +34,13 @@ impl Levels {
 
     /// Returns whether another node is known to run a build that does not have this feature level.
     pub fn has_build_below(&self, level: u32) -> bool {
-        self.lock().values().any(|known| *known < level)
+        lock(&self.0).values().any(|known| *known < level)
     }
 
     /// Returns the highest level that this node and all of `others` support.
     fn common(&self, others: impl Iterator<Item = u64>) -> u32 {
-        let told = self.lock();
+        let told = lock(&self.0);
         level_to_write(LEVEL_FIRST, FEATURE_LEVEL, others.map(|node| told.get(&node).copied()))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, u32>> {
-        self.0.lock().expect("the levels' lock is never held over a panic")
     }
 }
 
@@ -55,7 +52,7 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
         leaderships.iter_mut().for_each(|leadership| leadership.mark_unchanged());
         let members: Vec<u64> = node.members().into_iter().map(|member| member.node).filter(|it| *it != me).collect();
         // A removed member may return with a different build.
-        levels.lock().retain(|known, _| members.contains(known));
+        lock(&levels.0).retain(|known, _| members.contains(known));
         let asked = members.into_iter().map(|member| {
             let (node, levels) = (&node, &levels);
             async move {
@@ -68,7 +65,7 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
                     Err(_) => None,
                 };
                 if let Some(level) = level {
-                    levels.lock().insert(member, level);
+                    lock(&levels.0).insert(member, level);
                 }
             }
         });
@@ -100,7 +97,7 @@ mod tests {
     fn a_member_that_was_not_heard_may_be_older() {
         let levels = Levels::default();
         assert_eq!(levels.common([2].into_iter()), LEVEL_FIRST);
-        levels.lock().insert(2, FEATURE_LEVEL);
+        lock(&levels.0).insert(2, FEATURE_LEVEL);
         assert_eq!((levels.common([2].into_iter()), levels.of(2)), (FEATURE_LEVEL, Some(FEATURE_LEVEL)));
     }
 }

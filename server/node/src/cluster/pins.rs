@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::protocol::TELL_PINS;
 use crate::replica::machine::Adapter;
+use crate::sync::lock;
 
 /// The file in the data directory. It has the same text as the message between nodes: see [`encode`].
 const FILE: &str = "PINS";
@@ -161,10 +162,6 @@ fn decode(text: &[u8]) -> Option<Vec<(u32, Pin)>> {
         Some((u32::try_from(partition).ok()?, Pin { term, sequence, node }))
     };
     std::str::from_utf8(text).ok()?.lines().map(pin).collect()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ pub struct Config {
     /// `cluster.partitions`.
     pub partitions: u32,
     /// `cluster.members`.
-    pub members: Vec<MemberAddress>,
+    pub members: Vec<raft::Member>,
     /// `cluster.join`.
     pub join: bool,
     /// `listen.client`.
@@ -176,17 +176,6 @@ pub struct ProposerConfig {
     pub outstanding_max: usize,
     /// `proposer.queue_bytes_max`.
     pub queue_bytes_max: usize,
-}
-
-/// One of `cluster.members`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberAddress {
-    /// `node.id` of that node.
-    pub node: u64,
-    /// The `host:port` for clients.
-    pub endpoint: String,
-    /// The `host:port` for other nodes.
-    pub peer_endpoint: String,
 }
 
 impl Config {
@@ -425,7 +414,7 @@ fn trusted_proxies(values: &Values) -> Result<Networks, Error> {
     )
 }
 
-fn member(values: &Values, text: &str) -> Result<MemberAddress, Error> {
+fn member(values: &Values, text: &str) -> Result<raft::Member, Error> {
     let parts = || {
         let (node, addresses) = text.split_once('=')?;
         let (endpoint, peer_endpoint) = addresses.split_once('/')?;
@@ -433,7 +422,7 @@ fn member(values: &Values, text: &str) -> Result<MemberAddress, Error> {
         let has_port = |address: &str| {
             address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
         };
-        (has_port(endpoint.trim()) && has_port(peer_endpoint.trim())).then(|| MemberAddress {
+        (has_port(endpoint.trim()) && has_port(peer_endpoint.trim())).then(|| raft::Member {
             node,
             endpoint: endpoint.trim().into(),
             peer_endpoint: peer_endpoint.trim().into(),

@@ -134,7 +134,7 @@ impl Values {
 
     pub(super) fn duration(&self, key: &str) -> Result<Duration, Error> {
         self.parsed(key, |text, kind| match kind {
-            Kind::Duration(min, max) => units::parse_duration(text)
+            Kind::Duration(min, max) => input::duration::parse(text)
                 .filter(|value| (u128::from(min)..=u128::from(max)).contains(&value.as_millis())),
             _ => None,
         })

@@ -12,14 +12,12 @@ pub const DURATION_SHAPE: &str = "a duration in ms, s, m, h, d or w, such as \"5
 /// The syntax of a size, for error messages.
 pub const SIZE_SHAPE: &str = "a whole number and one of B, KiB, MiB, GiB, TiB, such as \"64MiB\"";
 
-/// Parses a duration in whole milliseconds. Returns `None` if it is malformed or too large.
-pub fn parse_duration(text: &str) -> Option<Duration> {
-    input::duration::parse(text)
-}
-
 /// Parses a size into bytes. Returns `None` if it is malformed or too large.
 pub fn parse_size(text: &str) -> Option<u64> {
-    parse(text, SIZE_UNITS)
+    let text = text.trim();
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
+    let (_, factor) = SIZE_UNITS.iter().find(|(name, _)| *name == unit.trim())?;
+    number.parse::<u64>().ok()?.checked_mul(*factor)
 }
 
 /// Formats a duration in the largest unit that divides it.
@@ -30,14 +28,6 @@ pub fn format_duration(duration: Duration) -> String {
 /// Formats a size in the largest unit that divides it.
 pub fn format_size(bytes: u64) -> String {
     format(bytes, SIZE_UNITS)
-}
-
-fn parse(text: &str, units: &[(&str, u64)]) -> Option<u64> {
-    let text = text.trim();
-    let digits = text.find(|c: char| !c.is_ascii_digit())?;
-    let (number, unit) = text.split_at(digits);
-    let (_, factor) = units.iter().find(|(name, _)| *name == unit.trim())?;
-    number.parse::<u64>().ok()?.checked_mul(*factor)
 }
 
 fn format(value: u64, units: &[(&str, u64)]) -> String {
@@ -53,18 +43,18 @@ mod tests {
     #[test]
     fn durations_and_sizes_are_read_and_written_back() {
         for text in ["1ms", "500ms", "90s", "5m", "2h", "7d"] {
-            assert_eq!(format_duration(parse_duration(text).expect(text)), text);
+            assert_eq!(format_duration(input::duration::parse(text).expect(text)), text);
         }
         for text in ["1B", "64MiB", "3KiB", "5GiB"] {
             assert_eq!(format_size(parse_size(text).expect(text)), text);
         }
-        assert_eq!(parse_duration("60s"), parse_duration("1m"));
+        assert_eq!(input::duration::parse("60s"), input::duration::parse("1m"));
     }
 
     #[test]
     fn a_missing_unit_a_sign_and_an_overflow_are_no_durations() {
         for text in ["", "5", "ms", "-5ms", "1.5m", "5 weeks", "99999999999999999999d", "18446744073709551615d"] {
-            assert_eq!(parse_duration(text), None, "{text}");
+            assert_eq!(input::duration::parse(text), None, "{text}");
         }
     }
 }

@@ -7,30 +7,30 @@
 //!
 //! Canaries do not accumulate: a partition reuses four ids in rotation, and their topic has the shortest retention.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use scheduler::command::{Kind, RetryPolicy, Schedule, SetTopic, TopicSettings, When};
-use scheduler::dispatcher::{Done, HeldLease, Hello, Outcome, OutcomeResult, SessionId, SessionStatus, Verdict};
+use scheduler::dispatcher::{OutcomeResult, SessionStatus, Verdict};
 use scheduler::lane::Class;
 use scheduler::record;
 use scheduler::reply::Refusal;
 use scheduler::time::{Delay, Timestamp};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 pub use crate::replica::canary_topic::{NAMESPACE, TOPIC, is_own};
 
-use super::dispatch::{self, Event, Handle, Outbound};
+use super::dispatch::Handle;
+use super::internal_executor::{Executor, succeed};
 use super::leader_clock::LeaderClock;
 use super::proposer::{Proposer, refusal};
 use crate::replica::feed::Feed;
 use crate::replica::routing;
-use crate::time::clock::Clock;
+use crate::time::clock::{Clock, delay};
 
-/// The executor name of the canary session.
-pub const EXECUTOR: &str = "bosingak.canary";
+/// The executor name of the canary session. A built-in executor is named after its topic.
+pub const EXECUTOR: &str = TOPIC;
 
 /// The number of ids that a partition rotates through.
 const IDS: u64 = 4;
@@ -115,19 +115,11 @@ impl Term<'_> {
     pub async fn run(self) {
         let Some(interval) = self.canary.interval else { return std::future::pending().await };
         self.set_up().await;
-        let mut dispatcher = self.dispatcher.clone();
-        tokio::join!(self.schedule(interval), async {
-            loop {
-                // Without a dispatcher the term is about to end.
-                let Ok(handle) = dispatcher.wait_for(Option::is_some).await.map(|handle| handle.clone()) else {
-                    return std::future::pending().await;
-                };
-                if let Some(handle) = handle {
-                    self.complete(&handle).await;
-                }
-                tokio::time::sleep(PAUSE).await;
-            }
-        });
+        let (partition, _) = self.partition;
+        let executor = Executor { partition, namespace: NAMESPACE.into(), topic: TOPIC, in_flight_max: 2 * IDS as u32 };
+        let work = |_, _, _| succeed(Bytes::new());
+        let complete = executor.serve(self.dispatcher.clone(), &work, |result| self.decided(result));
+        tokio::join!(self.schedule(interval), complete);
     }
 
     /// Stores the settings of the canary topic, unless they are current.
@@ -177,54 +169,6 @@ impl Term<'_> {
         }
     }
 
-    /// Opens a session, and completes every delivered canary until the session ends.
-    async fn complete(&self, dispatcher: &Handle) {
-        let (number, _) = self.partition;
-        let (outbound, mut outbox) = dispatch::outbox();
-        let (reply, welcome) = oneshot::channel();
-        let executor: Arc<str> = EXECUTOR.into();
-        let hello = Hello {
-            executor: executor.clone(),
-            namespace: NAMESPACE.into(),
-            topics: vec![TOPIC.into()],
-            in_flight_max: 2 * IDS as u32,
-            bytes_max: usize::MAX,
-            ..Hello::default()
-        };
-        if dispatcher.tell(number, Event::Open { hello, outbound, reply }).await.is_err() {
-            return;
-        }
-        let Ok(welcome) = welcome.await else { return };
-        let session: SessionId = welcome.session;
-        while let Some(outbound) = outbox.recv().await {
-            match outbound {
-                Outbound::Deliveries(deliveries) => {
-                    let count = deliveries.len() as u32;
-                    let outcomes = deliveries.into_iter().map(|delivery| Outcome {
-                        sequence: delivery.row.position.generation.number(),
-                        lease: HeldLease {
-                            namespace: delivery.topic.namespace.clone(),
-                            id: delivery.row.id,
-                            generation: delivery.row.position.generation,
-                            token: delivery.token,
-                            attempt: delivery.row.attempt,
-                        },
-                        result: Done::Success { business: Bytes::new() },
-                    });
-                    let report = Event::Report(session, executor.clone(), outcomes.collect());
-                    for event in [report, Event::Credit(session, count)] {
-                        if dispatcher.tell(number, event).await.is_err() {
-                            return;
-                        }
-                    }
-                }
-                Outbound::Results(results) => results.iter().for_each(|result| self.decided(result)),
-                Outbound::GoAway { .. } => return,
-                Outbound::Assigned { .. } | Outbound::Extended(_) => {}
-            }
-        }
-    }
-
     fn decided(&self, result: &OutcomeResult) {
         if let (Verdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt) {
             self.canary.came_through(crate::metrics::lateness::lateness(self.clock.now(), receipt.due));
@@ -263,10 +207,6 @@ fn schedule(id: String, due: Timestamp) -> Schedule {
 fn id_prefix(partition: u32, count: u32) -> String {
     let mut tags = (0u32..).map(|number| format!("{TOPIC}.{{{partition}-{number}}}."));
     tags.find(|id| routing::partition(NAMESPACE, id, count) == partition).expect("slots are many and spread")
-}
-
-fn delay(duration: Duration) -> Delay {
-    Delay::from_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }
 
 fn half(delay: Delay) -> Delay {

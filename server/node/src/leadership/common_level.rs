@@ -1,8 +1,10 @@
 //! The feature level at which the leader of a partition may write.
 
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 
 use scheduler::upgrade::LEVEL_FIRST;
+
+use crate::sync::lock;
 
 /// The feature level that all members of a partition support, and the term in which the leader determined it. It is
 /// invalid in other terms, because members may have been added.
@@ -11,18 +13,14 @@ pub struct CommonLevel(Mutex<(u64, u32)>);
 
 impl CommonLevel {
     pub fn set(&self, term: u64, level: u32) {
-        *self.lock() = (term, level);
+        *lock(&self.0) = (term, level);
     }
 
     /// Returns the level at which the leader of `term` may write. It is the first level until the leader has polled the
     /// members.
     pub fn in_term(&self, term: u64) -> u32 {
-        let (of, level) = *self.lock();
+        let (of, level) = *lock(&self.0);
         if of == term { level.max(LEVEL_FIRST) } else { LEVEL_FIRST }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, (u64, u32)> {
-        self.0.lock().expect("the level's lock is never held over a panic")
     }
 }
 

@@ -27,8 +27,12 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Completes internal triggers of a partition until dropped.
 pub async fn run(partition: u32, feed: &Feed, dispatcher: watch::Receiver<Option<Handle>>) {
     // The payload is the command.
-    let work = |_, _, business| std::future::ready(Done::Success { business });
-    execute(partition, feed, dispatcher, domain::triggers::INTERNAL, work).await;
+    execute(partition, feed, dispatcher, domain::triggers::INTERNAL, |_, _, command| succeed(command)).await;
+}
+
+/// Completes a trigger at once, with a business command unless `business` is empty.
+pub(super) async fn succeed(business: Bytes) -> Done {
+    Done::Success { business }
 }
 
 /// Runs a built-in executor for `topic` until dropped. The executor is named after the topic. `work` receives the
@@ -40,7 +44,10 @@ pub async fn execute<F: Future<Output = Done>>(
     topic: &'static str,
     work: impl Fn(Arc<str>, String, Bytes) -> F,
 ) {
-    let serve = |namespace| serve(partition, namespace, dispatcher.clone(), topic, &work);
+    let serve = |namespace: Arc<str>| {
+        let executor = Executor { partition, namespace: namespace.clone(), topic, in_flight_max: IN_FLIGHT_MAX };
+        executor.serve(dispatcher.clone(), &work, move |result| told(partition, &namespace, result))
+    };
     for_each_namespace(feed.progress(), topic, || feed.topics(), serve).await;
 }
 
@@ -75,64 +82,73 @@ async fn for_each_namespace<F: Future<Output = ()>>(
     }
 }
 
-/// Serves one namespace, and reopens its session whenever it ends.
-async fn serve<F: Future<Output = Done>>(
-    partition: u32,
-    namespace: Arc<str>,
-    mut dispatcher: watch::Receiver<Option<Handle>>,
-    topic: &str,
-    work: &impl Fn(Arc<str>, String, Bytes) -> F,
-) {
-    loop {
-        let Ok(handle) = dispatcher.wait_for(Option::is_some).await.map(|handle| handle.clone()) else {
-            // Without a dispatcher the term is about to end.
-            return std::future::pending().await;
-        };
-        if let Some(handle) = handle {
-            session(partition, &namespace, &handle, topic, work).await;
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
+/// An executor inside the leader, for one topic of one namespace. It is named after the topic.
+pub(super) struct Executor {
+    pub partition: u32,
+    pub namespace: Arc<str>,
+    pub topic: &'static str,
+    pub in_flight_max: u32,
 }
 
-async fn session<F: Future<Output = Done>>(
-    partition: u32,
-    namespace: &Arc<str>,
-    dispatcher: &Handle,
-    topic: &str,
-    work: &impl Fn(Arc<str>, String, Bytes) -> F,
-) {
-    let (outbound, mut outbox) = dispatch::outbox();
-    let (reply, welcome) = oneshot::channel();
-    let executor: Arc<str> = topic.into();
-    let hello = Hello {
-        executor: executor.clone(),
-        namespace: namespace.clone(),
-        topics: vec![topic.into()],
-        in_flight_max: IN_FLIGHT_MAX,
-        bytes_max: usize::MAX,
-        ..Hello::default()
-    };
-    if dispatcher.tell(partition, Event::Open { hello, outbound, reply }).await.is_err() {
-        return;
+impl Executor {
+    /// Runs `work` for each delivery and `decided` for each verdict, and reopens the session whenever it ends.
+    pub async fn serve<F: Future<Output = Done>>(
+        self,
+        mut dispatcher: watch::Receiver<Option<Handle>>,
+        work: &impl Fn(Arc<str>, String, Bytes) -> F,
+        decided: impl Fn(&OutcomeResult),
+    ) {
+        loop {
+            let Ok(handle) = dispatcher.wait_for(Option::is_some).await.map(|handle| handle.clone()) else {
+                // Without a dispatcher the term is about to end.
+                return std::future::pending().await;
+            };
+            if let Some(handle) = handle {
+                self.session(&handle, work, &decided).await;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
     }
-    let Ok(welcome) = welcome.await else { return };
-    let mut running = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            outbound = outbox.recv() => match outbound {
-                Some(Outbound::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|one| outcome(one, work))),
-                Some(Outbound::Results(results)) => results.iter().for_each(|result| told(partition, namespace, result)),
-                Some(Outbound::Assigned { .. } | Outbound::Extended(_)) => {}
-                Some(Outbound::GoAway { .. }) | None => return,
-            },
-            Some(first) = running.next() => {
-                let mut outcomes = vec![first];
-                outcomes.extend(std::iter::from_fn(|| running.next().now_or_never().flatten()));
-                let credit = Event::Credit(welcome.session, outcomes.len() as u32);
-                for event in [Event::Report(welcome.session, executor.clone(), outcomes), credit] {
-                    if dispatcher.tell(partition, event).await.is_err() {
-                        return;
+
+    async fn session<F: Future<Output = Done>>(
+        &self,
+        dispatcher: &Handle,
+        work: &impl Fn(Arc<str>, String, Bytes) -> F,
+        decided: &impl Fn(&OutcomeResult),
+    ) {
+        let Executor { partition, topic, in_flight_max, .. } = *self;
+        let (outbound, mut outbox) = dispatch::outbox();
+        let (reply, welcome) = oneshot::channel();
+        let executor: Arc<str> = topic.into();
+        let hello = Hello {
+            executor: executor.clone(),
+            namespace: self.namespace.clone(),
+            topics: vec![topic.into()],
+            in_flight_max,
+            bytes_max: usize::MAX,
+            ..Hello::default()
+        };
+        if dispatcher.tell(partition, Event::Open { hello, outbound, reply }).await.is_err() {
+            return;
+        }
+        let Ok(welcome) = welcome.await else { return };
+        let mut running = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                outbound = outbox.recv() => match outbound {
+                    Some(Outbound::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|one| outcome(one, work))),
+                    Some(Outbound::Results(results)) => results.iter().for_each(decided),
+                    Some(Outbound::Assigned { .. } | Outbound::Extended(_)) => {}
+                    Some(Outbound::GoAway { .. }) | None => return,
+                },
+                Some(first) = running.next() => {
+                    let mut outcomes = vec![first];
+                    outcomes.extend(std::iter::from_fn(|| running.next().now_or_never().flatten()));
+                    let credit = Event::Credit(welcome.session, outcomes.len() as u32);
+                    for event in [Event::Report(welcome.session, executor.clone(), outcomes), credit] {
+                        if dispatcher.tell(partition, event).await.is_err() {
+                            return;
+                        }
                     }
                 }
             }

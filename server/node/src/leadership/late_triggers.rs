@@ -1,9 +1,11 @@
 //! Remembers the most recent late triggers of the partitions that this node has led.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use scheduler::dispatcher::Late;
+
+use crate::sync::lock;
 
 pub const REMEMBERED_MAX: usize = 1_000;
 
@@ -14,7 +16,7 @@ pub struct LateTriggers(Arc<Mutex<VecDeque<(u32, Late)>>>);
 impl LateTriggers {
     /// Adds triggers of a partition, given oldest first. Beyond the limit, the oldest are dropped.
     pub fn remember(&self, partition: u32, late: impl IntoIterator<Item = Late>) {
-        let mut remembered = self.lock();
+        let mut remembered = lock(&self.0);
         for one in late {
             if remembered.len() == REMEMBERED_MAX {
                 remembered.pop_front();
@@ -25,11 +27,7 @@ impl LateTriggers {
 
     /// Returns the newest triggers with their partitions, newest first.
     pub fn newest(&self, limit: usize) -> Vec<(u32, Late)> {
-        self.lock().iter().rev().take(limit).cloned().collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<(u32, Late)>> {
-        self.0.lock().expect("never held over a panic")
+        lock(&self.0).iter().rev().take(limit).cloned().collect()
     }
 }
 

@@ -18,7 +18,7 @@ pub fn of(topic: &str, settings: &TopicSettings, late_bound: Duration) -> Delay 
         "payment.refund" | "payment.refund-part" | "bosingak.internal" => Delay::from_secs(600),
         domain::series::TIMER_TOPIC => Delay::from_secs(60),
         _ if topic.starts_with("gift.") || topic.starts_with("notify.") || topic == ALERT_TOPIC => Delay::from_secs(60),
-        _ => Delay::from_millis(u64::try_from(late_bound.as_millis()).unwrap_or(u64::MAX)),
+        _ => crate::time::clock::delay(late_bound),
     }
 }
 

@@ -26,6 +26,7 @@ use crate::replica::disk::DiskGuard;
 use crate::replica::feed::Feed;
 use crate::replica::machine::Adapter;
 use crate::security::payload_keys::Keyring;
+use crate::sync::lock;
 use crate::time::clock::Clock;
 
 /// One partition on this node. Clones share it.
@@ -248,7 +249,7 @@ impl Partition {
     /// Records a sample of another node's clock, and refreshes the list of voters.
     pub fn sample(&self, node: u64, sample: Sample) {
         // Keep it for the next term too, which checks its clock against the latest samples when it starts.
-        self.samples().insert(node, sample);
+        lock(&self.0.samples).insert(node, sample);
         if let Some(clock) = self.leader_clock() {
             clock.set_voters(voters(&self.0.group));
             clock.sample(node, sample);
@@ -286,16 +287,8 @@ impl Partition {
         if self.leads() { self.present() } else { self.0.clock.wall().max(self.present()) }
     }
 
-    fn samples(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Sample>> {
-        self.0.samples.lock().expect("never held over a panic")
-    }
-
     fn leader_clock(&self) -> Option<Arc<LeaderClock>> {
-        self.leader_clock_slot().clone()
-    }
-
-    fn leader_clock_slot(&self) -> std::sync::MutexGuard<'_, Option<Arc<LeaderClock>>> {
-        self.0.leader_clock.lock().expect("never held over a panic")
+        lock(&self.0.leader_clock).clone()
     }
 }
 

@@ -11,6 +11,7 @@ use super::{Partition, is_led, voters};
 use crate::leadership::leader_clock::LeaderClock;
 use crate::leadership::proposer::Term;
 use crate::leadership::{canary, dispatch, internal_executor};
+use crate::sync::lock;
 
 /// How long the sessions of an ended term wait for the address of the new leader.
 const LEADER_KNOWN_WITHIN: Duration = Duration::from_millis(500);
@@ -47,7 +48,7 @@ impl Partition {
                     () = ended => {}
                 }
                 self.0.dispatcher.send_replace(None);
-                *self.leader_clock_slot() = None;
+                *lock(&self.0.leader_clock) = None;
                 self.0.proposer.follow(self.leader_endpoint());
                 self.0.caught_up.send_replace(false);
                 self.0.leadership.send_replace(raft::Leadership::default());
@@ -96,10 +97,10 @@ impl Partition {
         };
         let voters = voters(&self.0.group);
         let clock = Arc::new(LeaderClock::new(self.0.number, self.0.clock.clone(), status.watermark(), voters));
-        for (node, sample) in self.samples().iter() {
+        for (node, sample) in lock(&self.0.samples).iter() {
             clock.sample(*node, *sample);
         }
-        *self.leader_clock_slot() = Some(clock.clone());
+        *lock(&self.0.leader_clock) = Some(clock.clone());
         self.agree(&clock).await;
         let replicas = self.0.group.status().replicas;
         if !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node) {

@@ -12,6 +12,7 @@ use crate::error::Error;
 use crate::leadership::proposer::Awaited;
 use crate::node::Node;
 use crate::partition::Partition;
+use crate::partition::commands::require_level;
 
 /// How often a change is offered again to a partition that has not applied it.
 const OFFER_EVERY: Duration = Duration::from_millis(100);
@@ -46,9 +47,7 @@ impl Change {
             }
             Change::Namespace(command) => (LEVEL_CORRECTED, Kind::SetNamespace(command)),
         };
-        if partition.writes_at() < level {
-            return Err(Error::UpgradeUnfinished { partition: partition.number() });
-        }
+        require_level(partition, level)?;
         partition.proposer().propose_internal(kind)
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tonic::Status;
@@ -10,6 +10,7 @@ use tonic::Status;
 use super::connections::{Connection, Held};
 use super::{Limit, Trust};
 use crate::error::Error;
+use crate::sync::lock;
 
 /// Bodies up to this size may use a part of the budget that larger ones may not.
 const SMALL_BYTES_MAX: usize = 128 << 10;
@@ -78,13 +79,13 @@ impl Meter {
 
     /// Records the result of authentication, for the request and its connection. Until then the caller is anonymous.
     pub fn set_trust(&self, trust: Trust) {
-        self.state().trust = trust;
+        lock(&self.0.state).trust = trust;
         self.0.connection.protect(trust);
     }
 
     /// Counts more bytes of the body: received, announced or decompressed.
     pub fn add(&self, bytes: usize) -> Result<(), Rejection> {
-        let (connection, mut state) = (&self.0.connection, self.state());
+        let (connection, mut state) = (&self.0.connection, lock(&self.0.state));
         let (body_bytes, bytes_max) = (state.body_bytes + bytes, connection.port.limits.anonymous_body_bytes_max);
         let is_anonymous = state.trust == Trust::Anonymous;
         if is_anonymous && body_bytes > bytes_max {
@@ -105,12 +106,12 @@ impl Meter {
 
     /// Returns the reason if a limit ended the body.
     pub fn rejection(&self) -> Option<Rejection> {
-        self.state().rejection
+        lock(&self.0.state).rejection
     }
 
     /// Returns the size limit of the body if the caller is anonymous.
     pub(super) fn anonymous_bytes_max(&self) -> Option<usize> {
-        let is_anonymous = self.state().trust == Trust::Anonymous;
+        let is_anonymous = lock(&self.0.state).trust == Trust::Anonymous;
         is_anonymous.then_some(self.0.connection.port.limits.anonymous_body_bytes_max)
     }
 
@@ -121,7 +122,7 @@ impl Meter {
     /// Releases all but `bytes`, after the handler of a stream has taken its messages. Nothing is released for
     /// anonymous callers, whose limit applies to the whole body.
     pub(super) fn keep_only(&self, bytes: usize) {
-        let mut state = self.state();
+        let mut state = lock(&self.0.state);
         if state.trust != Trust::Anonymous {
             let released = state.budgeted_bytes.saturating_sub(bytes);
             self.0.connection.port.bodies.used.fetch_sub(released, Relaxed);
@@ -131,17 +132,13 @@ impl Meter {
     }
 
     pub(super) fn reject(&self, rejection: Rejection) -> Rejection {
-        self.state().rejection = Some(rejection);
+        lock(&self.0.state).rejection = Some(rejection);
         self.0.connection.port.hit(match rejection {
             Rejection::TooLarge { .. } => Limit::AnonymousBody,
             Rejection::TooSlow => Limit::BodyTimeout,
             Rejection::BudgetFull => Limit::BodyBudget,
         });
         rejection
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

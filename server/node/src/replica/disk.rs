@@ -20,17 +20,10 @@ impl DiskGuard {
         DiskGuard { free: Arc::new(AtomicU64::new(u64::MAX)), min: min_bytes }
     }
 
-    /// Creates a guard that never rejects a write.
-    pub fn none() -> DiskGuard {
-        DiskGuard::new(0)
-    }
-
     /// Measures the file system that holds `dir`.
     pub fn measure(&self, dir: &Path) {
         match free_bytes(dir) {
-            Ok(free) => {
-                self.set(free);
-            }
+            Ok(free) => self.set(free),
             Err(error) => tracing::warn!(dir = %dir.display(), %error, "cannot measure the free disk space"),
         }
     }
@@ -40,10 +33,9 @@ impl DiskGuard {
         self.free.load(Ordering::Relaxed)
     }
 
-    /// Records a measurement, and returns whether there is enough space.
-    pub fn set(&self, free_bytes: u64) -> bool {
+    /// Records a measurement.
+    fn set(&self, free_bytes: u64) {
         self.free.store(free_bytes, Ordering::Relaxed);
-        free_bytes >= self.min
     }
 
     /// Fails with [`Error::DiskLow`] if the free space is below the minimum.

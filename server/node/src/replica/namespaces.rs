@@ -3,7 +3,7 @@
 //! Both are updated from the log, so a leader checks a new trigger without reading a row.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use scheduler::command::NamespaceSettings;
 use scheduler::lane::{Class, LaneId};
@@ -12,6 +12,8 @@ use scheduler::read;
 use scheduler::record::{Namespace, Topic};
 use scheduler::reply::Effect;
 use scheduler::store::{Read, StoreError};
+
+use crate::sync::lock;
 
 /// The namespaces of one replica, as of the last entry that it applied.
 #[derive(Default)]
@@ -100,8 +102,4 @@ impl Counts {
             *count = count.saturating_add_signed(delta);
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

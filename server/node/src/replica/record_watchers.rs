@@ -1,9 +1,11 @@
 //! Notifies the tasks that wait for a change of a business record in one replica.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::watch;
+
+use crate::sync::lock;
 
 type Key = (String, String);
 
@@ -23,30 +25,26 @@ impl Records {
     /// Starts watching a record. `id` is the id that the domain reports in its change effects.
     pub fn wait_for(&self, namespace: &str, id: &str) -> Waiting {
         let key = (namespace.to_owned(), id.to_owned());
-        let changes = self.lock().entry(key.clone()).or_default().subscribe();
+        let changes = lock(&self.0).entry(key.clone()).or_default().subscribe();
         Waiting { records: self.clone(), key, changes }
     }
 
     /// Notifies the watchers of a record. The entry at `index` changed it, and must be readable.
     pub fn changed(&self, namespace: &str, id: &str, index: u64) {
         // Most records change without a watcher, so avoid building the key.
-        let mut waiting = self.lock();
+        let mut waiting = lock(&self.0);
         if !waiting.is_empty()
             && let Some(told) = waiting.get_mut(&(namespace.to_owned(), id.to_owned()))
         {
             told.send_replace(index);
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Key, watch::Sender<u64>>> {
-        self.0.lock().expect("never held over a panic")
-    }
 }
 
 impl Waiting {
     /// Returns the number of other watchers of the same record.
     pub fn others(&self) -> usize {
-        self.records.lock().get(&self.key).map_or(0, |told| told.receiver_count() - 1)
+        lock(&self.records.0).get(&self.key).map_or(0, |told| told.receiver_count() - 1)
     }
 
     /// Waits until the record has changed since the previous call, or since the watch started.
@@ -58,7 +56,7 @@ impl Waiting {
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        let mut waiting = self.records.lock();
+        let mut waiting = lock(&self.records.0);
         // The count still includes this watcher.
         if waiting.get(&self.key).is_some_and(|told| told.receiver_count() <= 1) {
             waiting.remove(&self.key);
@@ -82,8 +80,8 @@ mod tests {
         assert!(one.changed().now_or_never().is_none() && other.changed().now_or_never().is_none());
         let twin = records.wait_for("shop", "gift a");
         drop(one);
-        assert_eq!(records.lock().len(), 2, "the twin still waits");
+        assert_eq!(lock(&records.0).len(), 2, "the twin still waits");
         drop((twin, other));
-        assert!(records.lock().is_empty());
+        assert!(lock(&records.0).is_empty());
     }
 }

@@ -153,14 +153,7 @@ impl Clock {
                     drop(tokio::time::timeout(left, moved.changed()).await);
                 }
             }
-            Source::Virtual(clock) => {
-                let mut moved = clock.moved.subscribe();
-                while self.wall() < at {
-                    if moved.changed().await.is_err() {
-                        std::future::pending::<()>().await;
-                    }
-                }
-            }
+            Source::Virtual(clock) => drop(clock.moved.subscribe().wait_for(|()| self.wall() >= at).await),
         }
     }
 
@@ -168,14 +161,7 @@ impl Clock {
     pub async fn sleep_until_mono(&self, at: Duration) {
         match &self.0 {
             Source::Real(clock) => tokio::time::sleep_until((clock.started + at).into()).await,
-            Source::Virtual(clock) => {
-                let mut moved = clock.moved.subscribe();
-                while self.mono() < at {
-                    if moved.changed().await.is_err() {
-                        std::future::pending::<()>().await;
-                    }
-                }
-            }
+            Source::Virtual(clock) => drop(clock.moved.subscribe().wait_for(|()| self.mono() >= at).await),
         }
     }
 }
@@ -190,7 +176,16 @@ impl Real {
     }
 }
 
-fn delay(length: Duration) -> Delay {
+/// Sleeps until `at`, or forever if it is `None`.
+pub async fn sleep_until_some(at: Option<tokio::time::Instant>) {
+    match at {
+        Some(at) => tokio::time::sleep_until(at).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Converts a duration to whole milliseconds, rounded down.
+pub(crate) fn delay(length: Duration) -> Delay {
     Delay::from_millis(u64::try_from(length.as_millis()).unwrap_or(u64::MAX))
 }
 

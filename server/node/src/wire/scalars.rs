@@ -8,11 +8,8 @@ use crate::validate::Violations;
 
 /// Converts a timestamp to its protocol type.
 pub fn moment(at: Timestamp) -> prost_types::Timestamp {
-    let ms = at.as_millis();
-    prost_types::Timestamp {
-        seconds: i64::try_from(ms / 1_000).unwrap_or(i64::MAX),
-        nanos: (ms % 1_000) as i32 * 1_000_000,
-    }
+    let prost_types::Duration { seconds, nanos } = delay(Delay::from_millis(at.as_millis()));
+    prost_types::Timestamp { seconds, nanos }
 }
 
 /// Converts a timestamp of a request. It rounds up to a whole millisecond, so the result is never early. A time before

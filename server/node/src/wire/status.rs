@@ -45,6 +45,9 @@ pub fn rpc_status(error: Error) -> pb::Status {
         error => error.to_string(),
     };
     let mut details = Details::default();
+    if let Some(delay) = retry_delay(&error) {
+        details.retry_after(delay);
+    }
     let reason = match error {
         Error::Passed(status) => return passed_status(&status),
         Error::Invalid(violations) => {
@@ -57,7 +60,6 @@ pub fn rpc_status(error: Error) -> pb::Status {
         Error::Domain { partition, refusal } => refused_by_domain(partition, refusal, &mut details),
         Error::PaymentNotReached { partition } => {
             details.metadata("partition", partition);
-            details.retry_after(Duration::from_secs(1));
             Reason::PaymentNotReached
         }
         Error::Unauthenticated { .. } => Reason::Unauthenticated,
@@ -66,10 +68,7 @@ pub fn rpc_status(error: Error) -> pb::Status {
             Reason::PermissionDenied
         }
         Error::Forbidden { .. } => Reason::PermissionDenied,
-        Error::TooManyTries { retry_after } => {
-            details.retry_after(retry_after);
-            Reason::TooManyTries
-        }
+        Error::TooManyTries { .. } => Reason::TooManyTries,
         Error::NotConfigured { .. } => Reason::NotConfigured,
         Error::NoPayloadKey { node, .. } => {
             details.metadata("node", node);
@@ -82,51 +81,32 @@ pub fn rpc_status(error: Error) -> pb::Status {
             if let Some(leader) = leader {
                 details.metadata(LEADER_ENDPOINT, leader);
             }
-            details.retry_after(Duration::from_millis(50));
             Reason::NotLeader
         }
         Error::NoQuorum { partition, .. } => {
             details.metadata("partition", partition);
-            details.retry_after(Duration::from_millis(200));
             Reason::NoQuorum
         }
-        Error::Overloaded { retry_after, .. } => {
-            details.retry_after(retry_after);
-            Reason::Overloaded
-        }
+        Error::Overloaded { .. } => Reason::Overloaded,
         Error::DiskLow { free_bytes, min_bytes } => {
             details.metadata("free_bytes", free_bytes);
             details.metadata("min_bytes", min_bytes);
-            details.retry_after(Duration::from_secs(5));
             Reason::DiskLow
         }
-        Error::OutcomeUnknown { .. } => {
-            details.retry_after(Duration::from_millis(50));
-            Reason::OutcomeUnknown
-        }
+        Error::OutcomeUnknown { .. } => Reason::OutcomeUnknown,
         Error::StaleCursor => Reason::StaleCursor,
         Error::ClockNotVirtual => Reason::ClockNotVirtual,
-        Error::ClockHeld { .. } => {
-            details.retry_after(Duration::from_secs(1));
-            Reason::ClockHeld
-        }
+        Error::ClockHeld { .. } => Reason::ClockHeld,
         Error::UpgradeUnfinished { partition } => {
             details.metadata("partition", partition);
-            details.retry_after(Duration::from_secs(1));
             Reason::UpgradeUnfinished
         }
         Error::UnknownNode { node } => {
             details.metadata("node", node);
             Reason::UnknownNode
         }
-        Error::MembershipBusy { .. } => {
-            details.retry_after(Duration::from_secs(1));
-            Reason::MembershipBusy
-        }
-        Error::ShuttingDown => {
-            details.retry_after(Duration::from_millis(50));
-            Reason::ShuttingDown
-        }
+        Error::MembershipBusy { .. } => Reason::MembershipBusy,
+        Error::ShuttingDown => Reason::ShuttingDown,
         Error::NoSuchCall { .. } => Reason::NoSuchCall,
         Error::Internal(_) => {
             crate::alerts::raise("internal error", &message);
@@ -134,6 +114,19 @@ pub fn rpc_status(error: Error) -> pb::Status {
         }
     };
     details.status(reason, message)
+}
+
+/// Returns how long the caller should wait before a retry. Quotas and rejections by a domain set their own delay.
+fn retry_delay(error: &Error) -> Option<Duration> {
+    Some(match error {
+        Error::TooManyTries { retry_after } | Error::Overloaded { retry_after, .. } => *retry_after,
+        Error::NotLeader { .. } | Error::OutcomeUnknown { .. } | Error::ShuttingDown => Duration::from_millis(50),
+        Error::NoQuorum { .. } => Duration::from_millis(200),
+        Error::PaymentNotReached { .. } | Error::UpgradeUnfinished { .. } => Duration::from_secs(1),
+        Error::ClockHeld { .. } | Error::MembershipBusy { .. } => Duration::from_secs(1),
+        Error::DiskLow { .. } => Duration::from_secs(5),
+        _ => return None,
+    })
 }
 
 fn quota_exceeded(exceeded: Exceeded, details: &mut Details) -> Reason {
@@ -259,28 +252,17 @@ fn refused_by_domain(partition: u32, refusal: domain::Refusal, details: &mut Det
 
 fn refused(partition: u32, refusal: Refusal, details: &mut Details) -> Reason {
     details.metadata("partition", partition);
+    let mut with_receipt = |receipt: &Receipt, reason| {
+        details.push("bosingak.v1.Receipt", &wire::receipt(partition, receipt));
+        reason
+    };
     match refusal {
         Refusal::NotFound => Reason::NotFound,
-        Refusal::AlreadyExists(receipt) => {
-            details.receipt(partition, &receipt);
-            Reason::AlreadyExists
-        }
-        Refusal::AlreadyFired(receipt) => {
-            details.receipt(partition, &receipt);
-            Reason::AlreadyFired
-        }
-        Refusal::AlreadyEnded(receipt) => {
-            details.receipt(partition, &receipt);
-            Reason::AlreadyEnded
-        }
-        Refusal::NotDeadLettered(receipt) => {
-            details.receipt(partition, &receipt);
-            Reason::NotDeadLettered
-        }
-        Refusal::NotRetrying(receipt) => {
-            details.receipt(partition, &receipt);
-            Reason::NotRetrying
-        }
+        Refusal::AlreadyExists(receipt) => with_receipt(&receipt, Reason::AlreadyExists),
+        Refusal::AlreadyFired(receipt) => with_receipt(&receipt, Reason::AlreadyFired),
+        Refusal::AlreadyEnded(receipt) => with_receipt(&receipt, Reason::AlreadyEnded),
+        Refusal::NotDeadLettered(receipt) => with_receipt(&receipt, Reason::NotDeadLettered),
+        Refusal::NotRetrying(receipt) => with_receipt(&receipt, Reason::NotRetrying),
         Refusal::VersionMismatch { expected, found } => {
             details.metadata("expected", expected);
             details.metadata("found", found);
@@ -349,10 +331,6 @@ impl Details {
             })
             .collect();
         self.push("google.rpc.BadRequest", &pb::BadRequest { field_violations });
-    }
-
-    fn receipt(&mut self, partition: u32, receipt: &Receipt) {
-        self.push("bosingak.v1.Receipt", &wire::receipt(partition, receipt));
     }
 
     fn push(&mut self, name: &str, message: &impl Message) {

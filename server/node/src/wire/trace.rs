@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use hex::FromHex;
 use http::HeaderMap;
 
 use crate::error::Error;
@@ -22,9 +23,10 @@ impl TraceParent {
     /// Reads `VERSION-TRACE-SPAN-FLAGS`. Versions after 00 may have further parts, which are dropped.
     fn parse(text: &str) -> Option<TraceParent> {
         let mut parts = text.trim().splitn(5, '-');
-        let [version] = digits::<1>(parts.next()?)?;
-        let (trace, span, [flags]) =
-            (digits::<16>(parts.next()?)?, digits::<8>(parts.next()?)?, digits::<1>(parts.next()?)?);
+        let [version] = <[u8; 1]>::from_hex(parts.next()?).ok()?;
+        let trace = <[u8; 16]>::from_hex(parts.next()?).ok()?;
+        let span = <[u8; 8]>::from_hex(parts.next()?).ok()?;
+        let [flags] = <[u8; 1]>::from_hex(parts.next()?).ok()?;
         let is_whole = version != 0xff && (version != 0 || parts.next().is_none());
         (is_whole && trace != [0; 16] && span != [0; 8]).then_some(TraceParent { trace, span, flags })
     }
@@ -62,14 +64,6 @@ pub fn checked(text: &str) -> Result<String, Error> {
     let mut v = Violations::new();
     let traceparent = v.traceparent(text);
     v.finish(traceparent)
-}
-
-/// Decodes exactly `N` bytes from hexadecimal digits.
-fn digits<const N: usize>(text: &str) -> Option<[u8; N]> {
-    if text.len() != 2 * N || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return None;
-    }
-    u128::from_str_radix(text, 16).ok()?.to_be_bytes()[16 - N..].try_into().ok()
 }
 
 #[cfg(test)]

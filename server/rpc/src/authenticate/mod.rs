@@ -228,13 +228,10 @@ fn session_token(headers: &HeaderMap) -> Option<&str> {
 
 fn refuse(request: &Request, error: Error) -> Response {
     if http::speaks_grpc(request.headers()) {
-        let response: axum::http::Response<tonic::body::Body> = Status::from(error).into_http();
-        return response.map(axum::body::Body::new);
+        return Status::from(error).into_http();
     }
     let asks = matches!(error, Error::Unauthenticated { .. });
-    let mut response = http::Problem::from(error).into_response();
-    let what = format!("{} {}", request.method(), request.uri().path());
-    response = http::finish(response, &what, request);
+    let mut response = http::finish(http::Problem::from(error).into_response(), request);
     if asks {
         // RFC 6750, section 3.
         response.headers_mut().insert("www-authenticate", axum::http::HeaderValue::from_static("Bearer"));

@@ -20,7 +20,7 @@ pub mod socket;
 pub mod sse;
 
 use axum::extract::{DefaultBodyLimit, Request};
-use axum::http::{HeaderMap, Response, StatusCode};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use axum::{Json, Router};
 use node::error::Error;
@@ -82,23 +82,19 @@ pub fn router(api: Api, by_hand: Router, document: utoipa::openapi::OpenApi, pag
 }
 
 /// Adds the request id and the problem body to a response that did not pass through [`router`].
-pub fn finish(response: axum::response::Response, what: &str, request: &Request) -> axum::response::Response {
-    exchange::finish(response, what, request.uri().path(), exchange::request_id(request.headers()))
+pub fn finish(response: axum::response::Response, request: &Request) -> axum::response::Response {
+    let path = request.uri().path();
+    exchange::finish(response, &format!("{} {path}", request.method()), path, exchange::request_id(request.headers()))
 }
 
 /// Rejects a request that matches no route, with a gRPC status or an HTTP 404.
 ///
 /// Otherwise one transport's fallback would serve both, and tonic's returns 200 with an empty body to HTTP clients.
 pub async fn fallback(request: Request) -> axum::response::Response {
-    let path = request.uri().path();
     if speaks_grpc(request.headers()) {
-        let error = Error::NoSuchCall { what: format!("method {path}") };
-        let response: Response<tonic::body::Body> = Status::from(error).into_http();
-        return response.map(axum::body::Body::new);
+        return Status::from(Error::NoSuchCall { what: format!("method {}", request.uri().path()) }).into_http();
     }
-    let what = format!("{} {path}", request.method());
-    let response = StatusCode::NOT_FOUND.into_response();
-    exchange::finish(response, &what, path, exchange::request_id(request.headers()))
+    finish(StatusCode::NOT_FOUND.into_response(), &request)
 }
 
 /// Returns whether a request uses gRPC.

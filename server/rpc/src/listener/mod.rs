@@ -16,6 +16,7 @@ use node::Node;
 use node::error::Error;
 use node::ports::{GuardedStream, Limit, Meter, MeteredBody, Slot};
 use node::security::tls::Arrival;
+use node::time::clock::sleep_until_some;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -128,7 +129,7 @@ async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, s
     let stream = GuardedStream::new(stream, slot, deadline);
     let expired = async {
         tokio::select! {
-            () = too_old(age_max) => {}
+            () = sleep_until_some(age_max.map(|age| Instant::now() + age)) => {}
             () = watched.idle() => port.hit(Limit::Idle),
         }
     };
@@ -158,13 +159,6 @@ async fn needs_tls(headers: http::HeaderMap) -> Response {
         return tonic::Status::from(Error::Unauthenticated { why }).into_http();
     }
     (http::StatusCode::BAD_REQUEST, format!("{why}\n")).into_response()
-}
-
-async fn too_old(age_max: Option<Duration>) {
-    match age_max {
-        Some(age) => tokio::time::sleep(age).await,
-        None => std::future::pending().await,
-    }
 }
 
 fn protocols(idle_timeout: Duration) -> Builder<TokioExecutor> {

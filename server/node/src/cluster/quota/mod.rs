@@ -6,7 +6,7 @@
 mod meter;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use super::protocol::TELL_SCHEDULED;
 use crate::error::{Error, Exceeded};
 use crate::partition::Partition;
 use crate::replica::machine::Adapter;
+use crate::sync::lock;
 use crate::time::clock::Clock;
 use meter::{Meter, REPORT_EVERY};
 
@@ -179,8 +180,4 @@ pub async fn report(quotas: Quotas, raft: raft::Node<Adapter>) {
             tokio::spawn(async move { raft.call(member.node, message, REPORT_EVERY * 2).await.is_ok() });
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -26,7 +26,7 @@ use scheduler::lane::{Class, LaneId};
 use scheduler::read;
 use scheduler::reply::{Effect, Refusal, Reply};
 use scheduler::store::StoreError;
-use scheduler::time::{Delay, Now, Timestamp, Uptime};
+use scheduler::time::{Now, Timestamp, Uptime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -45,6 +45,7 @@ use crate::metrics::lateness::Lateness;
 use crate::replica::feed::Feed;
 use crate::replica::machine::{Adapter, Rows};
 use crate::security::payload_keys::Keyring;
+use crate::time::clock::{delay, sleep_until_some};
 use inputs::{Decided, Deciding, Inputs};
 use pollers::Pollers;
 
@@ -73,7 +74,7 @@ pub struct Context {
 /// A running dispatcher. Dropping it stops it.
 pub struct Running {
     handle: Handle,
-    stop: Option<oneshot::Sender<Option<String>>>,
+    stop: oneshot::Sender<Option<String>>,
     /// Closed when the thread has ended.
     ended: oneshot::Receiver<()>,
 }
@@ -89,7 +90,7 @@ impl Running {
             let _alive: oneshot::Sender<()> = alive;
             runtime.block_on(Runner::new(context).run(inbox, stopped));
         })?;
-        Ok(Running { handle, stop: Some(stop), ended })
+        Ok(Running { handle, stop, ended })
     }
 
     pub fn handle(&self) -> Handle {
@@ -102,10 +103,8 @@ impl Running {
     }
 
     /// Stops the dispatcher. Its sessions receive the address of the new leader.
-    pub fn stop(mut self, leader: Option<String>) {
-        if let Some(stop) = self.stop.take() {
-            let _ = stop.send(leader);
-        }
+    pub fn stop(self, leader: Option<String>) {
+        let _ = self.stop.send(leader);
     }
 }
 
@@ -143,7 +142,7 @@ struct Call {
 impl Runner {
     fn new(context: Context) -> Runner {
         let config = Config {
-            late_bound: Delay::from_millis(u64::try_from(context.late_bound.as_millis()).unwrap_or(u64::MAX)),
+            late_bound: delay(context.late_bound),
             late_except: Some(canary::NAMESPACE.into()),
             partition: context.partition,
             ..Config::default()
@@ -231,7 +230,7 @@ impl Runner {
             let wake = async {
                 tokio::select! {
                     () = wake => {}
-                    () = sleep_until(floors) => {}
+                    () = sleep_until_some(floors) => {}
                 }
             };
             let came = match inputs.next(wake).await {
@@ -506,13 +505,6 @@ const NOT_OPEN: &str = "the partition is not open on this node";
 fn now(clock: &LeaderClock) -> Now {
     let up = u64::try_from(clock.clock().mono().as_millis()).unwrap_or(u64::MAX);
     Now { time: clock.now(), up: Uptime::from_millis(up) }
-}
-
-async fn sleep_until(at: Option<Instant>) {
-    match at {
-        Some(at) => tokio::time::sleep_until(at).await,
-        None => std::future::pending().await,
-    }
 }
 
 async fn decision(proposed: Result<super::proposer::Awaited, Error>) -> Decision {

@@ -153,10 +153,6 @@ impl Proposer {
         matches!(self.lock().standing, Standing::Leading)
     }
 
-    pub fn queued_bytes(&self) -> usize {
-        self.lock().queue.bytes()
-    }
-
     /// Sets or clears the reason for rejecting commands with a relative due time.
     pub fn set_hold(&self, hold: Option<String>) {
         self.lock().hold = hold;
@@ -254,10 +250,7 @@ impl Proposer {
 
     /// Sleeps in real time, even if the partition's clock is virtual.
     async fn sleep_until(&self, at: Option<Duration>) {
-        match at {
-            Some(at) => tokio::time::sleep_until(self.0.began + at).await,
-            None => std::future::pending().await,
-        }
+        crate::time::clock::sleep_until_some(at.map(|at| self.0.began + at)).await;
     }
 
     async fn submit(&self, term: &Term<'_>, batch: Vec<Waiting<ReplyTo>>, slots: &Arc<Slots>) {

@@ -12,7 +12,7 @@ fn cancel(id: &str) -> Kind {
 
 fn proposer(queue_bytes_max: usize) -> Proposer {
     let config = ProposerConfig { entry_bytes_max: 1_024, outstanding_max: 3, queue_bytes_max };
-    Proposer::new(7, config, DiskGuard::none())
+    Proposer::new(7, config, DiskGuard::new(0))
 }
 
 #[test]
@@ -36,7 +36,7 @@ async fn losing_leadership_refuses_what_was_not_proposed() {
     let awaited = proposer.propose(cancel("a")).expect("queued");
     proposer.follow(None);
     assert!(matches!(awaited.answer().await, Err(Error::NotLeader { leader: None, .. })));
-    assert_eq!(proposer.queued_bytes(), 0);
+    assert_eq!(proposer.lock().queue.bytes(), 0);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn what_a_client_gave_up_is_not_proposed_and_what_the_node_needs_is() {
     proposer.lead();
     drop(proposer.propose(cancel("given up")).expect("queued"));
     assert!(proposer.next(0).is_none());
-    assert_eq!(proposer.queued_bytes(), 0);
+    assert_eq!(proposer.lock().queue.bytes(), 0);
     drop(proposer.propose_internal(cancel("the node's own")).expect("queued"));
     drop(proposer.propose(cancel("given up, but too late")).expect("queued"));
     assert_eq!(proposer.next(0).expect("a batch").len(), 2);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use hex::FromHex;
@@ -13,6 +13,7 @@ use scheduler::sealed::is_sealed;
 use super::Key;
 use crate::error::NoKey;
 use crate::security::vault::Unreadable;
+use crate::sync::lock;
 
 /// The keys of one node. Clones share them.
 #[derive(Clone, Default)]
@@ -45,7 +46,7 @@ impl Keyring {
 
     /// Returns the key of a namespace, whose name must already be validated. A new file is found at once.
     pub fn key(&self, namespace: &str) -> Result<Key, NoKey> {
-        let known = self.lock().get(namespace).map(|known| known.key.clone());
+        let known = lock(&self.0.known).get(namespace).map(|known| known.key.clone());
         known.map_or_else(|| self.read(namespace), Ok)
     }
 
@@ -67,7 +68,7 @@ impl Keyring {
         })?;
         let key = FromHex::from_hex(input::text::plain(&text)).ok().ok_or_else(|| NoKey::Malformed(name()))?;
         let key = Key::new(namespace, key);
-        self.lock().insert(name(), Known { key: key.clone(), was_missed: false });
+        lock(&self.0.known).insert(name(), Known { key: key.clone(), was_missed: false });
         Ok(key)
     }
 
@@ -88,11 +89,11 @@ impl Keyring {
 
     /// Reloads the cached keys, and forgets those whose file is gone or malformed.
     pub(crate) fn poll_files(&self) {
-        let namespaces: Vec<String> = self.lock().keys().cloned().collect();
+        let namespaces: Vec<String> = lock(&self.0.known).keys().cloned().collect();
         for namespace in namespaces {
             // Keep the key after errors that do not concern its file, such as too many open files.
             let Err(why @ (NoKey::Missing(_) | NoKey::Malformed(_))) = self.read(&namespace) else { continue };
-            let mut known = self.lock();
+            let mut known = lock(&self.0.known);
             if known.get_mut(&namespace).is_some_and(|known| std::mem::replace(&mut known.was_missed, true)) {
                 known.remove(&namespace);
                 tracing::warn!(namespace, %why, "a payload key is no longer available");
@@ -102,9 +103,5 @@ impl Keyring {
 
     fn file(&self, namespace: &str) -> Option<PathBuf> {
         Some(self.0.directory.as_ref()?.join(format!("{namespace}.key")))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
-        self.0.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
