@@ -33,7 +33,9 @@ def programs(text: str) -> Path:
 
 
 def arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="./dev bench", description="Writes the tables of docs/internals/performance.md.")
+    parser = argparse.ArgumentParser(
+        prog="./dev bench", description="Writes the tables of docs/internals/performance.md."
+    )
     add = parser.add_argument
     add("reports", nargs="?", type=Path, metavar="DIR", help="where the reports go (default: bench-TIME)")
     add("--from", dest="programs", type=programs, metavar="FOLDER", help="measure these programs, not ./dev build's")

@@ -38,7 +38,7 @@ pub enum Verb {
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
-    /// Takes money out of a wallet to correct a wrong charge.
+    /// Takes money out of a wallet to undo a mistaken top-up.
     Debit(Debit),
     /// Records a payout to the user and reduces the balance. You transfer the real money yourself.
     Payout(Debit),

@@ -55,8 +55,8 @@ impl Polls {
 }
 
 impl SaleHandler {
-    /// Identifies the place that a request refers to. A request with a token may have no API key, so it may name only
-    /// the token's user.
+    /// Identifies the place that a request refers to. A line token replaces the API key, so the request's user must be
+    /// empty or the token's user.
     pub(super) fn holder(&self, namespace: &str, sale: &str, token: &str, user: &str) -> Result<Holder, Error> {
         sale::check_id("sale_id", sale).map_err(invalid)?;
         if token.is_empty() {
@@ -115,8 +115,8 @@ impl SaleHandler {
         let look = |rows: &dyn Read| sale::standing(rows, at.namespace, &request.sale_id, &holder.user);
         let has_it = |found: &Standing| found.place.as_ref().is_some_and(|place| place.made >= holder.made);
         let here = if holder.made == 0 { None } else { at.partition.find_local(look).ok().flatten().filter(has_it) };
-        // If the caller has seen position 0 and this replica disagrees, either the replica lags or the user missed the
-        // turn and waits again. Only the leader knows which.
+        // The caller was already offered entry (position 0). If this replica disagrees, either it lags, or the user
+        // missed the offer and waits again. Only the leader knows which.
         let agrees = |found: &Standing| {
             request.seen != Some(0) || found.place.as_ref().is_some_and(|place| found.line.position(place) == 0)
         };

@@ -1,4 +1,4 @@
-//! The topic of the canaries, which counts and lists leave out.
+//! The topic of the canaries. It is excluded from counts and lists.
 
 use scheduler::record::Topic;
 

@@ -61,7 +61,7 @@ pub async fn run(mut poll: Poll, interval: Duration) -> Result<u8, Failure> {
             break 0;
         }
         tokio::select! {
-            // Skip the tick if a round is already waiting to start.
+            // Skip the tick if a refresh is already queued.
             _ = ticks.tick(), if !view.paused => drop(ask.try_send(())),
             Some(round) = answers.recv() => view.on(Event::Answered(Box::new(round))),
             input = keys.next() => match input {

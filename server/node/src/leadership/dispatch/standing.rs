@@ -14,7 +14,7 @@ use crate::metrics::lateness::Lateness;
 
 /// The state of a dispatcher after it has dispatched all that it could.
 pub struct Standing {
-    /// Its sessions and lanes. Each connected polling worker has one session.
+    /// The dispatcher's executor sessions and lanes. Each connected polling worker has one session.
     pub status: Status,
     /// The topics that a worker has polled in the last ten minutes.
     pub polled: Vec<TopicName>,

@@ -47,7 +47,7 @@ struct Shared {
 struct State {
     queue: Queue<ReplyTo>,
     standing: Standing,
-    /// The reason why time is held. While it is set, commands with a relative due time are rejected.
+    /// Why the leader distrusts its clock. While it is set, commands with a relative due time are rejected.
     hold: Option<String>,
 }
 
