@@ -69,7 +69,12 @@ async fn a_gift_is_reserved_taken_back_and_reconciled_by_command_line() {
     let edited = bosingak(&world, &["gift", "edit", "gift-kept", "--message", "많이 축하해"]).await;
     assert_eq!(edited.code, 0, "{}", edited.error);
     let cancelled = bosingak(&world, &["gift", "cancel", "gift-taken-back"]).await;
-    assert!(cancelled.code == 0 && cancelled.out.contains("4,500 won go back"), "{}{}", cancelled.out, cancelled.error);
+    assert!(
+        cancelled.code == 0 && cancelled.out.contains("4,500 won will be refunded"),
+        "{}{}",
+        cancelled.out,
+        cancelled.error
+    );
     world.until_state("gift-taken-back", GiftState::Refunded).await.expect("paid back");
     let again = bosingak(&world, &["gift", "cancel", "gift-taken-back"]).await;
     assert_eq!(again.code, 4, "{}", again.error);
