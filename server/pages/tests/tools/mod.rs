@@ -40,7 +40,9 @@ impl Tools {
 
     /// Runs a script of `tests/browser`. Panics with the script's output if a check fails.
     pub fn run(&self, script: &str, arguments: &[String]) {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/browser").join(script);
+        // Two crates at different depths include this file.
+        let mut folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().map(|folder| folder.join("tests/browser"));
+        let script = folders.find(|folder| folder.is_dir()).expect("tests/browser").join(script);
         let output = Command::new("node")
             .arg(script)
             .args(arguments)
