@@ -60,7 +60,7 @@ pub enum Verb {
     /// Changes the recipient, message or send time of a gift, until one hour before it is sent.
     ///
     /// A new phone number, Kakao id or e-mail address replaces all addresses of the recipient. The address can also be
-    /// corrected after sending, if the link has reached nobody.
+    /// corrected after sending, if no message was delivered.
     Edit(Box<EditOptions>),
     /// Cancels and refunds a gift that has not been sent yet.
     Cancel {
