@@ -49,6 +49,13 @@ pub struct Leadership {
     pub we_lead: bool,
 }
 
+/// The role of a replica in its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Voter,
+    Learner,
+}
+
 /// The result of an applied proposal.
 #[derive(Debug)]
 pub struct Proposed<R> {
@@ -146,6 +153,12 @@ impl<M: StateMachine> Group<M> {
     /// this for every read and do not keep the result.
     pub fn store(&self) -> Option<Store> {
         self.inner.replica().ok().map(|replica| replica.rows.slot.get())
+    }
+
+    /// Returns the role of the replica on this node, as far as its own log has told it. Returns `None` if no replica
+    /// runs here, if a new one has not yet received the entry that added it, or if it has been removed.
+    pub fn role(&self) -> Option<Role> {
+        self.inner.role()
     }
 
     /// Watches the leadership, starting with its current value.
@@ -306,6 +319,16 @@ impl GroupInner {
                 Health::Stopped => "shutting down".into(),
             }),
         }
+    }
+
+    fn role(&self) -> Option<Role> {
+        let replica = self.replica().ok()?;
+        let metrics = replica.raft.server_metrics();
+        let metrics = openraft_rt::WatchReceiver::borrow_watched(&metrics);
+        let membership = metrics.membership_config.membership();
+        membership.get_node(&replica.id)?;
+        let is_voter = membership.get_joint_config().iter().any(|voters| voters.contains(&replica.id));
+        Some(if is_voter { Role::Voter } else { Role::Learner })
     }
 
     pub(crate) fn health(&self) -> Health {

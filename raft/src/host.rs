@@ -355,6 +355,14 @@ impl Host for NodeInner {
         }
     }
 
+    fn query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let handler = self.handler.read().unwrap_or_else(PoisonError::into_inner).clone();
+        match handler {
+            Some(handler) => handler.query(request),
+            None => std::future::ready(Err("this node is still starting".into())).boxed(),
+        }
+    }
+
     fn order(self: Arc<Self>, partition: u32, order: order::Order) -> BoxFuture<'static, OrderReply> {
         crate::admin::handle(self, partition, order).boxed()
     }

@@ -8,6 +8,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -172,6 +173,12 @@ pub trait CallHandler: Send + Sync + 'static {
     /// Handles a request from node `from`. An error is returned to it as text. This runs on the peer server, so it must
     /// be fast.
     fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;
+
+    /// Handles a [`Node::query`]. The future is polled on the threads of the peer server, so it must move real work
+    /// elsewhere. It is dropped if the sender stops waiting.
+    fn query(&self, _request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        Box::pin(std::future::ready(Err("this node answers no queries".into())))
+    }
 }
 
 /// A handle to a running node, cheap to clone. The node runs until [`shutdown`](Self::shutdown), even if every handle
@@ -249,6 +256,16 @@ impl<M: StateMachine> Node<M> {
     /// heartbeats.
     pub async fn call(&self, node: u64, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
         self.within(self.inner.send_call(node, request, deadline)).await
+    }
+
+    /// Sends a request to [`CallHandler::query`] of another node, over a connection that heartbeats do not use. The
+    /// request and the response may have almost 64 MiB each. There is no timeout: drop the future to cancel.
+    ///
+    /// Fails with [`CallError::Refused`] only if the node runs a release without queries.
+    pub async fn query(&self, node: u64, request: Bytes) -> Result<Bytes, CallError> {
+        let member = self.members().into_iter().find(|member| member.node == node);
+        let member = member.ok_or(CallError::UnknownNode(node))?;
+        self.within(crate::net::query::send(&self.inner.links, member, request)).await
     }
 
     /// Returns the status of all groups.

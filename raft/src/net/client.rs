@@ -365,6 +365,10 @@ mod tests {
             Err("nobody".into())
         }
 
+        fn query(&self, _: bytes::Bytes) -> futures::future::BoxFuture<'static, Result<bytes::Bytes, String>> {
+            std::future::ready(Err("nobody".into())).boxed()
+        }
+
         fn order(self: Arc<Self>, _: u32, _: order::Order) -> futures::future::BoxFuture<'static, OrderReply> {
             std::future::ready(OrderReply::default()).boxed()
         }

@@ -68,6 +68,8 @@ impl Dialer {
 pub(crate) struct Links {
     dialer: Dialer,
     links: Mutex<HashMap<(u64, String, Lane), Arc<Link>>>,
+    /// The connections of the query lane, by peer and address.
+    queries: Mutex<HashMap<(u64, String), PeerClient<Channel>>>,
     /// The addresses that nodes have announced.
     pub(crate) addresses: Addresses,
     stop: CancellationToken,
@@ -75,7 +77,7 @@ pub(crate) struct Links {
 
 impl Links {
     pub(crate) fn new(dialer: Dialer, stop: CancellationToken) -> Self {
-        Links { dialer, links: Mutex::default(), addresses: Addresses::default(), stop }
+        Links { dialer, links: Mutex::default(), queries: Mutex::default(), addresses: Addresses::default(), stop }
     }
 
     /// Returns the link to a node at an address for one lane. It may not be connected.
@@ -103,6 +105,20 @@ impl Links {
         lanes.into_iter().flatten().map(|link| lock(&link.answered).elapsed()).min().unwrap_or_default()
     }
 
+    /// Returns the query lane to a node at an address. It connects on demand.
+    pub(super) fn query_client(&self, node: u64, address: &str) -> Result<PeerClient<Channel>, String> {
+        let mut queries = lock(&self.queries);
+        let key = (node, address.to_owned());
+        if let Some(client) = queries.get(&key) {
+            return Ok(client.clone());
+        }
+        let (dialer, to) = (self.dialer.clone(), address.to_owned());
+        let connector = tower::service_fn(move |_| dialer.clone().dial(node, to.clone()));
+        let client = client(endpoint(address)?.connect_with_connector_lazy(connector));
+        queries.insert(key, client.clone());
+        Ok(client)
+    }
+
     pub(crate) fn dialer(&self) -> &Dialer {
         &self.dialer
     }
@@ -110,6 +126,7 @@ impl Links {
     /// Closes the connections to addresses that no member has any more.
     pub(crate) fn retain(&self, known: impl Fn(&str) -> bool) {
         lock(&self.links).retain(|(_, address, _), _| known(address));
+        lock(&self.queries).retain(|(_, address), _| known(address));
     }
 }
 
@@ -277,20 +294,23 @@ impl Link {
 pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result<PeerClient<Channel>, String> {
     let (dialer, to) = (dialer.clone(), address.to_owned());
     let connector = tower::service_fn(move |_| dialer.clone().dial(node, to.clone()));
-    let channel = Endpoint::from_shared(format!("http://{address}"))
+    let channel = endpoint(address)?.connect_with_connector(connector).await;
+    channel.map(client).map_err(|e| format!("connect to {address}: {}", chain(&e)))
+}
+
+fn endpoint(address: &str) -> Result<Endpoint, String> {
+    Ok(Endpoint::from_shared(format!("http://{address}"))
         .map_err(|e| format!("address {address:?}: {e}"))?
         .connect_timeout(CONNECT_DEADLINE)
         .http2_keep_alive_interval(Duration::from_secs(2))
         .keep_alive_timeout(Duration::from_secs(3))
         .keep_alive_while_idle(true)
         .initial_stream_window_size(8 << 20)
-        .initial_connection_window_size(8 << 20)
-        .connect_with_connector(connector)
-        .await
-        .map_err(|e| format!("connect to {address}: {}", chain(&e)))?;
-    Ok(PeerClient::new(channel)
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX))
+        .initial_connection_window_size(8 << 20))
+}
+
+fn client(channel: Channel) -> PeerClient<Channel> {
+    PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 fn chain(error: &dyn std::error::Error) -> String {

@@ -1,4 +1,4 @@
-//! The network between nodes. All groups share three lanes to each peer: log, control and snapshot.
+//! The network between nodes. All groups share four lanes to each peer: log, control, snapshot and query.
 //!
 //! Each lane has its own connections, so that heartbeats and votes never wait behind bulk data.
 
@@ -7,6 +7,7 @@ pub(crate) mod client;
 mod commits_tests;
 pub(crate) mod incoming;
 pub(crate) mod link;
+pub(crate) mod query;
 pub(crate) mod server;
 pub(crate) mod snapshot;
 mod throttle;
@@ -52,6 +53,9 @@ pub(crate) trait Host: Send + Sync + 'static {
 
     /// Passes a request to the call handler.
     fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;
+
+    /// Passes a query to the call handler.
+    fn query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
 
     /// Handles an admin request from another node.
     fn order(self: Arc<Self>, partition: u32, order: wire::order::Order) -> BoxFuture<'static, wire::OrderReply>;

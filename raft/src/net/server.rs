@@ -132,6 +132,13 @@ impl<H: Host> Peer for Server<H> {
         let work = super::snapshot::receive(host, node, request.into_inner(), out);
         Ok(self.run(outgoing, work))
     }
+
+    async fn query(&self, request: Request<wire::QueryBody>) -> Result<Response<wire::QueryBody>, Status> {
+        self.admit(&request)?;
+        let answer = self.stop.run_until_cancelled(self.host.query(request.into_inner().body)).await;
+        let body = answer.unwrap_or_else(|| Err("shutting down".into())).map_err(Status::unavailable)?;
+        Ok(Response::new(wire::QueryBody { body }))
+    }
 }
 
 struct Session {

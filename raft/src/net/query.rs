@@ -1,0 +1,26 @@
+//! The query lane: requests of the application that may be slow or have large responses. Each is a stream of its own on
+//! one connection, so queries do not wait for each other, and dropping one cancels it at the peer.
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+
+use super::link::Links;
+use crate::error::CallError;
+use crate::types::Member;
+use crate::wire::QueryBody;
+
+/// Sends a query to a member, and waits for the response.
+pub(crate) fn send(links: &Links, to: Member, body: Bytes) -> BoxFuture<'_, Result<Bytes, CallError>> {
+    async move {
+        let mut client = links.query_client(to.node, &to.peer_endpoint).map_err(CallError::Unreachable)?;
+        match client.query(links.dialer().request(QueryBody { body })).await {
+            Ok(response) => Ok(response.into_inner().body),
+            Err(status) if status.code() == tonic::Code::Unimplemented => {
+                Err(CallError::Refused("its release has no queries".into()))
+            }
+            Err(status) => Err(CallError::Unreachable(status.message().to_owned())),
+        }
+    }
+    .boxed()
+}
