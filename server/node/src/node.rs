@@ -10,6 +10,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::call::Call;
+use crate::cluster::at::{Queries, Query};
 use crate::cluster::clocks::{Clocks, Verdict};
 use crate::cluster::drained::Drained;
 use crate::cluster::feature_levels::Levels;
@@ -21,7 +22,7 @@ use crate::cluster::reserved_topics::ReservedTopics;
 use crate::config::Config;
 use crate::error::Error;
 use crate::leadership::late_triggers::LateTriggers;
-use crate::partition::Partition;
+use crate::partition::{Partition, Replica};
 use crate::ports::{PeerTransport, Ports};
 use crate::replica::disk::DiskGuard;
 use crate::replica::feed::Feed;
@@ -55,7 +56,7 @@ impl WeakNode {
 struct Shared {
     config: Config,
     clock: Clock,
-    zones: Zones,
+    zones: Arc<Zones>,
     raft: raft::Node<Adapter>,
     partitions: Vec<Partition>,
     tls: Arc<Tls>,
@@ -64,6 +65,7 @@ struct Shared {
     quotas: Quotas,
     reserved_topics: ReservedTopics,
     forwarder: Forwarder,
+    queries: Queries,
     keys: Keys,
     disk: DiskGuard,
     late: LateTriggers,
@@ -85,7 +87,7 @@ impl Node {
         let (tls, reports) = (Tls::open(&config)?, Reports::default());
         let ports = Ports::new(&config)?;
         let transport = PeerTransport { tls: tls.clone(), port: ports.peers.clone() };
-        let zones = Zones::open(config.time_zone_database.as_deref())?;
+        let zones = Arc::new(Zones::open(config.time_zone_database.as_deref())?);
         let (quotas, keyring) = (Quotas::default(), Keyring::of(config.payload_key_directory.as_deref())?);
         let recounter = Recounter::start()?;
         let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
@@ -104,7 +106,7 @@ impl Node {
             .zip(feeds)
             .map(|(group, feed)| {
                 let (disk, late, clock) = (disk.clone(), late.clone(), clock.clone());
-                Partition::new(me.node, group.clone(), feed, &config, disk, late, clock, keyring.clone())
+                Partition::new(me.node, group.clone(), feed, &config, disk, late, clock, keyring.clone(), zones.clone())
             })
             .collect();
         let drained = Drained::default();
@@ -120,6 +122,7 @@ impl Node {
         Ok(Node(Arc::new(Shared {
             zones,
             forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
+            queries: Queries::new(raft.clone(), config.election_max),
             tls,
             ports,
             reports,
@@ -173,6 +176,45 @@ impl Node {
     /// Returns the partitions, indexed by number.
     pub fn partitions(&self) -> &[Partition] {
         &self.0.partitions
+    }
+
+    /// Returns the replicas of the partitions that this node leads.
+    pub fn led(&self) -> Vec<Replica> {
+        self.partitions().iter().filter_map(Partition::led_here).collect()
+    }
+
+    /// Returns this node's replica of partition 0, which has the settings. Every node has one. Fails while it is not
+    /// open.
+    pub fn settings_replica(&self) -> Result<Replica, Error> {
+        let not_open = || Error::NoQuorum { partition: 0, reason: "it is not open on this node".into() };
+        self.0.partitions[0].local().ok_or_else(not_open)
+    }
+
+    /// Lets the other nodes send queries of this type. Call it for each type before the node starts its tasks.
+    pub fn serve<Q: Query>(&self) {
+        self.0.queries.serve::<Q>();
+    }
+
+    /// Runs a query on this node's replica of a partition, or else on its leader. See [`crate::cluster::at`].
+    pub async fn at<Q: Query>(&self, partition: &Partition, query: &Q, call: Call) -> Result<Q::Response, Error> {
+        // Leave time to report which partition is unavailable.
+        self.0.queries.at(partition, query, call.left() * 9 / 10).await
+    }
+
+    /// Runs a query on all partitions concurrently, and returns the responses by partition. Fails if one fails.
+    pub async fn at_all<Q: Query>(&self, query: &Q, call: Call) -> Result<Vec<Q::Response>, Error> {
+        let asked: Vec<_> = self.partitions().iter().map(|partition| self.at(partition, query, call)).collect();
+        futures::future::try_join_all(asked).await
+    }
+
+    /// Like [`at_all`](Self::at_all), for a caller that can report or do without the partitions that fail.
+    pub async fn at_each<Q: Query>(&self, query: &Q, call: Call) -> Vec<Result<Q::Response, Error>> {
+        let asked: Vec<_> = self.partitions().iter().map(|partition| self.at(partition, query, call)).collect();
+        futures::future::join_all(asked).await
+    }
+
+    pub(crate) fn queries(&self) -> &Queries {
+        &self.0.queries
     }
 
     /// Returns the feature levels of the other nodes.

@@ -28,7 +28,8 @@ pub fn open(
 ) -> BoxFuture<'static, anyhow::Result<Node>> {
     Box::pin(async {
         let node = Node::open(config, me, listener, clock).await?;
-        node.raft().set_call_handler(std::sync::Arc::new(peers::Responder(node.downgrade())));
+        let responder = peers::Responder { node: node.downgrade(), runtime: tokio::runtime::Handle::current() };
+        node.raft().set_call_handler(std::sync::Arc::new(responder));
         Ok(node)
     })
 }

@@ -1,11 +1,13 @@
 //! State that nodes exchange outside the log, so that it works without a quorum.
 //!
 //! - `protocol`: the requests between nodes.
+//! - `at`: queries, which read a partition wherever its replicas are.
 //! - `clocks`, `feature_levels`, `reports`: the clock, the build and the key files of each node.
 //! - `drained`, `pins`: the operator's choices of where leaders run.
 //! - `forward`: connections that carry calls to a leader.
 //! - `quota`, `shares`, `reserved_topics`: limits that span all partitions.
 
+pub mod at;
 pub(crate) mod clocks;
 pub mod drained;
 pub(crate) mod feature_levels;

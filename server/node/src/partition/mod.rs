@@ -2,6 +2,7 @@
 
 pub mod backlog;
 pub mod commands;
+mod local;
 mod reads;
 mod term;
 pub mod triggers;
@@ -28,6 +29,9 @@ use crate::replica::machine::Adapter;
 use crate::security::payload_keys::Keyring;
 use crate::sync::lock;
 use crate::time::clock::Clock;
+use crate::time::zones::Zones;
+
+pub use local::Replica;
 
 /// One partition on this node. Clones share it.
 #[derive(Clone)]
@@ -47,6 +51,7 @@ struct Shared {
     /// True while this node leads and has applied the entries of earlier terms.
     caught_up: watch::Sender<bool>,
     keyring: Keyring,
+    zones: Arc<Zones>,
     leader_clock: Mutex<Option<Arc<LeaderClock>>>,
     canary: Canary,
     /// The number of partitions in the cluster.
@@ -72,6 +77,7 @@ impl Partition {
         late: LateTriggers,
         clock: Clock,
         keyring: Keyring,
+        zones: Arc<Zones>,
     ) -> Partition {
         let number = group.partition();
         Partition(Arc::new(Shared {
@@ -89,6 +95,7 @@ impl Partition {
             dispatcher: watch::Sender::new(None),
             caught_up: watch::Sender::new(false),
             keyring,
+            zones,
             leader_clock: Mutex::new(None),
             samples: Mutex::default(),
             common_level: CommonLevel::default(),
@@ -114,6 +121,11 @@ impl Partition {
     /// Returns this node's keys of sealed payloads.
     pub fn keyring(&self) -> &Keyring {
         &self.0.keyring
+    }
+
+    /// Returns this node's time zone data.
+    pub fn zones(&self) -> &Zones {
+        &self.0.zones
     }
 
     /// Returns whether this node leads and has applied the entries of earlier terms. Its queue accepts commands

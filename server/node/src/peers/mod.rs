@@ -7,10 +7,12 @@ pub mod settings_sync;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use leader::time_rules::Sample;
 use prost::Message;
 use scheduler::machine::FEATURE_LEVEL;
 use scheduler::time::{Delay, Timestamp};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::cluster::protocol::{
     ASK_APPLIED, ASK_CLOCK, ASK_HEALTH, ASK_LEVEL, ASK_REPORT, ASK_SET_NAMESPACE, ASK_SET_TOPIC, DRAINED, TELL_PINS,
@@ -27,11 +29,15 @@ const FRESH_FOR: Duration = Duration::from_secs(5);
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(400);
 
 /// Answers the requests of other nodes.
-pub(crate) struct Responder(pub WeakNode);
+pub(crate) struct Responder {
+    pub node: WeakNode,
+    /// The runtime of the request handlers. Queries run there, so that they never delay a heartbeat.
+    pub runtime: tokio::runtime::Handle,
+}
 
 impl raft::CallHandler for Responder {
     fn call(&self, _from: u64, request: Bytes) -> Result<Bytes, String> {
-        let node = &self.0.upgrade().ok_or("this node is stopping")?;
+        let node = &self.node.upgrade().ok_or("this node is stopping")?;
         match request.split_first() {
             Some((&ASK_CLOCK, _)) => Ok(clock_response(node)),
             Some((&ASK_REPORT, _)) => node.reports().answer(),
@@ -44,6 +50,15 @@ impl raft::CallHandler for Responder {
             Some((&TELL_PINS, rest)) => node.pins().receive(node.raft(), rest).map(|()| Bytes::new()),
             _ => Err(format!("{UNKNOWN_QUESTION} of {} bytes", request.len())),
         }
+    }
+
+    fn query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let node = self.node.upgrade();
+        let task = AbortOnDropHandle::new(self.runtime.spawn(async move {
+            let node = node.ok_or("this node is stopping")?;
+            Ok::<_, String>(node.queries().answer(node.partitions(), request).await)
+        }));
+        Box::pin(async { task.await.map_err(|error| error.to_string())? })
     }
 }
 

@@ -1,0 +1,261 @@
+//! Queries: typed reads of a partition that work on every node, whether or not it has a replica of that partition.
+//!
+//! A query is a request type, a response type, and a function of a [`Replica`]:
+//!
+//! ```ignore
+//! #[derive(prost::Message)]
+//! struct CountTopics {
+//!     #[prost(string, tag = "1")]
+//!     namespace: String,
+//! }
+//!
+//! impl Query for CountTopics {
+//!     const NAME: &'static str = "topics.count";
+//!     type Response = u64;
+//!
+//!     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
+//!         Ok(replica.feed().topics().iter().filter(|topic| topic.namespace == self.namespace).count() as u64)
+//!     }
+//! }
+//!
+//! // Once, when the handlers are created:
+//! node.serve::<CountTopics>();
+//! // For one partition, and for all of them:
+//! let count = node.at(partition, &query, call).await?;
+//! let total: u64 = node.at_all(&query, call).await?.into_iter().sum();
+//! ```
+//!
+//! - **Place.** A query runs on this node's replica if that is [complete](Replica::is_complete). Nothing is encoded or
+//!   copied then. Otherwise it runs on the partition's leader.
+//! - **Lists** with page tokens implement `rpc::pagination::List` instead.
+//! - **Freshness.** A leader answers with every write that it has acknowledged. A follower may be some milliseconds
+//!   behind, so call `peers::read_index::catch_up` first if the caller must see its own writes.
+//! - **Retries.** A query may run more than once. It is retried for two election timeouts while the partition has no
+//!   reachable leader, and then fails with [`Error::NoQuorum`]. It never returns a partial or an empty result instead.
+//! - **Errors** of another node arrive as [`Error::Passed`]. Test for one with `Reason::is_of`.
+//! - **Transport.** Queries use a connection of their own to the peer port, which API callers cannot use. A query may
+//!   wait for a change: if its sender stops waiting, it is cancelled.
+//! - **Compatibility.** Names and field numbers are a protocol between nodes. A leader whose release lacks a query
+//!   causes [`Error::UpgradeUnfinished`].
+
+use std::any::TypeId;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use prost::Message;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use tonic::{Code, Status};
+use tonic_types::pb;
+
+use crate::error::Error;
+use crate::partition::{Partition, Replica};
+use crate::replica::machine::Adapter;
+use crate::sync::lock;
+use crate::wire::status::{self, Reason};
+
+/// The size limit of a response from another node.
+pub const RESPONSE_BYTES_MAX: usize = 60 << 20;
+/// The most queries of one kind that a node runs for other nodes at once.
+const RUNNING_MAX: usize = 16_384;
+const RETRY_EVERY: Duration = Duration::from_millis(25);
+
+/// A request that a replica of a partition answers.
+pub trait Query: Message + Default + 'static {
+    /// The unique name of the query, such as `topics.count`.
+    const NAME: &'static str;
+    /// Whether only the leader may answer, for example because the query needs the dispatcher.
+    const LEADER_ONLY: bool = false;
+
+    type Response: Message + Default + 'static;
+
+    /// Answers the query from a replica on this node.
+    fn run(&self, replica: &Replica) -> impl Future<Output = Result<Self::Response, Error>> + Send;
+}
+
+#[derive(Message)]
+struct Request {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(uint32, tag = "2")]
+    partition: u32,
+    #[prost(bytes = "bytes", tag = "3")]
+    query: Bytes,
+}
+
+#[derive(Message)]
+struct Response {
+    #[prost(bytes = "bytes", tag = "1")]
+    body: Bytes,
+    #[prost(message, optional, tag = "2")]
+    error: Option<pb::Status>,
+}
+
+/// One kind of query that this node answers.
+struct Served {
+    kind: TypeId,
+    run: fn(Replica, Bytes) -> BoxFuture<'static, Result<Bytes, Error>>,
+    running: Semaphore,
+}
+
+/// Sends the queries of a node, and answers those of the other nodes.
+pub(crate) struct Queries {
+    raft: raft::Node<Adapter>,
+    /// How long a query is retried after its first failure.
+    retry_for: Duration,
+    served: Mutex<BTreeMap<&'static str, Arc<Served>>>,
+}
+
+impl Queries {
+    pub fn new(raft: raft::Node<Adapter>, election_max: Duration) -> Queries {
+        Queries { raft, retry_for: election_max * 2, served: Mutex::default() }
+    }
+
+    /// Lets other nodes send queries of this type.
+    pub fn serve<Q: Query>(&self) {
+        let served = Served { kind: TypeId::of::<Q>(), run: run_encoded::<Q>, running: Semaphore::new(RUNNING_MAX) };
+        let before = lock(&self.served).insert(Q::NAME, Arc::new(served));
+        assert!(before.is_none_or(|before| before.kind == TypeId::of::<Q>()), "two queries are named {}", Q::NAME);
+    }
+
+    /// Runs a query on a replica of the partition. Waits for another node for at most `within`.
+    pub async fn at<Q: Query>(&self, partition: &Partition, query: &Q, within: Duration) -> Result<Q::Response, Error> {
+        debug_assert!(lock(&self.served).contains_key(Q::NAME), "Node::serve was not called for {}", Q::NAME);
+        let (deadline, mut give_up) = (Instant::now() + within, None);
+        loop {
+            let here = partition.local().filter(|it| if Q::LEADER_ONLY { it.leads() } else { it.is_complete() });
+            let answer = match here {
+                Some(replica) if Q::LEADER_ONLY => run_as_leader(query, &replica).await,
+                Some(replica) => query.run(&replica).await,
+                None => match self.ask_leader(partition, Q::NAME, query.encode_to_vec().into(), deadline).await {
+                    Ok(body) => Q::Response::decode(body).map_err(|error| undecodable(Q::NAME, error)),
+                    // Older releases give every node every partition, and read from a replica that is catching up.
+                    Err(error @ Error::UpgradeUnfinished { .. }) if !Q::LEADER_ONLY => match partition.local() {
+                        Some(replica) => query.run(&replica).await,
+                        None => Err(error),
+                    },
+                    Err(error) => Err(error),
+                },
+            };
+            let error = match answer {
+                Err(error) if is_transient(&error) => error,
+                answer => return answer,
+            };
+            let now = Instant::now();
+            if now + RETRY_EVERY >= *give_up.get_or_insert(deadline.min(now + self.retry_for)) {
+                return Err(unavailable(partition, error));
+            }
+            tokio::time::sleep(RETRY_EVERY).await;
+        }
+    }
+
+    /// Sends an encoded query to the leader. Gives up when the leader changes, because the old one may never respond.
+    fn ask_leader<'a>(
+        &'a self,
+        partition: &'a Partition,
+        name: &'static str,
+        query: Bytes,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<Bytes, Error>> {
+        async move {
+            let number = partition.number();
+            let failed = |reason: String| Error::NoQuorum { partition: number, reason };
+            let mut leadership = partition.group().leadership();
+            let leader = leadership.borrow_and_update().leader.as_ref().map(|leader| leader.node);
+            let leader = leader.filter(|leader| *leader != self.raft.id());
+            let leader = leader.ok_or_else(|| failed("this node knows no leader of it".into()))?;
+            let request = Request { name: name.into(), partition: number, query }.encode_to_vec().into();
+            let replaced = leadership.wait_for(|now| now.leader.as_ref().is_some_and(|now| now.node != leader));
+            let answer = tokio::select! {
+                answer = self.raft.query(leader, request) => answer,
+                () = replaced.map(drop) => return Err(failed("its leader has changed".into())),
+                () = tokio::time::sleep_until(deadline) => {
+                    return Err(failed(format!("its leader, node {leader}, did not respond in time")));
+                }
+            };
+            let answer = answer.map_err(|error| match error {
+                raft::CallError::Refused(_) => Error::UpgradeUnfinished { partition: number },
+                error => failed(format!("its leader, node {leader}, cannot be reached: {error}")),
+            })?;
+            match Response::decode(answer).map_err(|error| undecodable(name, error))? {
+                Response { body, error: None } => Ok(body),
+                Response { error: Some(error), .. } => {
+                    let details = error.encode_to_vec().into();
+                    Err(Error::Passed(Box::new(Status::with_details(
+                        Code::from_i32(error.code),
+                        error.message,
+                        details,
+                    ))))
+                }
+            }
+        }
+        .boxed()
+    }
+
+    /// Answers the encoded query of another node.
+    pub async fn answer(&self, partitions: &[Partition], request: Bytes) -> Bytes {
+        let response = match self.run(partitions, request).await {
+            Ok(body) => Response { body, error: None },
+            Err(error) => Response { body: Bytes::new(), error: Some(status::rpc_status(error)) },
+        };
+        response.encode_to_vec().into()
+    }
+
+    async fn run(&self, partitions: &[Partition], request: Bytes) -> Result<Bytes, Error> {
+        let Request { name, partition, query } = Request::decode(request).map_err(|error| undecodable("?", error))?;
+        let found = partitions.get(partition as usize);
+        let found =
+            found.ok_or_else(|| Error::Internal(format!("query {name} names the unknown partition {partition}")))?;
+        let replica = found.led_here().ok_or_else(|| found.not_leader())?;
+        let served = lock(&self.served).get(name.as_str()).cloned().ok_or(Error::UpgradeUnfinished { partition })?;
+        let full = |_| Error::Overloaded { what: "the list of queries from other nodes", retry_after: RETRY_EVERY * 8 };
+        let _running = served.running.try_acquire().map_err(full)?;
+        (served.run)(replica, query).await
+    }
+}
+
+async fn run_as_leader<Q: Query>(query: &Q, replica: &Replica) -> Result<Q::Response, Error> {
+    replica.catch_up().await?;
+    query.run(replica).await
+}
+
+fn run_encoded<Q: Query>(replica: Replica, query: Bytes) -> BoxFuture<'static, Result<Bytes, Error>> {
+    Box::pin(async move {
+        let query = Q::decode(query).map_err(|error| undecodable(Q::NAME, error))?;
+        let response = run_as_leader(&query, &replica).await?;
+        match response.encoded_len() {
+            ..=RESPONSE_BYTES_MAX => Ok(response.encode_to_vec().into()),
+            bytes => Err(Error::Internal(format!(
+                "the response to query {} has {bytes} bytes, and the limit is {RESPONSE_BYTES_MAX}",
+                Q::NAME
+            ))),
+        }
+    })
+}
+
+/// Returns whether another leader, or another replica, may answer in a moment.
+fn is_transient(error: &Error) -> bool {
+    match error {
+        Error::NotLeader { .. } | Error::NoQuorum { .. } => true,
+        Error::Passed(_) => {
+            [Reason::NotLeader, Reason::NoQuorum, Reason::ShuttingDown].iter().any(|it| it.is_of(error))
+        }
+        _ => false,
+    }
+}
+
+/// Converts the last of the transient errors. A client must not take it for a redirection of its own call.
+fn unavailable(partition: &Partition, error: Error) -> Error {
+    match error {
+        Error::NoQuorum { .. } => error,
+        _ => Error::NoQuorum { partition: partition.number(), reason: "no leader of it has responded".into() },
+    }
+}
+
+fn undecodable(name: &str, error: prost::DecodeError) -> Error {
+    Error::Internal(format!("cannot decode a message of query {name}: {error}"))
+}
