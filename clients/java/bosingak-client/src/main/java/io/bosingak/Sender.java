@@ -59,7 +59,6 @@ final class Sender {
         }
 
         void succeed(Map<String, Object> response) {
-            Receipt receipt = Records.read(Receipt.class, response.get("receipt"));
             // The server replays the first response, which would hide that the trigger will never fire.
             if ("TRIGGER_STATE_CANCELLED".equals(response.get("state"))
                     && !"restart"
@@ -68,9 +67,12 @@ final class Sender {
                 return;
             }
             response.put("id", command.id());
-            boolean isCancel = command.operation() == Command.Operation.CANCEL;
-            result = new Command.Result(
-                    command, receipt, isCancel ? null : Records.read(Scheduled.class, response), null);
+            Scheduled scheduled =
+                    command.operation() == Command.Operation.CANCEL ? null : Records.read(Scheduled.class, response);
+            Receipt receipt = scheduled == null || scheduled.receipt() == null
+                    ? Records.read(Receipt.class, response.get("receipt"))
+                    : scheduled.receipt();
+            result = new Command.Result(command, receipt, scheduled, null);
         }
 
         void reject(BosingakException error) {

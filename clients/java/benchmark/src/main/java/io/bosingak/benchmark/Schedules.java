@@ -34,8 +34,11 @@ final class Schedules {
     Map<String, Object> measure(int threads, int warmUpSeconds, int seconds) throws InterruptedException {
         List<Thread> callers =
                 Stream.generate(() -> new Thread(this::call)).limit(threads).toList();
-        callers.forEach(Thread::start);
-        TimeUnit.SECONDS.sleep(warmUpSeconds);
+        // One caller does most of the warm-up, because many would leave the JIT compiler no processor time.
+        callers.get(0).start();
+        TimeUnit.MILLISECONDS.sleep(warmUpSeconds * 700L);
+        callers.stream().skip(1).forEach(Thread::start);
+        TimeUnit.MILLISECONDS.sleep(warmUpSeconds * 300L);
         long start = System.nanoTime();
         long before = acknowledged.get();
         TimeUnit.SECONDS.sleep(seconds);

@@ -77,8 +77,10 @@ public final class Records {
     public static <T> T read(Class<T> type, @Nullable Object json) {
         Shape shape = SHAPES.get(type);
         Map<String, Object> object = Json.asObject(json);
-        Object[] values =
-                shape.fields().stream().map(field -> field.read(object)).toArray();
+        Object[] values = new Object[shape.fields().size()];
+        for (int i = 0; i < values.length; i++) {
+            values[i] = shape.fields().get(i).read(object);
+        }
         try {
             return type.cast(shape.constructor().newInstance(values));
         } catch (ReflectiveOperationException e) {
@@ -94,7 +96,7 @@ public final class Records {
 
     /** Parses a duration of a response, such as {@code 0.250s}. */
     public static Duration duration(Object json) {
-        return Duration.parse("PT" + json);
+        return Times.duration(json.toString());
     }
 
     /** Converts one parsed value to a type. */
@@ -126,7 +128,7 @@ public final class Records {
         } else if (json == null) {
             return null;
         } else if (plain == Instant.class) {
-            return Instant.parse(text);
+            return Times.instant(text);
         }
         return plain == Duration.class ? duration(text) : read(plain, json);
     }

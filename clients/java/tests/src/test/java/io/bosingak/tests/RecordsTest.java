@@ -47,6 +47,16 @@ class RecordsTest {
             .get("schemas"));
 
     @Test
+    void timestampsAndDurationsAreReadAsTheJdkReadsThem() {
+        for (String text : List.of("2027-02-13T15:04:05Z", "2028-02-29T23:59:58.012Z", "1970-01-01T00:00:00.000001Z")) {
+            assertEquals(Instant.parse(text), Records.value(Instant.class, text));
+        }
+        for (String text : List.of("0s", "30s", "120s", "0.250s")) {
+            assertEquals(Duration.parse("PT" + text), Records.duration(text));
+        }
+    }
+
+    @Test
     void recordsMatchTheOpenApiDocument() {
         Map<Class<?>, String> responses = new HashMap<>(Map.of(
                 Scheduled.class,
