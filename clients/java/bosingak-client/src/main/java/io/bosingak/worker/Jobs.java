@@ -31,7 +31,7 @@ final class Jobs {
         this.leases = leases;
         this.stopping = stopping;
         AtomicInteger number = new AtomicInteger();
-        // The pollers limit the number of jobs.
+        // The slots limit the number of threads.
         threads = Executors.newCachedThreadPool(work -> {
             Thread thread = new Thread(work, "bosingak-handler-" + number.incrementAndGet());
             thread.setDaemon(true);
@@ -107,12 +107,48 @@ final class Jobs {
             return;
         }
         leases.hold(lease);
-        try {
-            threads.execute(() -> run(lease));
-        } catch (OutOfMemoryError e) {
-            // The system has no more threads.
-            leases.finish(lease, Outcome.RELEASE);
-            throw e;
+        lease.pool.add(lease);
+        fill(lease.pool);
+    }
+
+    /** Releases the jobs that must not wait for a slot any longer, and fills the slots of abandoned handlers. */
+    void checkWaiting(Slots pool) {
+        long now = System.nanoTime();
+        pool.withdraw(lease -> isUnwanted(lease) || (lease.canRelease() && now - lease.since >= Slots.WAIT_MAX_NANOS))
+                .forEach(lease -> leases.finish(lease, Outcome.RELEASE));
+        fill(pool);
+    }
+
+    private boolean isUnwanted(Lease lease) {
+        return lease.loss() != null || (stopping.getAsBoolean() && lease.canRelease());
+    }
+
+    private void fill(Slots pool) {
+        while (true) {
+            Lease first = pool.take();
+            if (first == null) {
+                return;
+            }
+            try {
+                threads.execute(() -> runFrom(first));
+            } catch (OutOfMemoryError e) {
+                // The system has no more threads.
+                pool.free(first);
+                leases.finish(first, Outcome.RELEASE);
+                throw e;
+            }
+        }
+    }
+
+    /** Runs a job, and then the jobs that wait for its slot. */
+    private void runFrom(Lease first) {
+        for (Lease lease = first; lease != null; lease = first.pool.take()) {
+            if (isUnwanted(lease)) {
+                lease.pool.free(lease);
+                leases.finish(lease, Outcome.RELEASE);
+            } else {
+                run(lease);
+            }
         }
     }
 
@@ -133,6 +169,7 @@ final class Jobs {
                     ? Outcome.SUCCESS
                     : Outcome.of(lease.job, loss == null ? error : loss);
         } finally {
+            lease.pool.end(lease, System.nanoTime() - lease.since);
             leases.finish(lease, outcome);
         }
     }

@@ -11,8 +11,11 @@ final class Lease {
     /** The key that distinguishes the lease from all others. */
     record Key(String id, FencingToken token) {}
 
+    // The server counts the wait for a slot as run time, which matters if the limit is this short.
+    private static final Duration SHORT_RUN_TIME = Duration.ofSeconds(30);
+
     final Delivery.Fields job;
-    final Object pool;
+    final Slots pool;
 
     volatile long renewed = System.nanoTime();
     /** The start of the handler. Until then, the arrival of the delivery. */
@@ -28,7 +31,7 @@ final class Lease {
     private @Nullable String lossReason;
     private long lostAt;
 
-    Lease(Delivery.Fields job, Object pool) {
+    Lease(Delivery.Fields job, Slots pool) {
         this.job = job;
         this.pool = pool;
     }
@@ -67,6 +70,12 @@ final class Lease {
     /** The key and the outcome "release" were both added in 0.3.0. */
     boolean canRelease() {
         return !job.idempotencyKey().isEmpty();
+    }
+
+    /** Returns whether jobs like this one may be prefetched. */
+    boolean canWait() {
+        Duration max = job.maxRunTime();
+        return canRelease() && (max == null || max.isZero() || max.compareTo(SHORT_RUN_TIME) >= 0);
     }
 
     /** Binds the lease to the current thread, and starts the shorter of the two time limits. */

@@ -98,7 +98,10 @@ final class Leases {
         if (!abandoned.remove(lease)) {
             held.add(lease);
             outcomes.put(lease, outcome);
-            notifyAll();
+            // The reporting thread waits only while there are none.
+            if (outcomes.size() == 1) {
+                notifyAll();
+            }
         }
     }
 
@@ -119,6 +122,7 @@ final class Leases {
                 String loss = lease.loss().getMessage();
                 LOG.error("Abandoning a handler that is still running {} after {}", Json.text(GRACE), loss);
                 abandoned.add(lease);
+                lease.pool.free(lease);
                 outcomes.put(lease, Outcome.retry(loss, null));
                 notifyAll();
             }

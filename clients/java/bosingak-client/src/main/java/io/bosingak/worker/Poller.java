@@ -45,12 +45,12 @@ final class Poller {
         this.epoch = epoch;
     }
 
-    /** Returns up to {@code count} jobs, or none after {@code wait}. Their leases have this poller as their pool. */
-    List<Lease> poll(int count, Duration wait) throws InterruptedException {
+    /** Returns up to {@code count} jobs, or none after {@code wait}. */
+    List<Lease> poll(Slots pool, int count, Duration wait) throws InterruptedException {
         Transport.Response response = request(count, wait);
         int node = response.node();
         List<Lease> leases = Json.asObjects(response.body().get("deliveries")).stream()
-                .map(job -> new Lease(Records.read(Delivery.Fields.class, job), this))
+                .map(job -> new Lease(Records.read(Delivery.Fields.class, job), pool))
                 .toList();
         if (leases.isEmpty()) {
             search(node);

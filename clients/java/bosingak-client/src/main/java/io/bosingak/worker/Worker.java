@@ -52,6 +52,7 @@ public final class Worker implements AutoCloseable {
 
     private static final Logger LOG = LoggerFactory.getLogger(Worker.class);
     private static final int TOPICS_MAX = 64;
+    private static final int POLL_MAX = 1000;
     // The worker fails when it has this many more abandoned handlers than its concurrency.
     private static final int ABANDONED_EXTRA_MAX = 100;
 
@@ -62,13 +63,13 @@ public final class Worker implements AutoCloseable {
     /** Topics that share a poll and a number of threads. */
     private static final class Pool {
         final Poller poller;
-        final int concurrency;
+        final Slots slots;
         // The start of the last poll, if that found no work.
         volatile @Nullable Long idleSince;
 
-        Pool(Poller poller, int concurrency) {
+        Pool(Poller poller, int concurrency, int prefetch) {
             this.poller = poller;
-            this.concurrency = concurrency;
+            slots = new Slots(concurrency, prefetch);
         }
     }
 
@@ -103,13 +104,17 @@ public final class Worker implements AutoCloseable {
             } else {
                 pools.add(new Pool(
                         new Poller(calls, List.of(topic), epoch),
-                        route.options().concurrency()));
+                        route.options().concurrency(),
+                        settings.prefetch));
             }
         });
         int polls = (shared.size() + TOPICS_MAX - 1) / TOPICS_MAX;
         for (int i = 0; i < polls; i++) {
             List<String> topics = shared.subList(i * shared.size() / polls, (i + 1) * shared.size() / polls);
-            pools.add(new Pool(new Poller(calls, topics, epoch), Math.max((settings.concurrency + i) / polls, 1)));
+            pools.add(new Pool(
+                    new Poller(calls, topics, epoch),
+                    Math.max((settings.concurrency + i) / polls, 1),
+                    settings.prefetch));
         }
         leases = new Leases(calls, this::isStopping);
         jobs = new Jobs(settings.client, routes, leases, this::isStopping);
@@ -216,13 +221,12 @@ public final class Worker implements AutoCloseable {
     }
 
     private void takeWork(Pool pool) throws InterruptedException {
-        // The worker asks only for jobs that it can start at once.
         Supplier<Integer> room =
-                () -> jobs.isIsolating() ? 0 : pool.concurrency - leases.count(lease -> lease.pool == pool.poller);
+                () -> jobs.isIsolating() ? 0 : pool.slots.capacity() - leases.count(lease -> lease.pool == pool.slots);
         while (!isStopping()) {
             int count = leases.awaitBriefly(() -> room.get() > 0) ? room.get() : 0;
             if (count > 0 && !isStopping()) {
-                poll(pool, count);
+                poll(pool, Math.min(count, POLL_MAX));
             }
         }
     }
@@ -231,7 +235,7 @@ public final class Worker implements AutoCloseable {
         long start = System.nanoTime();
         List<Lease> delivered;
         try {
-            delivered = pool.poller.poll(count, idleWaiters.get() > 0 ? Duration.ofMillis(10) : pollWait);
+            delivered = pool.poller.poll(pool.slots, count, idleWaiters.get() > 0 ? Duration.ofMillis(10) : pollWait);
         } catch (BosingakException e) {
             reachable = false;
             // Settings that have worked are not wrong. A proxy without a node behind it may answer with its own page.
@@ -250,16 +254,21 @@ public final class Worker implements AutoCloseable {
             LOG.info("The worker has reached the cluster again");
         }
         pool.idleSince = delivered.isEmpty() ? start : null;
+        if (delivered.isEmpty()) {
+            pool.slots.reset();
+        }
         jobs.admit(delivered);
         leases.signal();
     }
 
     /** Enforces the time limits until the pollers have ended and all outcomes are reported. */
     private void supervise(List<Thread> pollers) throws InterruptedException {
-        int abandonedMax = pools.stream().mapToInt(pool -> pool.concurrency).sum() + ABANDONED_EXTRA_MAX;
+        int abandonedMax =
+                pools.stream().mapToInt(pool -> pool.slots.concurrency()).sum() + ABANDONED_EXTRA_MAX;
         try {
             while (pollers.stream().anyMatch(Thread::isAlive) || leases.count(lease -> true) > 0) {
                 Thread.sleep(isStopping() ? 10 : Leases.PAUSE_MS);
+                pools.forEach(pool -> jobs.checkWaiting(pool.slots));
                 leases.checkHandlers();
                 Long stopped = stoppedAt.get();
                 if (stopped != null && System.nanoTime() - stopped >= drainTimeout.toNanos()) {
@@ -333,6 +342,7 @@ public final class Worker implements AutoCloseable {
         private final List<HandlerInterceptor> interceptors = new ArrayList<>();
         private @Nullable String name;
         private int concurrency = 16;
+        private int prefetch = 1000;
         private Duration drainTimeout = Duration.ofSeconds(20);
         private Duration pollWait = Duration.ofSeconds(1);
 
@@ -371,6 +381,15 @@ public final class Worker implements AutoCloseable {
          */
         public Builder concurrency(int concurrency) {
             this.concurrency = Checks.range("concurrency", concurrency, 1, 1000);
+            return this;
+        }
+
+        /**
+         * Sets how many jobs a poll may take in advance: 0 to 10,000, and 1,000 by default. The worker prefetches only
+         * for handlers that take less than 100 ms. A crash uses an attempt of each prefetched job.
+         */
+        public Builder prefetch(int jobs) {
+            prefetch = Checks.range("prefetch", jobs, 0, 10_000);
             return this;
         }
 

@@ -46,6 +46,7 @@ public record BosingakProperties(
      * @param apiKey API key of the worker, as ID.SECRET. It needs the role "executor".
      * @param shutdownTimeout Time that running handlers get at shutdown before they are interrupted.
      * @param pollWait Time that a poll waits for work, from 10ms to 30s. A shutdown waits for the last poll.
+     * @param prefetch Most jobs that are taken in advance for fast handlers, from 0 to 10000.
      */
     public record Worker(
             @DefaultValue("true") boolean enabled,
@@ -53,11 +54,13 @@ public record BosingakProperties(
             @Nullable String access,
             @Nullable String apiKey,
             @DefaultValue("20s") Duration shutdownTimeout,
-            @DefaultValue("1s") Duration pollWait) {
+            @DefaultValue("1s") Duration pollWait,
+            @DefaultValue("1000") int prefetch) {
 
         public Worker {
             Checks.range("bosingak.worker.concurrency", concurrency, 1, 1000);
             Checks.range("bosingak.worker.shutdown-timeout", shutdownTimeout, Duration.ZERO, Duration.ofDays(7));
+            Checks.range("bosingak.worker.prefetch", prefetch, 0, 10_000);
             Checks.range("bosingak.worker.poll-wait", pollWait, Duration.ofMillis(10), Duration.ofSeconds(30));
         }
 

@@ -104,6 +104,7 @@ public final class BosingakWorker
         Worker.Builder builder = Worker.builder(workerClient)
                 .concurrency(properties.worker().concurrency())
                 .drainTimeout(properties.worker().shutdownTimeout())
+                .prefetch(properties.worker().prefetch())
                 .pollWait(properties.worker().pollWait());
         context.getBeanProvider(HandlerInterceptor.class).orderedStream().forEach(builder::interceptor);
         routes.values().forEach(route -> builder.handler(route.topic(), route.options(), route.handler()));

@@ -33,6 +33,7 @@ final class UnknownProperties {
                     "worker.concurrency",
                     "worker.enabled",
                     "worker.poll-wait",
+                    "worker.prefetch",
                     "worker.shutdown-timeout")
             .map(PREFIX::append)
             .toList();

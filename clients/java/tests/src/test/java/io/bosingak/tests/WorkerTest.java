@@ -103,6 +103,36 @@ class WorkerTest {
     }
 
     @Test
+    void fastHandlersGetPrefetchedJobsAndAStuckOneReleasesThemWithoutAnAttempt() throws Exception {
+        int count = 300;
+        client.sendAll(IntStream.range(0, count)
+                .mapToObj(number -> job("t", "j" + number).maxAttempts(1).build())
+                .toList());
+        Set<String> handled = ConcurrentHashMap.newKeySet();
+        AtomicReference<Worker> self = new AtomicReference<>();
+        self.set(Worker.builder(client)
+                .concurrency(1)
+                .handler("t", delivery -> {
+                    handled.add(delivery.id());
+                    // With one slot, only prefetching lets the worker hold several jobs.
+                    if (started.getCount() > 0 && self.get().status().running() > 10) {
+                        block(delivery);
+                    }
+                })
+                .build());
+        workers.add(self.get().start());
+        await(started);
+        until("the waiting jobs to be released", () -> self.get().status().running() == 1);
+
+        start(worker -> worker.prefetch(0).handler("t", delivery -> handled.add(delivery.id())));
+        until("the other worker to handle the rest", () -> handled.size() == count);
+        finish.release();
+        assertTrue(self.get().awaitIdle(PATIENCE));
+        assertEquals(
+                0, client.list().state(Trigger.State.DEAD_LETTERED).stream().count());
+    }
+
+    @Test
     void anUnreadablePayloadIsADeadLetterAndAnErrorIsRetried() {
         job("event", "a").payload("{").send();
         job("error", "b").maxAttempts(2).send();
