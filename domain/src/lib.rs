@@ -38,6 +38,7 @@
 //!   will read.
 //! - [`results`] and [`remote`] are for the leader. They turn executors' results and cross-partition steps into
 //!   commands.
+//! - [`split`] has the rule by which each table is divided among new partitions.
 
 pub mod audit;
 pub mod calendar;
@@ -58,6 +59,7 @@ pub mod sale;
 pub mod secret;
 pub mod series;
 pub mod shop;
+pub mod split;
 pub mod stored;
 pub mod subject;
 pub mod tag;

@@ -42,6 +42,7 @@
 //! 6. Delivery: the [`dispatcher`], which runs only on the leader.
 //! 7. Checks: [`verify`] checks a partition's rows for consistency. `planted` injects bugs for the simulation,
 //!    `fuzzing` has the fuzz targets, and `golden` tests the stored formats.
+//! 8. Restores: [`split`] divides a partition's rows among new partitions.
 
 mod cache;
 pub mod command;
@@ -68,6 +69,7 @@ pub mod retry;
 pub mod run_codec;
 pub mod sealed;
 mod sparse;
+pub mod split;
 pub mod store;
 pub mod time;
 mod topics;

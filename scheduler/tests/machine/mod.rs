@@ -9,4 +9,5 @@ mod pause;
 mod random;
 mod regressions;
 mod script;
+mod split;
 mod stock;

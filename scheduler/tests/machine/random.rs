@@ -17,6 +17,7 @@ use scheduler::time::{Delay, Timestamp};
 use crate::machine::agreement::same_as;
 use crate::machine::harness::{NAMESPACE, Replica, cancel, complete, entry, retry, run, schedule, token, transact};
 use crate::machine::model::{Model, plain};
+use crate::machine::split::children_match;
 
 /// An abstract command. Its generations and positions are filled in later, from the model's state.
 #[derive(Clone, Debug)]
@@ -366,6 +367,15 @@ proptest! {
                 _ => {}
             }
         }
+    }
+
+    #[test]
+    fn the_children_of_a_split_answer_like_their_parent(log in log()) {
+        let mut replica = Replica::default();
+        for (number, (entry, _, _)) in written(&log).into_iter().enumerate() {
+            replica.apply_bytes(number as u64 + 1, entry).unwrap();
+        }
+        children_match(&replica.store)?;
     }
 
     /// Fails if arithmetic on a number from a command is unchecked.

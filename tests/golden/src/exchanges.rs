@@ -19,6 +19,8 @@ pub struct Exchanges {
     /// Fields whose value differs in every run, or is a message for people. They must be present with the same JSON
     /// type.
     any: Vec<&'static str>,
+    /// Lists whose order is not compared.
+    sorted: &'static [&'static str],
     lines: Vec<String>,
     at: usize,
     wrong: Vec<String>,
@@ -31,7 +33,13 @@ impl Exchanges {
         let path = path.as_ref().to_owned();
         let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         let lines = text.lines().map(str::to_owned).collect();
-        Exchanges { path, any: any.to_vec(), lines, at: 0, wrong: Vec::new(), written: false }
+        Exchanges { path, any: any.to_vec(), sorted: &[], lines, at: 0, wrong: Vec::new(), written: false }
+    }
+
+    /// Compares the lists with these names in the order of their items' `id`, whatever order the responses have.
+    #[must_use]
+    pub fn sorting_by_id(self, lists: &'static [&'static str]) -> Exchanges {
+        Exchanges { sorted: lists, ..self }
     }
 
     /// Returns the next request. Pass its response to [`answered`](Self::answered).
@@ -50,7 +58,7 @@ impl Exchanges {
             Some(kept) => {
                 let kept = self.lines.get(self.at + 1).and_then(|line| line.strip_prefix("! ")).unwrap_or(kept);
                 let kept = serde_json::from_str(kept).unwrap_or_else(|error| panic!("{request}: {error}"));
-                let wrong = differences(&self.any, "", &kept, today);
+                let wrong = differences(&self.any, "", &self.sort(kept), &self.sort(today.clone()));
                 self.wrong.extend(wrong.into_iter().map(|what| format!("{request}\n    {what}")));
             }
             None => {
@@ -60,6 +68,15 @@ impl Exchanges {
                 self.written = true;
             }
         }
+    }
+
+    fn sort(&self, mut response: Value) -> Value {
+        for path in self.sorted.iter().flat_map(|name| [format!("/{name}"), format!("/body/{name}")]) {
+            if let Some(Value::Array(items)) = response.pointer_mut(&path) {
+                items.sort_by_key(|item| item["id"].to_string());
+            }
+        }
+        response
     }
 
     /// Saves newly recorded responses, and panics with the list of differences if there are any. Call it after the last

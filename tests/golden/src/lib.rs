@@ -97,6 +97,14 @@ fn read(path: &Path) -> Vec<u8> {
     unhex(&text).unwrap_or_else(|| panic!("{} is not hexadecimal", path.display()))
 }
 
+/// Returns the name and tag of each table that the source text of a `keys.rs` declares, for tests that must cover all
+/// tables. Panics if a tag is not a hexadecimal literal.
+pub fn table_tags(source: &str) -> Vec<(&str, u8)> {
+    let constants = source.lines().filter_map(|line| line.split_once("const ")?.1.split_once(": u8 = "));
+    let tag = |text: &str| u8::from_str_radix(text.strip_prefix("0x")?.split(';').next()?, 16).ok();
+    constants.map(|(name, text)| (name, tag(text).unwrap_or_else(|| panic!("{name} is not a table tag")))).collect()
+}
+
 /// Formats bytes as hexadecimal, 32 bytes per line, so that a diff shows where they changed.
 pub fn hex(bytes: &[u8]) -> String {
     let mut text = String::new();

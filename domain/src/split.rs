@@ -1,0 +1,284 @@
+//! The rules by which the businesses' tables are divided when a restore splits a partition ([`scheduler::split`]).
+//!
+//! All rows of a gift, a sale, a shop, a wallet, a user, a series or a debounce id have that record's slot, and so do
+//! its triggers. Links, codes and session tokens contain the slot. So they stay together in any number of partitions.
+
+use scheduler::split::{Children, Owner, Split};
+use scheduler::store::{Read, StoreError};
+
+use crate::users::Erasure;
+use crate::wallet::Wallet;
+use crate::{keys, stored, subject};
+
+/// Divides all rows of a partition among its children.
+pub fn partition(parent: &dyn Read, children: &mut dyn Children) -> Result<(), StoreError> {
+    scheduler::split::partition(parent, children, table)
+}
+
+/// How a table is divided.
+#[derive(Clone, Copy)]
+enum Rule {
+    /// A row goes to the child that serves its record.
+    BySlot(Record),
+    /// Every child gets every row.
+    Copied,
+    /// The child with the parent's partition number gets every row.
+    LeftWithParent,
+    /// Each child gets the sum of the balances of its wallets.
+    WalletTotal,
+}
+
+/// Where a row names its record.
+#[derive(Clone, Copy)]
+enum Record {
+    /// The first field of the key is the record's id.
+    Key,
+    /// The first field of the key is a [`subject`]. An order belongs to its sale.
+    SubjectInKey,
+    /// The value is the id of a gift.
+    GiftInValue,
+    /// The value is an [`OrderIndex`].
+    SaleInValue,
+    /// The first field of the key is the id of a user, which contains its slot.
+    UserInKey,
+    /// The value is the id of a user.
+    UserInValue,
+    /// The value is an [`Erasure`].
+    ErasedUser,
+}
+
+/// The first field of the index rows that lead to an order or to its voucher.
+#[derive(prost::Message)]
+struct OrderIndex {
+    #[prost(string, tag = "1")]
+    sale: String,
+}
+
+#[rustfmt::skip]
+fn rule(tag: u8) -> Option<Rule> {
+    use keys::*;
+    Some(match tag {
+        PRODUCT | GIFT | ATTENTION | NOTIFICATIONS | GIFT_UNKNOWN | SHOP | TERMINAL
+        | SALE | ITEM | COUNTS | ORDER | UNPAID | BUYER | SEAT | ORDER_ATTENTION | ORDER_UNKNOWN
+        | LINE | PLACE | LEAVERS
+        | WALLET | WALLET_MOVEMENT | WALLET_HISTORY
+        | SERIES | SERIES_SKIPPING | DEBOUNCE => Rule::BySlot(Record::Key),
+        PAYMENT | ARCHIVED_PAYMENT | REQUEST | VOUCHER_USE | VOUCHER_REQUEST => Rule::BySlot(Record::SubjectInKey),
+        GIFT_OF_SENDER | LINK | CODE => Rule::BySlot(Record::GiftInValue),
+        ORDER_OF_USER | VOUCHER => Rule::BySlot(Record::SaleInValue),
+        USER => Rule::BySlot(Record::UserInKey),
+        LOGIN => Rule::BySlot(Record::UserInValue),
+        ERASURE => Rule::BySlot(Record::ErasedUser),
+        CALENDAR | CALENDAR_CHANGES => Rule::Copied,
+        // These are only read as sums over all partitions. The movement of a wallet does not name its user.
+        JOURNAL | DAY | SEND_OUTCOMES | PAYMENT_OUTCOMES | SERIES_NOT_RUN => Rule::LeftWithParent,
+        // These belong to partition 0.
+        AUDIT | LAST_BACKUP | GIFT_RETENTION => Rule::LeftWithParent,
+        WALLET_TOTAL => Rule::WalletTotal,
+        _ => return None,
+    })
+}
+
+fn table(split: &mut Split<'_>, tag: u8) -> Result<(), StoreError> {
+    match rule(tag) {
+        Some(Rule::BySlot(record)) => split.each_row(tag, |split, key, value| {
+            let child = child_of_row(split, record, key, value)?;
+            split.put(child, key, value)
+        }),
+        Some(Rule::Copied) => split.copy_to_all(tag),
+        Some(Rule::LeftWithParent) => split.leave_with_parent(tag),
+        Some(Rule::WalletTotal) => split.each_row(keys::WALLET, |split, key, value| {
+            let child = child_of_row(split, Record::Key, key, value)?;
+            let wallet: Wallet = stored::decode("wallet", value)?;
+            split.add(child, &keys::wallet_total(&keys::namespace_of(key)), wallet.balance_won.cast_signed())
+        }),
+        None => split.require_empty(tag),
+    }
+}
+
+fn child_of_row(split: &Split<'_>, record: Record, key: &[u8], value: &[u8]) -> Result<usize, StoreError> {
+    let of_id = |id: &str| split.child_of(Owner::Id { namespace: &keys::namespace_of(key), id });
+    let of_user = |id: &str| split.child_of(Owner::Slot(slot_of_user(id)?));
+    let first_field = || keys::pair_of(key).0;
+    match record {
+        Record::Key => of_id(&first_field()),
+        Record::SubjectInKey => {
+            let subject = first_field();
+            of_id(subject::order_of(&subject).map_or(subject.as_str(), |(sale, _)| sale))
+        }
+        Record::GiftInValue => of_id(&String::from_utf8_lossy(value)),
+        Record::SaleInValue => of_id(&stored::decode::<OrderIndex>("order index", value)?.sale),
+        Record::UserInKey => of_user(&first_field()),
+        Record::UserInValue => of_user(&stored::decode::<String>("login", value)?),
+        Record::ErasedUser => of_user(&stored::decode::<Erasure>("erasure", value)?.user),
+    }
+}
+
+fn slot_of_user(id: &str) -> Result<u16, StoreError> {
+    let slot = id.strip_prefix("u_").and_then(|digits| u16::from_str_radix(digits.get(..3)?, 16).ok());
+    slot.ok_or_else(|| StoreError(format!("{id:?} is not the id of a user")))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use scheduler::command::TopicSettings;
+    use scheduler::lane::Generation;
+    use scheduler::memory::MemoryStore;
+    use scheduler::overlay::encode_counter;
+    use scheduler::store::{Change, Write};
+    use scheduler::time::Timestamp;
+
+    use super::*;
+
+    const NS: &str = "shop";
+    const USER: &str = "u_abc00000000000000000000000000000";
+    /// The only owners that the parent serves, in the order of their children. Child 0 serves none.
+    const OWNERS: [Owner<'static>; 4] = [
+        Owner::Id { namespace: NS, id: "gift" },
+        Owner::Id { namespace: NS, id: "sale" },
+        // The ids of wallets and series may contain the separator of subjects.
+        Owner::Id { namespace: NS, id: "a=b" },
+        Owner::Slot(0xabc),
+    ];
+
+    type Row = (Vec<u8>, Vec<u8>);
+
+    #[derive(Debug, Default)]
+    struct Stores([MemoryStore; 5]);
+
+    impl Children for Stores {
+        fn count(&self) -> usize {
+            self.0.len()
+        }
+
+        fn child_of(&self, owner: Owner<'_>) -> Option<usize> {
+            OWNERS.iter().position(|known| *known == owner).map(|at| at + 1)
+        }
+
+        fn share(&self, _: usize, settings: &TopicSettings) -> TopicSettings {
+            settings.clone()
+        }
+
+        fn write(&mut self, child: usize, change: Change<'_>) -> Result<(), StoreError> {
+            self.0[child].write(vec![change.into()]);
+            Ok(())
+        }
+    }
+
+    fn store(rows: impl IntoIterator<Item = Row>) -> MemoryStore {
+        let mut store = MemoryStore::default();
+        store.write(rows.into_iter().map(|(key, value)| Write::Put { key, value }).collect());
+        store
+    }
+
+    fn divide(parent: &MemoryStore) -> Result<Stores, StoreError> {
+        let mut children = Stores::default();
+        partition(parent, &mut children).map(|()| children)
+    }
+
+    /// Returns the rows that only one child gets, by child.
+    fn own_rows() -> [Vec<Row>; 5] {
+        // Binary fields may contain the byte that separates texts.
+        let (hash, made, time) = ([7, 0, 7], Generation::new(9, 0), Timestamp::from_millis(5));
+        let rows = |value: &[u8], keys: Vec<Vec<u8>>| -> Vec<Row> {
+            keys.into_iter().map(|key| (key, value.to_vec())).collect()
+        };
+        let parent = vec![
+            keys::journal(NS, time, made, 0),
+            keys::day(NS, 1, 2),
+            keys::send_outcomes(NS, "SENT"),
+            keys::payment_outcomes(NS, "toss", "captured"),
+            keys::series_not_run(NS, "overlap"),
+            keys::audit(5, 9),
+            vec![keys::LAST_BACKUP],
+            keys::gift_retention(NS),
+        ];
+        let gift = vec![
+            keys::gift(NS, "gift"),
+            keys::attention(NS, "gift"),
+            keys::notifications(NS, "gift"),
+            keys::gift_unknown(NS, "gift"),
+            keys::payment(NS, "gift"),
+            keys::archived_payment(NS, "gift"),
+            keys::request(NS, "gift", &hash),
+        ];
+        let gift_indexes = vec![keys::gift_of_sender(NS, "kim", made), keys::link(NS, &hash), keys::code(NS, &hash)];
+        let sale = vec![
+            keys::sale(NS, "sale"),
+            keys::item_of_sale(NS, "sale", "item"),
+            keys::counts_of_sale(NS, "sale", ""),
+            keys::order(NS, "sale", "order"),
+            keys::unpaid(NS, "sale", "item", time, "order"),
+            keys::buyer(NS, "sale", "item", "kim"),
+            keys::seat(NS, "sale", "item", "A-1-1"),
+            keys::order_attention(NS, "sale", "order"),
+            keys::order_unknown(NS, "sale", "order"),
+            keys::line(NS, "sale"),
+            keys::place(NS, "sale", "kim"),
+            keys::leavers(NS, "sale", false, 1),
+            keys::payment(NS, "sale=order"),
+            keys::archived_payment(NS, "sale=order"),
+            keys::request(NS, "sale=order", &hash),
+            keys::voucher_use(NS, "sale=order", 0, 1),
+            keys::voucher_request(NS, "sale=order", 0, &hash),
+        ];
+        let sale_indexes = vec![keys::order_of_user(NS, "kim", made), keys::voucher(NS, &hash)];
+        let others = vec![
+            keys::product(NS, "a=b"),
+            keys::shop(NS, "a=b"),
+            keys::terminal(NS, "a=b", "till"),
+            keys::wallet_movement(NS, "a=b", "1 0 charge"),
+            keys::wallet_history(NS, "a=b", 9),
+            keys::series(NS, "a=b"),
+            keys::series_skipping(NS, "a=b"),
+            keys::debounce(NS, "a=b"),
+        ];
+        let wallet = vec![
+            (keys::wallet(NS, "a=b"), stored::encode(&Wallet { balance_won: 700, ..Wallet::default() })),
+            (keys::wallet_total(NS), encode_counter(700)),
+        ];
+        let user = vec![
+            (keys::user(NS, USER), Vec::new()),
+            (keys::login(NS, &hash), stored::encode(&USER.to_owned())),
+            (keys::erasure(5, USER), stored::encode(&Erasure { user: USER.into(), ..Erasure::default() })),
+        ];
+        [
+            rows(b"value", parent),
+            [rows(b"value", gift), rows(b"gift", gift_indexes)].concat(),
+            [rows(b"value", sale), rows(&stored::encode(&OrderIndex { sale: "sale".into() }), sale_indexes)].concat(),
+            [rows(b"value", others), wallet].concat(),
+            user,
+        ]
+    }
+
+    #[test]
+    fn every_table_has_a_rule_that_keeps_its_rows_with_their_record() {
+        let copied = [(keys::calendar(NS, "office"), vec![1]), (keys::calendar_changes(NS), vec![2])];
+        let parent = store(own_rows().concat().into_iter().chain(copied.clone()));
+        let examples: BTreeSet<u8> = parent.rows().keys().map(|key| key[0]).collect();
+        let tables = golden::table_tags(include_str!("keys.rs"));
+        for (name, tag) in &tables {
+            assert!(rule(*tag).is_some(), "the table {name} needs a rule in split.rs");
+            assert!(examples.contains(tag), "the table {name} needs a row in this test");
+        }
+        assert_eq!(tables.len(), (0..=u8::MAX).filter_map(rule).count());
+        assert_eq!(divide(&parent).unwrap().0, own_rows().map(|own| store(own.into_iter().chain(copied.clone()))));
+    }
+
+    #[test]
+    fn a_row_that_cannot_be_placed_fails_the_split() {
+        for (key, expected) in [
+            (vec![0x70], "no rule to split table 0x70"),
+            (vec![0xff, 1], "no rule to split table 0xff"),
+            (keys::gift(NS, "foreign"), "belongs to another partition"),
+            (keys::user(NS, "kim"), "is not the id of a user"),
+            (keys::voucher(NS, b"hash"), "cannot be read"),
+            (scheduler::keys::id(scheduler::keys::IdHash([1; 16])).to_vec(), "0 of 1 id rows have a trigger"),
+        ] {
+            let error = divide(&store([(key, Vec::new())])).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Compares the children of a split with their parent. `random` provides the parents.
+
+use proptest::prelude::*;
+use scheduler::command::TopicSettings;
+use scheduler::memory::MemoryStore;
+use scheduler::read::{self, ListQuery};
+use scheduler::split::{self, Children, Owner};
+use scheduler::store::{Change, StoreError};
+use scheduler::{retention, verify};
+
+use crate::machine::harness::{NAMESPACE, Replica};
+
+const CHILDREN: usize = 3;
+
+#[derive(Default)]
+struct Stores([MemoryStore; CHILDREN]);
+
+impl Children for Stores {
+    fn count(&self) -> usize {
+        CHILDREN
+    }
+
+    fn child_of(&self, owner: Owner<'_>) -> Option<usize> {
+        let Owner::Id { namespace: NAMESPACE, id } = owner else { return None };
+        Some(child_of(id))
+    }
+
+    fn share(&self, _: usize, settings: &TopicSettings) -> TopicSettings {
+        settings.clone()
+    }
+
+    fn write(&mut self, child: usize, change: Change<'_>) -> Result<(), StoreError> {
+        self.0[child].write(vec![change.into()]);
+        Ok(())
+    }
+}
+
+fn child_of(id: &str) -> usize {
+    id.bytes().map(usize::from).sum::<usize>() % CHILDREN
+}
+
+fn divide(parent: &MemoryStore) -> [MemoryStore; CHILDREN] {
+    let mut children = Stores::default();
+    split::partition(parent, &mut children, |split, tag| split.require_empty(tag)).unwrap();
+    children.0
+}
+
+/// Checks that the children of this parent are consistent, and together answer like the parent, now and later.
+pub fn children_match(parent: &MemoryStore) -> Result<(), TestCaseError> {
+    let children = divide(parent);
+    let (mut compacted, drops) = (parent.clone(), retention::filter(retention::marks(parent).unwrap()));
+    compacted.retain(|key, value| !drops(key, value));
+    prop_assert_eq!(&divide(&compacted), &children, "replicas that have compacted give the same children");
+
+    let (mut parent, mut children) = (Replica::of(parent.clone()), children.map(Replica::of));
+    let watermark = parent.machine.watermark().as_millis();
+    same_answers(&parent, &children)?;
+    for later in [5_000, 200_000] {
+        for replica in children.iter_mut().chain([&mut parent]) {
+            replica.at(watermark + later, Vec::new());
+        }
+        same_answers(&parent, &children)?;
+    }
+    Ok(())
+}
+
+fn same_answers(parent: &Replica, children: &[Replica]) -> Result<(), TestCaseError> {
+    let query = ListQuery { namespace: NAMESPACE.into(), limit: 100, ..ListQuery::default() };
+    let list = |replica: &Replica| read::list(&replica.store, &query, None).unwrap().items;
+    for (number, child) in children.iter().enumerate() {
+        let mut problems = Vec::new();
+        verify::rows(&child.store, &mut |problem| problems.push(problem)).unwrap();
+        prop_assert_eq!(&problems, &[]);
+        let own: Vec<_> = list(parent).into_iter().filter(|view| child_of(&view.id) == number).collect();
+        prop_assert_eq!(list(child), own);
+        for id in (0..7).map(|id| format!("id-{id}")) {
+            prop_assert_eq!(child.get(&id), parent.get(&id).filter(|_| child_of(&id) == number));
+        }
+    }
+    for topic in read::topics(&parent.store).unwrap() {
+        let counts = |replica: &Replica| {
+            let counts = read::topic_counts(&replica.store, topic.id).unwrap();
+            [counts.scheduled, counts.fired, counts.retrying, counts.dead_lettered, counts.completed_total]
+        };
+        let sums: [u64; 5] = std::array::from_fn(|at| children.iter().map(|child| counts(child)[at]).sum());
+        prop_assert_eq!(sums, counts(parent));
+    }
+    Ok(())
+}
