@@ -72,7 +72,16 @@ impl TriggerHandler {
             Some(id) => vec![self.node.partition_of(&namespace, id).clone()],
             None => self.node.partitions().to_vec(),
         };
-        let places = places.unwrap_or_default();
+        let mut places = places.unwrap_or_default();
+        let is_stale = |(number, place): (&u32, &Place)| {
+            self.node.partition(*number).is_ok_and(|partition| !partition.feed().is_kept(place.index))
+        };
+        if places.iter().any(is_stale) {
+            // A cursor from before `restore --partitions` lacks the new partitions. It is stale in them too.
+            for partition in &partitions {
+                places.entry(partition.number()).or_default();
+            }
+        }
         if resumed && partitions.iter().any(|partition| !places.contains_key(&partition.number())) {
             return Err(Error::invalid("cursor", "expected the cursor of a watch with the same id and filter"));
         }
