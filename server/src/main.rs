@@ -115,6 +115,12 @@ enum Command {
         /// Sets an option, as in section.key=value. May be repeated.
         #[arg(long = "set", value_name = "KEY=VALUE")]
         set: Vec<String>,
+        /// The number of partitions of the new cluster: that of the source times a power of two, at most 1024.
+        #[arg(long, value_name = "N")]
+        partitions: Option<u32>,
+        /// Keeps sessions and sales open. Use it only if the source has every write of the old cluster.
+        #[arg(long)]
+        planned: bool,
         /// Restores without the old gift key. Existing links, codes and logins stop working.
         #[arg(long)]
         gift_key_lost: bool,
@@ -193,10 +199,11 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             }
             result
         }
-        Command::Restore { from, data, cluster, config, mut set, gift_key_lost, json } => {
+        Command::Restore { from, data, cluster, config, mut set, partitions, planned, gift_key_lost, json } => {
             set.extend([format!("node.data={data}"), format!("cluster.name={cluster}")]);
             let config = Config::check(&values(config.as_deref(), &set)?)?;
-            match server::restore::restore(&from, &config, gift_key_lost, Clock::real().wall()) {
+            let options = server::restore::Options { partitions, planned, gift_key_lost };
+            match server::restore::restore(&from, &config, options, Clock::real().wall()) {
                 Ok(report) if json => say(&serde_json::to_string(&report)?),
                 Ok(report) => say(&report.to_string()),
                 Err(error) => {

@@ -4,6 +4,7 @@
 //! another restore may empty it.
 
 mod source;
+mod split;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};

@@ -3,9 +3,11 @@
 
 mod changes;
 mod gift_key;
+mod planned;
 mod replica;
 mod report;
 mod sources;
+mod split;
 
 use std::path::PathBuf;
 
@@ -21,6 +23,17 @@ use sources::Sources;
 
 /// No partition commits so many entries in a second, so the new log begins beyond every index of the lost one.
 const ENTRIES_PER_SECOND_MAX: u64 = 100_000;
+
+/// The choices of the operator.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// The number of partitions of the new cluster: that of the source, times a power of two. `None` keeps the number.
+    pub partitions: Option<u32>,
+    /// The source has every write of the old cluster. Sessions and sales stay open, and no gift is in doubt.
+    pub planned: bool,
+    /// The old gift key is not required.
+    pub gift_key_lost: bool,
+}
 
 /// The reason why a restore failed.
 #[derive(Debug, thiserror::Error)]
@@ -68,7 +81,8 @@ impl From<scheduler::store::StoreError> for Error {
 ///
 /// `config` belongs to the new node. It gives the data directory, the node's id and addresses, the new cluster name and
 /// the gift key.
-pub fn restore(from: &[PathBuf], config: &Config, gift_key_lost: bool, now: Timestamp) -> Result<Report, Error> {
+pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timestamp) -> Result<Report, Error> {
+    let Options { partitions, planned, gift_key_lost } = options;
     Target::check(&config.data).map_err(|error| match raft::Config::is_used(&config.data) {
         true => Error::Refused(format!("{error}. If this restore has finished before, start the node instead")),
         false => error.into(),
@@ -84,10 +98,14 @@ pub fn restore(from: &[PathBuf], config: &Config, gift_key_lost: bool, now: Time
         gift_key::check_fingerprint(config, manifest)?;
     }
 
-    let target = Target::create(raft::Config { partitions: sources.partitions.len() as u32, ..new_node(config) })?;
+    let old_count = sources.partitions.len() as u32;
+    let partitions = split::new_count(partitions, old_count)?;
+    let splits = partitions > old_count;
+    let target = Target::create(raft::Config { partitions, ..new_node(config) })?;
     let mut replicas = Vec::new();
     for (partition, (source, _)) in (0..).zip(&sources.partitions) {
-        replicas.push(Replica::open(partition, target.copy(partition, source)?, source)?);
+        let store = if splits { target.copy_parent(partition, source) } else { target.copy(partition, source) }?;
+        replicas.push(Replica::open(partition, store, source)?);
     }
     let newest = replicas.iter().map(Replica::watermark).max().unwrap_or(Timestamp::MIN);
     if now < newest {
@@ -99,18 +117,29 @@ pub fn restore(from: &[PathBuf], config: &Config, gift_key_lost: bool, now: Time
     if sources.manifest.is_none() && !gift_key_lost {
         gift_key::check_secrets(config, &replicas)?;
     }
+    if sources.manifest.is_some() && planned {
+        planned::check_backup(&replicas)?;
+    }
+    if splits {
+        replicas = split::divide(&target, replicas, partitions)?;
+    }
 
     let epoch = replicas.iter().map(|replica| replica.epoch() + 1).fold(now.as_millis() / 1_000, u64::max);
     let mut report = Report::new(config, &sources, &replicas, epoch);
     for replica in &mut replicas {
+        if planned {
+            planned::keep_sessions(replica, epoch)?;
+        }
         replica.begin_epoch(epoch, epoch * ENTRIES_PER_SECOND_MAX)?;
     }
     changes::pause(&mut replicas, &sources.cluster, now)?;
     changes::align_topics(&mut replicas)?;
     changes::align_calendars(&mut replicas)?;
-    for replica in &mut replicas {
-        report.closed_sales.extend(changes::close_sales(replica)?);
-        report.gifts_in_doubt += changes::mark_gifts(replica, now)?;
+    if !planned {
+        for replica in &mut replicas {
+            report.closed_sales.extend(changes::close_sales(replica)?);
+            report.gifts_in_doubt += changes::mark_gifts(replica, now)?;
+        }
     }
     if let (Some(manifest), Some(first)) = (&sources.manifest, replicas.first_mut()) {
         changes::record_backup(first, manifest.time_ms)?;

@@ -27,13 +27,23 @@ pub(super) struct Replica {
 impl Replica {
     /// Opens the copy of a source's rows, and applies the rest of the source's log.
     pub fn open(partition: u32, store: Store, source: &Source) -> Result<Replica, Error> {
-        let machine = Machine::open(Domains, &Rows(&store))?;
-        let mut replica = Replica { partition, store, machine, index: source.last().1 };
+        let mut replica = Replica::of(partition, store, source.last().1)?;
         for entry in source.entries() {
             let entry = entry?;
             replica.apply(entry.index, entry.payload)?;
         }
         Ok(replica)
+    }
+
+    /// Opens rows whose last entry has this index.
+    pub fn of(partition: u32, store: Store, index: u64) -> Result<Replica, Error> {
+        let machine = Machine::open(Domains, &Rows(&store))?;
+        Ok(Replica { partition, store, machine, index })
+    }
+
+    /// Changes rows without a command. The state machine must not cache them.
+    pub fn write(&self, batch: Batch) -> Result<(), Error> {
+        Ok(self.store.write(batch).map_err(raft::Error::from)?)
     }
 
     pub fn rows(&self) -> Rows<'_> {

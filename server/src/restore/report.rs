@@ -26,6 +26,9 @@ struct Partition {
     last_index: u64,
     time: String,
     from: String,
+    /// The old partition, if it was split.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parent: Option<u32>,
 }
 
 /// A sale that the restore closed, with its original times.
@@ -39,11 +42,13 @@ pub(super) struct ClosedSale {
 
 impl Report {
     pub(super) fn new(config: &Config, sources: &Sources, replicas: &[Replica], epoch: u64) -> Report {
-        let partitions = sources.partitions.iter().zip(replicas).map(|((source, dir), replica)| Partition {
+        let old_count = sources.partitions.len();
+        let partitions = sources.partitions.iter().cycle().zip(replicas).map(|((source, dir), replica)| Partition {
             partition: replica.partition,
             last_index: source.last().1,
             time: rfc3339(replica.watermark().as_millis()),
             from: dir.display().to_string(),
+            parent: (replicas.len() > old_count).then_some(replica.partition % old_count as u32),
         });
         Report {
             data: config.data.display().to_string(),
@@ -60,8 +65,9 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "restored into {}, epoch {}", self.data, self.epoch)?;
-        for Partition { partition, last_index, time, from } in &self.partitions {
-            writeln!(f, "partition {partition}: up to index {last_index}, {time}, from {from}")?;
+        for Partition { partition, last_index, time, from, parent } in &self.partitions {
+            let parent = parent.map(|parent| format!("partition {parent} of ")).unwrap_or_default();
+            writeln!(f, "partition {partition}: up to index {last_index}, {time}, from {parent}{from}")?;
         }
         writeln!(f, "Writes after these indexes are lost.")?;
         for ClosedSale { namespace, sale, opens_at, closes_at } in &self.closed_sales {

@@ -6,6 +6,7 @@
 //! … released` writes what is missing.
 
 mod release_2;
+mod split;
 
 use std::collections::BTreeMap;
 use std::fs;

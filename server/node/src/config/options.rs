@@ -78,7 +78,7 @@ pub const OPTIONS: &[Opt] = &[
     },
     Opt {
         key: "cluster.partitions",
-        meaning: "Number of partitions. It cannot change after the cluster is created.",
+        meaning: "Number of partitions. After the cluster is created, only `bosingakd restore` can raise it.",
         kind: Kind::Integer(1, 1_024),
         default: "4",
     },

@@ -113,12 +113,17 @@ impl raft::StateMachine for Adapter {
 /// Puts the changes of an overlay into a batch.
 pub fn write(overlay: &Overlay<'_>, batch: &mut Batch) {
     batch.reserve(overlay.bytes());
-    overlay.each_change(|change| match change {
+    overlay.each_change(|change| write_change(change, batch));
+}
+
+/// Puts one change into a batch.
+pub fn write_change(change: Change<'_>, batch: &mut Batch) {
+    match change {
         Change::Put { key, value } => batch.put(key, value),
         Change::Delete { key } => batch.delete(key),
         Change::DeleteRange { from, to } => batch.delete_range(from, to),
         Change::Add { key, delta } => batch.add(key, delta),
-    });
+    }
 }
 
 /// Adapts a store or a snapshot to the scheduler's `Read` trait.

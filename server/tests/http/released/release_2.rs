@@ -17,7 +17,7 @@ use golden::Exchanges;
 use node::config::Config;
 use scheduler::time::Timestamp;
 use serde_json::Value;
-use server::restore::restore;
+use server::restore::{Options, restore};
 use server::verify::{Error, verify};
 use tempfile::TempDir;
 use tokio::task::block_in_place;
@@ -28,14 +28,14 @@ use crate::http::support::{Http, until};
 use crate::world::World;
 
 /// 2031-03-05T03:00:00Z, when the recording ended.
-const END: u64 = 1_930_446_000_000;
+pub(super) const END: u64 = 1_930_446_000_000;
 
 /// Fields of `records.2.txt` whose values may differ. Stored codes, versions and log indexes must be the same.
-const ANY_IN_RECORDS: &[&str] = &["requestId", "detail", "title", "expected", "tzdbVersion"];
+pub(super) const ANY_IN_RECORDS: &[&str] = &["requestId", "detail", "title", "expected", "tzdbVersion"];
 
 /// Fields of the other request files whose values may differ, in addition to [`ANY`].
 #[rustfmt::skip]
-const ANY_AFTER_WRITES: &[&str] = &[
+pub(super) const ANY_AFTER_WRITES: &[&str] = &[
     // Random, or derived from a log index.
     "token", "etag", "counter", "triggerId", "pollAfterMs",
     // Measured in real time.
@@ -61,7 +61,7 @@ async fn the_backup_is_restored_into_a_working_cluster() {
     let mut config = Config::for_tests(dir.path().join("data"));
     configure(&mut config, dir.path(), "restored");
     // `restore` starts its own runtime.
-    block_in_place(|| restore(&[backup], &config, false, Timestamp::from_millis(END))).expect("restored");
+    block_in_place(|| restore(&[backup], &config, Options::default(), Timestamp::from_millis(END))).expect("restored");
     replay(dir, "restored", "restored.2.txt").await;
 }
 
@@ -89,7 +89,7 @@ async fn replay(dir: TempDir, cluster: &str, file: &str) {
     assert_sound(&dir.path().join("data")).await;
 }
 
-fn configure(config: &mut Config, dir: &Path, cluster: &str) {
+pub(super) fn configure(config: &mut Config, dir: &Path, cluster: &str) {
     config.cluster = cluster.into();
     config.canary_interval = None;
     config.wallet_enabled = true;
@@ -101,7 +101,7 @@ fn configure(config: &mut Config, dir: &Path, cluster: &str) {
 }
 
 /// Removes values that differ between runs, where other fields of the same name must still be compared.
-fn remove_unstable(answer: &mut Value) {
+pub(super) fn remove_unstable(answer: &mut Value) {
     match answer {
         Value::Object(fields) => {
             // A queue entry shows the stock from a cache that expires in real time.
@@ -115,7 +115,7 @@ fn remove_unstable(answer: &mut Value) {
     }
 }
 
-async fn assert_sound(dir: &Path) {
+pub(super) async fn assert_sound(dir: &Path) {
     // The task that counts rejected orders outlives a stopped server briefly, and keeps the directory locked.
     let report = until(async || match verify(dir) {
         Err(Error::Directory(raft::verify::Error::InUse(_))) => None,
@@ -126,7 +126,7 @@ async fn assert_sound(dir: &Path) {
 }
 
 /// Unpacks the recording into a new directory. With `GOLDEN=write`, a missing golden file is made from `RECORDING`.
-fn unpacked() -> TempDir {
+pub(super) fn unpacked() -> TempDir {
     let path = kept("recording.2.txt");
     let text = if std::env::var_os("GOLDEN").is_some_and(|value| value == "write") && !path.exists() {
         let recording = std::env::var_os("RECORDING").expect("RECORDING names the output of record.py");

@@ -1,0 +1,35 @@
+//! The stores that a restore needs to divide old partitions among new ones.
+
+use std::fs;
+
+use super::{Source, Target, failed};
+use crate::error::Error;
+use crate::store::{Store, make_dir, sync_dir};
+
+impl Target {
+    /// Works like [`copy`](Self::copy), for an old partition that is no partition of the new cluster. Pass the store to
+    /// [`discard_parent`](Self::discard_parent) before [`finish`](Self::finish).
+    pub fn copy_parent(&self, parent: u32, source: &Source) -> Result<Store, Error> {
+        self.copy(self.number_of_parent(parent), source)
+    }
+
+    /// Closes and deletes the copy of an old partition.
+    pub fn discard_parent(&self, parent: u32, store: Store) -> Result<(), Error> {
+        drop(store);
+        let state = self.config.dir.join("state");
+        let removed = fs::remove_dir_all(state.join(self.number_of_parent(parent).to_string()));
+        removed.and_then(|()| sync_dir(&state)).map_err(failed(&state))
+    }
+
+    /// Creates a partition without rows, and opens it for writing.
+    pub fn create_empty(&self, partition: u32) -> Result<Store, Error> {
+        let rows = self.place(partition).rows(&self.current());
+        make_dir(&rows).map_err(failed(&rows))?;
+        Ok(Store::open(&rows, &self.shared, None)?)
+    }
+
+    /// Numbers the copies of old partitions after the new partitions.
+    fn number_of_parent(&self, parent: u32) -> u32 {
+        self.config.partitions + parent
+    }
+}

@@ -1,0 +1,44 @@
+//! `restore --planned`: the operator has stopped the old cluster on purpose, so the source lacks none of its writes.
+
+use std::ops::ControlFlow;
+
+use domain::users::User;
+use domain::{keys, recovery, stored};
+use raft::Batch;
+use scheduler::read;
+use scheduler::record::EVERY_NAMESPACE;
+
+use super::Error;
+use super::replica::Replica;
+
+/// Rejects a backup of a cluster that was delivering work, because it has certainly missed later writes.
+pub(super) fn check_backup(replicas: &[Replica]) -> Result<(), Error> {
+    for replica in replicas {
+        if read::namespace(&replica.rows(), EVERY_NAMESPACE)?.pause.is_none() {
+            return Err(Error::Refused(
+                "--planned: expected a backup that was taken after `bosingak namespace pause '*'`; \
+                 take a new one, or restore without --planned"
+                    .into(),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Moves the open sessions of users into the new epoch, which would otherwise end them. Call it before `begin_epoch`.
+pub(super) fn keep_sessions(replica: &Replica, epoch: u64) -> Result<(), Error> {
+    let (old_epoch, mut written) = (replica.epoch(), Ok(()));
+    recovery::each(&replica.rows(), keys::USER, |namespace, mut user: User| {
+        if user.sessions.is_empty() {
+            return ControlFlow::Continue(());
+        }
+        // Sessions that an earlier restore has ended stay ended.
+        user.sessions.retain(|session| session.epoch == old_epoch);
+        user.sessions.iter_mut().for_each(|session| session.epoch = epoch);
+        let mut batch = Batch::default();
+        batch.put(&keys::user(&namespace, &user.id), &stored::encode(&user));
+        written = replica.write(batch);
+        if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    written
+}
