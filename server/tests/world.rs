@@ -226,7 +226,7 @@ async fn play(mut work: Work, channel: Channel, script: Arc<Mutex<Script>>) {
                 Err(error) => v1::delivery_outcome::Outcome::Fail(v1::Failure { error, retry_after: None }),
             };
             work.report(vec![outcome(&delivery, came)]).await;
-            let credit = v1::work_request::Message::Credit(v1::Credit { deliveries: 1 });
+            let credit = v1::work_request::Message::Credit(v1::Credit { deliveries: 1, ..Default::default() });
             if work.requests.send(crate::support::request(credit)).await.is_err() {
                 return;
             }

@@ -83,7 +83,7 @@ impl Partition {
         }
         let credit = self.window.take_unsent();
         if credit > 0 {
-            send(Message::Credit(Credit { deliveries: credit }));
+            send(Message::Credit(Credit { deliveries: credit, ..Credit::default() }));
         }
         for (leases, not_started) in std::mem::take(&mut self.extend).into_iter().zip([false, true]) {
             if !leases.is_empty() {

@@ -21,7 +21,7 @@ use crate::store::StoreError;
 use crate::time::{Delay, Now, Uptime};
 
 /// Lane indexes by priority, highest first. Retries have normal priority, and are ordered by their retry time.
-const PRIORITIES: [&[usize]; 3] = [&[0], &[1, 3], &[2]];
+pub(super) const PRIORITIES: [&[usize]; 3] = [&[0], &[1, 3], &[2]];
 
 /// Upper bound on the size of a delivery, excluding its row.
 const DELIVERY_BYTES: usize = 512;

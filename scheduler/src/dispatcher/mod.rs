@@ -30,6 +30,7 @@ mod late;
 mod leases;
 mod limits;
 mod outcomes;
+mod readiness;
 mod rebalance;
 mod sessions;
 mod status;
@@ -43,6 +44,7 @@ use std::sync::Arc;
 
 pub use assign::{SHARDS, shard_of};
 pub use late::{FirstDelivery, Late, LateCause, Noted, cause_of_late_completion, cause_of_late_delivery};
+pub use readiness::Readiness;
 pub use status::{LaneStatus, SessionStatus, Status, Unattended};
 pub use types::{
     Action, Cause, Config, Decision, Delivery, Done, Extended, HeldLease, Hello, Located, Marks, Origin, Outcome,

@@ -246,6 +246,14 @@ impl Dispatcher {
         self.freed(now, session);
     }
 
+    /// Raises a session's limit of deliveries in flight to `in_flight_max`, and takes back unused credit.
+    pub fn resize(&mut self, session: SessionId, in_flight_max: u32, withdrawn: u32) {
+        if let Some(session) = self.sessions.get_mut(&session) {
+            session.in_flight_max = session.in_flight_max.max(in_flight_max);
+            session.credit = session.credit.saturating_sub(withdrawn);
+        }
+    }
+
     /// Stops deliveries to a session and moves its shards. The executor keeps its work in flight.
     pub fn drain(&mut self, session: SessionId) {
         if let Some(open) = self.sessions.get_mut(&session) {

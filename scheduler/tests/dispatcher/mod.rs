@@ -7,6 +7,7 @@ mod floors;
 mod late;
 mod leases;
 mod random;
+mod readiness;
 mod run_limits;
 mod take_back;
 mod withdraw;

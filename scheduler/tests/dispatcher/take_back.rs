@@ -88,6 +88,17 @@ fn the_first_credit_may_be_less_than_the_window() {
     assert_eq!(ids(&w.poll()), ["b", "c", "d"]);
 }
 
+#[test]
+fn a_session_can_raise_its_limit_and_withdraw_credit() {
+    let mut w = backlog();
+    let session = w.open("e", "shop", &["send"], 1);
+    assert_eq!(ids(&w.poll()), ["a"]);
+    w.d.resize(session, 5, 0);
+    w.d.credit(w.now(), session, 4);
+    w.d.resize(session, 0, 2);
+    assert_eq!(ids(&w.poll()), ["b", "c"]);
+}
+
 /// The leader of the intermediate term may have let another executor take the payment.
 #[test]
 fn nothing_was_done_counts_only_from_the_previous_term_or_this_one() {

@@ -64,7 +64,7 @@ impl Scheduling {
     pub fn new(node: &Node) -> Scheduling {
         let triggers = TriggerHandler { node: node.clone() };
         Scheduling {
-            executors: ExecutorHandler { node: node.clone(), triggers: triggers.clone() },
+            executors: ExecutorHandler::new(node.clone(), triggers.clone()),
             topics: TopicHandler { node: node.clone(), topic_change: Arc::default() },
             bulk: BulkHandler::new(node.clone()),
             series: SeriesHandler { node: node.clone() },

@@ -65,7 +65,7 @@ async fn what_prometheus_is_told_is_described_and_so() {
     assert_eq!((again.id.as_str(), again.attempt), ("lost", 2));
     work.report(vec![crate::support::success(&again)]).await;
     work.results().await;
-    let credit = v1::work_request::Message::Credit(v1::Credit { deliveries: 1 });
+    let credit = v1::work_request::Message::Credit(v1::Credit { deliveries: 1, ..Default::default() });
     work.requests.send(crate::support::request(credit)).await.expect("open");
 
     let kinds = [("gauge", GAUGES), ("counter", COUNTERS)];

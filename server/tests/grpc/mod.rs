@@ -6,6 +6,7 @@ mod clock;
 pub mod keys;
 mod late;
 mod metrics;
+mod polls;
 mod protocol;
 mod reads;
 mod single_node;

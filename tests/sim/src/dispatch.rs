@@ -60,7 +60,7 @@ pub struct Hello(pub v1::Hello);
 #[derive(Debug)]
 enum Heard {
     Open(u64, v1::Hello),
-    Credit(u64, u32),
+    Credit(u64, v1::Credit),
     Drain(u64),
     Close(u64),
     /// The flag is `not_started`.
@@ -248,7 +248,8 @@ impl World {
             Heard::Open(stream, hello) => self.open_session(number, desk, stream, hello, now),
             Heard::Credit(stream, credit) => {
                 if let Some((session, _)) = desk.streams.get(&stream) {
-                    desk.driver.dispatcher.credit(now, *session, credit);
+                    desk.driver.dispatcher.resize(*session, credit.max_in_flight, credit.withdrawn);
+                    desk.driver.dispatcher.credit(now, *session, credit.deliveries);
                 }
             }
             Heard::Drain(stream) => {
@@ -441,7 +442,7 @@ impl World {
         }
         let heard = match request.message {
             Some(Message::Hello(hello)) => return self.greet(number, stream, hello),
-            Some(Message::Credit(credit)) => Heard::Credit(stream, credit.deliveries),
+            Some(Message::Credit(credit)) => Heard::Credit(stream, credit),
             Some(Message::Drain(_)) => Heard::Drain(stream),
             Some(Message::Outcomes(report)) => {
                 let outcomes = report.outcomes.into_iter().filter_map(|outcome| {

@@ -28,13 +28,13 @@ impl ExecutorHandler {
         v.finish(())?;
         let omit_receipts = message.omit_receipts;
         let executor: Arc<str> = message.executor.as_str().into();
-        let mut results: Vec<Option<v1::OutcomeResult>> = vec![None; message.outcomes.len()];
+        let mut results: Vec<Option<v1::OutcomeResult>> = match caller.scope() {
+            Some(_) => self.refuse_outcomes(caller, &message.outcomes).await,
+            None => vec![None; message.outcomes.len()],
+        };
         let sequences: Vec<u64> = message.outcomes.iter().map(|outcome| outcome.sequence).collect();
         let mut of_partition: BTreeMap<u32, Vec<(usize, v1::DeliveryOutcome)>> = BTreeMap::new();
         for (place, outcome) in message.outcomes.into_iter().enumerate() {
-            if caller.scope().is_some() {
-                results[place] = self.refuse_outcome(caller, &outcome).await;
-            }
             if results[place].is_none() {
                 of_partition.entry(outcome.partition).or_default().push((place, outcome));
             }

@@ -11,6 +11,7 @@ use node::validate::Violations;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use rpc::auth::caller::Caller;
+use rpc::calls::Lead;
 use scheduler::dispatcher::HeldLease;
 use tokio::sync::oneshot;
 
@@ -36,14 +37,18 @@ impl ExecutorHandler {
         v.finish(())?;
         let mut answer = v1::ExtendLeasesResponse::default();
         let mut of_partition: BTreeMap<u32, Vec<HeldLease>> = BTreeMap::new();
-        for (place, mut lease) in message.leases.into_iter().enumerate() {
+        let (mut leases, mut held) = (message.leases, Vec::new());
+        for (place, lease) in leases.iter_mut().enumerate() {
             let field = format!("leases[{place}]");
             if !lease.namespace.is_empty() && lease.namespace != namespace {
                 return Err(Error::invalid(format!("{field}.namespace"), format!("expected {namespace:?} or nothing")));
             }
             lease.namespace.clone_from(&namespace);
-            let held = convert::held_of(lease.clone(), &field)?;
-            match self.may_work_on(caller, &namespace, &lease.id, lease.generation).await {
+            held.push(convert::held_of(lease.clone(), &field)?);
+        }
+        let allowed = self.may_hold(caller, &leases).await;
+        for ((lease, held), allowed) in leases.into_iter().zip(held).zip(allowed) {
+            match allowed {
                 Ok(true) => {
                     of_partition.entry(self.node.partition_of(&namespace, &lease.id).number()).or_default().push(held);
                 }
@@ -54,7 +59,7 @@ impl ExecutorHandler {
         }
         if let Some(lease) = of_partition.values().flatten().next() {
             let name = PollerName { namespace: lease.namespace.clone(), executor: message.executor.as_str().into() };
-            self.report_presence_here(&name, &Activity::Renewal(self.topic_of(lease)));
+            self.report_presence_here(&name, lease);
             if !call.is_forwarded() {
                 self.report_presence_elsewhere(&name, &convert::lease(lease.clone()), of_partition.keys().copied());
             }
@@ -77,17 +82,25 @@ impl ExecutorHandler {
 
     /// Reports a worker to all partitions that this node leads. A worker serves every partition, but a call of it may
     /// reach only one.
-    pub(super) fn report_presence_here(&self, name: &PollerName, activity: &Activity) {
-        for dispatcher in self.node.partitions().iter().filter_map(|partition| partition.dispatcher()) {
-            dispatcher.offer(Event::Seen(name.clone(), activity.clone()));
-        }
+    fn report_presence_here(&self, name: &PollerName, lease: &HeldLease) {
+        let (handler, name, lease) = (self.clone(), name.clone(), lease.clone());
+        // In the background, because the topic may have to come from another node.
+        tokio::spawn(async move {
+            let dispatchers: Vec<_> = handler.node.led().iter().filter_map(|replica| replica.dispatcher()).collect();
+            if !dispatchers.is_empty() {
+                let activity = Activity::Renewal(handler.topic_of(&lease).await);
+                for dispatcher in dispatchers {
+                    dispatcher.offer(Event::Seen(name.clone(), activity.clone(), Duration::ZERO));
+                }
+            }
+        });
     }
 
     /// Reports a worker to the other nodes that lead a partition outside `reached`, in the background.
     ///
     /// The report is a forwarded renewal of a lease that the worker holds. Every release accepts that call, and a node
     /// that does not lead the lease's partition changes nothing.
-    pub(super) fn report_presence_elsewhere(
+    fn report_presence_elsewhere(
         &self,
         name: &PollerName,
         lease: &v1::HeldLease,
@@ -111,11 +124,16 @@ impl ExecutorHandler {
         }
     }
 
-    /// Returns the topic of a lease from this node's replica. The node may never have seen a poll of its worker.
-    fn topic_of(&self, lease: &HeldLease) -> Option<Arc<str>> {
-        let partition = self.node.partition_of(&lease.namespace, &lease.id);
-        let trigger = partition.find_local(|rows| scheduler::read::get(rows, &lease.namespace, &lease.id)).ok()??;
-        (trigger.generation == lease.generation).then(|| trigger.topic.into())
+    /// Returns the topic of a lease. This node may never have seen a poll of its worker.
+    async fn topic_of(&self, lease: &HeldLease) -> Option<Arc<str>> {
+        let (namespace, id) = (&*lease.namespace, &*lease.id);
+        if let Some(replica) = self.node.partition_of(namespace, id).local() {
+            let trigger = replica.find_local(|rows| scheduler::read::get(rows, namespace, id)).ok()??;
+            return (trigger.generation == lease.generation).then(|| trigger.topic.into());
+        }
+        let request = v1::GetRequest { namespace: namespace.into(), id: id.into() };
+        let trigger = Box::pin(self.triggers.ask(request, Call::within(PRESENCE_WITHIN))).await.ok()?.trigger?;
+        (trigger.generation == lease.generation.number()).then(|| trigger.topic.into())
     }
 
     /// Renews the leases of one partition. Returns `None` if no leader responds.

@@ -4,9 +4,13 @@ mod complete;
 mod extend;
 pub(crate) mod http;
 mod poll;
+mod poll_session;
+mod readiness;
 mod relay;
 mod scope;
+mod selection;
 pub mod service;
+mod watch;
 
 use node::Node;
 
@@ -17,4 +21,12 @@ use crate::triggers::TriggerHandler;
 pub(crate) struct ExecutorHandler {
     pub node: Node,
     pub triggers: TriggerHandler,
+    watches: watch::Watches,
+}
+
+impl ExecutorHandler {
+    pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
+        node.serve::<readiness::AwaitReadiness>();
+        ExecutorHandler { node, triggers, watches: watch::Watches::default() }
+    }
 }

@@ -3,6 +3,7 @@
 //! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
 
 use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
+use futures::future::join_all;
 use futures::{StreamExt, stream};
 use node::call::Call;
 use node::error::Error;
@@ -18,6 +19,9 @@ use tokio::sync::mpsc;
 
 use super::ExecutorHandler;
 use crate::convert;
+
+/// The most lookups of one call at once. Each is a call to the leader if this node has no replica of the trigger.
+const LOOKUPS_MAX: usize = 64;
 
 impl ExecutorHandler {
     /// Returns the result for an outcome that the caller may not report, or `None` if it may.
@@ -36,16 +40,35 @@ impl ExecutorHandler {
         }
     }
 
-    /// Removes and returns the leases that the caller may not hold, or that cannot be checked.
-    pub(crate) async fn refuse_leases(&self, caller: &Caller, leases: &mut Vec<v1::HeldLease>) -> Vec<v1::HeldLease> {
-        let mut refused = Vec::new();
-        for lease in std::mem::take(leases) {
-            match self.may_work_on(caller, &lease.namespace, &lease.id, lease.generation).await {
-                Ok(true) => leases.push(lease),
-                _ => refused.push(lease),
-            }
+    /// Returns the result of [`Self::refuse_outcome`] for each outcome.
+    pub(crate) async fn refuse_outcomes(
+        &self,
+        caller: &Caller,
+        outcomes: &[v1::DeliveryOutcome],
+    ) -> Vec<Option<v1::OutcomeResult>> {
+        let mut refused = Vec::with_capacity(outcomes.len());
+        for part in outcomes.chunks(LOOKUPS_MAX) {
+            let lookups: Vec<_> = part.iter().map(|outcome| self.refuse_outcome(caller, outcome)).collect();
+            refused.extend(join_all(lookups).await);
         }
         refused
+    }
+
+    /// Returns the result of [`Self::may_work_on`] for each lease.
+    pub(crate) async fn may_hold(&self, caller: &Caller, leases: &[v1::HeldLease]) -> Vec<Result<bool, Error>> {
+        let mut allowed = Vec::with_capacity(leases.len());
+        for part in leases.chunks(LOOKUPS_MAX) {
+            let lookups: Vec<_> =
+                part.iter().map(|it| self.may_work_on(caller, &it.namespace, &it.id, it.generation)).collect();
+            allowed.extend(join_all(lookups).await);
+        }
+        allowed
+    }
+
+    /// Removes and returns the leases that the caller may not hold, or that cannot be checked.
+    pub(crate) async fn refuse_leases(&self, caller: &Caller, leases: &mut Vec<v1::HeldLease>) -> Vec<v1::HeldLease> {
+        let mut allowed = self.may_hold(caller, leases).await.into_iter();
+        leases.extract_if(.., |_| !matches!(allowed.next(), Some(Ok(true)))).collect()
     }
 
     /// Returns whether the key allows the namespace and the topic of this trigger.
@@ -103,8 +126,9 @@ impl ExecutorHandler {
         match &mut request.message {
             Some(Message::Outcomes(report)) => {
                 let mut results = Vec::new();
-                for outcome in std::mem::take(&mut report.outcomes) {
-                    match self.refuse_outcome(caller, &outcome).await {
+                let refused = self.refuse_outcomes(caller, &report.outcomes).await;
+                for (outcome, refused) in std::mem::take(&mut report.outcomes).into_iter().zip(refused) {
+                    match refused {
                         Some(result) => results.push(result),
                         None => report.outcomes.push(outcome),
                     }

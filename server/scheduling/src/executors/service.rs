@@ -280,7 +280,16 @@ fn parse(session: SessionId, executor: &Arc<str>, message: v1::WorkRequest) -> R
     use v1::work_request::Message;
     use v1::work_response::Message as Answer;
     let event = match message.message {
-        Some(Message::Credit(credit)) => Event::Credit(session, credit.deliveries),
+        Some(Message::Credit(v1::Credit { deliveries, max_in_flight: 0, withdrawn: 0 })) => {
+            Event::Credit(session, deliveries)
+        }
+        Some(Message::Credit(v1::Credit { deliveries, max_in_flight, withdrawn })) => {
+            if max_in_flight > IN_FLIGHT_MAX {
+                let expected = format!("expected at most {IN_FLIGHT_MAX}, got {max_in_flight}");
+                return Err(Error::invalid("credit.max_in_flight", expected));
+            }
+            Event::Resize { session, in_flight_max: max_in_flight, withdrawn, credit: deliveries }
+        }
         Some(Message::Drain(_)) => Event::Drain(session),
         Some(Message::Outcomes(report)) => {
             let (outcomes, results) = split(report.outcomes, |outcome| {

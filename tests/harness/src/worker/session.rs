@@ -211,7 +211,7 @@ impl State {
             }
         }
         if relieved > 0 {
-            let credit = v1::Credit { deliveries: relieved };
+            let credit = v1::Credit { deliveries: relieved, ..Default::default() };
             drop(to_server.send(message(v1::work_request::Message::Credit(credit))));
         }
     }

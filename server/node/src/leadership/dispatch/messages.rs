@@ -1,13 +1,14 @@
 //! The messages to and from a dispatcher, and the handle that sends them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use scheduler::command::Abort;
 use scheduler::dispatcher::{Delivery, Extended, HeldLease, Hello, Outcome, OutcomeResult, SessionId, Welcome};
 use scheduler::lane::{Generation, LaneId, Position};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Activity, Outbox, PollerName, Standing};
+use super::{Activity, Outbox, PollerName, Standing, Waiter};
 use crate::error::Error;
 
 /// A message from the dispatcher to an executor's session.
@@ -40,6 +41,15 @@ pub enum Event {
     Open { hello: Hello, outbound: Outbox, reply: oneshot::Sender<Welcome> },
     /// The session can accept this many more deliveries.
     Credit(SessionId, u32),
+    /// Like `Credit`, after a change of the session's limits.
+    Resize {
+        session: SessionId,
+        /// The new limit of deliveries in flight, or 0 to keep the limit.
+        in_flight_max: u32,
+        /// The unused credit that the executor takes back.
+        withdrawn: u32,
+        credit: u32,
+    },
     /// The session wants no further deliveries.
     Drain(SessionId),
     /// The session has ended.
@@ -64,8 +74,10 @@ pub enum Event {
         not_started: bool,
         reply: oneshot::Sender<Extended>,
     },
-    /// A polling worker has made a call, which may not reach this partition.
-    Seen(PollerName, Activity),
+    /// A polling worker made a call this long ago, which may not have reached this partition.
+    Seen(PollerName, Activity, Duration),
+    /// Waits for a change in the readiness of topics.
+    Await(Waiter),
     /// An executor reports outcomes on its stream.
     Report(SessionId, Arc<str>, Vec<Outcome>),
     /// An executor reports outcomes without a stream.

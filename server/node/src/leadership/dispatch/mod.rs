@@ -9,6 +9,7 @@ pub mod outbox;
 mod pollers;
 mod standing;
 mod unseal;
+mod waiters;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -34,6 +35,7 @@ pub use messages::{Event, Handle, Outbound};
 pub use outbox::{Outbox, Unread, outbox};
 pub use pollers::{Activity, PollerName, is_poller};
 pub use standing::Standing;
+pub use waiters::Waiter;
 
 use super::canary;
 use super::late_triggers::LateTriggers;
@@ -48,6 +50,7 @@ use crate::security::payload_keys::Keyring;
 use crate::time::clock::{delay, sleep_until_some};
 use inputs::{Decided, Deciding, Inputs};
 use pollers::Pollers;
+use waiters::Waiters;
 
 /// The capacity of the event channel. When it is full, the executors' streams wait.
 const EVENTS_MAX: usize = 1_024;
@@ -124,6 +127,7 @@ struct Runner {
     /// The last log index that the driver has seen.
     index: u64,
     pollers: Pollers,
+    waiters: Waiters,
     renewals: u64,
     /// On a virtual clock: lanes that a limit held back at their last poll, and the time until which that is certain.
     held_back: HashMap<LaneId, (Cause, Uptime)>,
@@ -161,6 +165,7 @@ impl Runner {
             actions: Vec::new(),
             index: 0,
             pollers: Pollers::default(),
+            waiters: Waiters::default(),
             renewals: 0,
             held_back: HashMap::new(),
             status_requests: Vec::new(),
@@ -216,7 +221,9 @@ impl Runner {
             for reply in std::mem::take(&mut self.status_requests) {
                 let _ = reply.send(self.standing(!inputs.decisions.is_empty()));
             }
-            let wake = self.driver.dispatcher.next_wake();
+            let up = self.now().up;
+            let readiness_changes = self.waiters.notify(&self.driver.dispatcher, up);
+            let wake = self.driver.dispatcher.next_wake().into_iter().chain(readiness_changes).min();
             let floors = self.driver.floors_at().map(|at| self.began + at);
             let clock = self.context.clock.clock().clone();
             let wake = async {
@@ -396,6 +403,10 @@ impl Runner {
                 }
             }
             Event::Credit(session, credit) => self.driver.dispatcher.credit(now, session, credit),
+            Event::Resize { session, in_flight_max, withdrawn, credit } => {
+                self.driver.dispatcher.resize(session, in_flight_max, withdrawn);
+                self.driver.dispatcher.credit(now, session, credit);
+            }
             Event::Drain(session) => self.driver.dispatcher.drain(session),
             Event::Close(session) => self.close(session),
             Event::Abandon(session) => {
@@ -418,7 +429,11 @@ impl Runner {
                 self.renewals += u64::from(!answer.extended.is_empty());
                 let _ = reply.send(answer);
             }
-            Event::Seen(name, activity) => self.pollers.see(Instant::now().into_std(), name, activity),
+            Event::Seen(name, activity, ago) => {
+                let now = Instant::now().into_std();
+                self.pollers.see(now.checked_sub(ago).unwrap_or(now), name, activity);
+            }
+            Event::Await(waiter) => self.waiters.add(waiter),
             Event::Report(session, executor, outcomes) => {
                 if *executor == *domain::triggers::INTERNAL {
                     self.withdraw_payments(&outcomes)?;

@@ -1,4 +1,4 @@
-//! Remembers workers that poll. The dispatcher knows them only while a poll is open, and a busy worker has none.
+//! Remembers workers that poll. The dispatcher knows them only during the short sessions of their polls.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -78,7 +78,7 @@ impl Pollers {
         }
         let namespace = name.namespace.clone();
         let poller = self.known.entry(name).or_insert_with(|| Poller { seen: now, topics: BTreeMap::new() });
-        poller.seen = now;
+        poller.seen = poller.seen.max(now);
         let topics = match activity {
             Activity::Poll(topics) => {
                 poller.topics.retain(|_, polled| is_recent(*polled, now));

@@ -1,0 +1,96 @@
+//! The query with which a node waits for a change in the readiness of a partition's work.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use node::cluster::at::Query;
+use node::error::Error;
+use node::leadership::dispatch::{Activity, Event, PollerName, Waiter};
+use node::partition::Replica;
+use scheduler::dispatcher::Readiness;
+use tokio::sync::oneshot;
+
+/// Waits until the readiness of these topics differs from `known`, and returns it. Returns `known` after `wait_ms`.
+#[derive(Clone, prost::Message)]
+pub(super) struct AwaitReadiness {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, repeated, tag = "2")]
+    pub topics: Vec<String>,
+    /// See [`encode`].
+    #[prost(uint32, tag = "3")]
+    pub known: u32,
+    #[prost(uint32, tag = "4")]
+    pub wait_ms: u32,
+    /// The workers that poll these topics. They count as connected in this partition, although they have no session.
+    #[prost(message, repeated, tag = "5")]
+    pub workers: Vec<Worker>,
+}
+
+#[derive(Clone, prost::Message)]
+pub(super) struct Worker {
+    #[prost(string, tag = "1")]
+    pub executor: String,
+    /// The time since its last poll ended, or 0 during a poll.
+    #[prost(uint32, tag = "2")]
+    pub idle_ms: u32,
+}
+
+impl Query for AwaitReadiness {
+    const NAME: &'static str = "work.readiness";
+    const LEADER_ONLY: bool = true;
+    type Response = u32;
+
+    async fn run(&self, replica: &Replica) -> Result<u32, Error> {
+        let dispatcher = replica.ready().await?;
+        let namespace: Arc<str> = self.namespace.as_str().into();
+        let topics: Vec<Arc<str>> = self.topics.iter().map(|topic| topic.as_str().into()).collect();
+        for worker in &self.workers {
+            let name = PollerName { namespace: namespace.clone(), executor: worker.executor.as_str().into() };
+            let ago = Duration::from_millis(worker.idle_ms.into());
+            dispatcher.tell(replica.number(), Event::Seen(name, Activity::Poll(topics.clone()), ago)).await?;
+        }
+        let (reply, changed) = oneshot::channel();
+        let waiter = Waiter { namespace, topics, known: decode(self.known), reply };
+        dispatcher.tell(replica.number(), Event::Await(waiter)).await?;
+        match tokio::time::timeout(Duration::from_millis(self.wait_ms.into()), changed).await {
+            Ok(Ok(readiness)) => Ok(encode(Some(readiness))),
+            Ok(Err(_)) => Err(replica.not_leader()),
+            Err(_) => Ok(self.known),
+        }
+    }
+}
+
+/// Returns the number of a readiness in the protocol between nodes. `None` means that it is unknown.
+pub(super) fn encode(readiness: Option<Readiness>) -> u32 {
+    match readiness {
+        None => 0,
+        Some(Readiness::Empty) => 1,
+        Some(Readiness::Limited) => 2,
+        Some(Readiness::Ready(priority)) => 3 + u32::from(priority),
+    }
+}
+
+pub(super) fn decode(number: u32) -> Option<Readiness> {
+    match number {
+        1 => Some(Readiness::Empty),
+        2 => Some(Readiness::Limited),
+        3..=5 => Some(Readiness::Ready((number - 3) as u8)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nodes of different releases exchange these numbers.
+    #[test]
+    fn the_numbers_of_readiness_never_change() {
+        use Readiness::{Empty, Limited, Ready};
+        let all = [None, Some(Empty), Some(Limited), Some(Ready(0)), Some(Ready(1)), Some(Ready(2))];
+        assert_eq!(all.map(encode), [0, 1, 2, 3, 4, 5]);
+        assert_eq!([0, 1, 2, 3, 4, 5].map(decode), all);
+        assert_eq!(decode(6), None);
+    }
+}

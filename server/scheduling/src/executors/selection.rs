@@ -1,0 +1,126 @@
+//! Selects the partitions that one poll asks for work.
+//!
+//! Hints only save sessions. A partition whose hint is unknown, or has proved too optimistic, is asked in turn.
+
+use scheduler::dispatcher::Readiness;
+
+/// The rank of a partition without a hint. It takes turns with partitions that have work of normal priority.
+const UNKNOWN: Readiness = Readiness::Ready(1);
+
+/// The last readiness that a partition's leader has reported.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Hint {
+    /// `None` before the first report, without a leader, and if the leader runs an earlier release.
+    pub readiness: Option<Readiness>,
+    /// Grows with every change.
+    version: u64,
+}
+
+impl Hint {
+    /// Returns whether the readiness has changed.
+    pub fn update(&mut self, readiness: Option<Readiness>) -> bool {
+        let changed = self.readiness != readiness;
+        *self = Hint { readiness, version: self.version + u64::from(changed) };
+        changed
+    }
+
+    /// Returns whether the partition is known to have work.
+    fn is_ready(self) -> bool {
+        matches!(self.readiness, Some(Readiness::Ready(_)))
+    }
+}
+
+/// The progress of one poll through the partitions.
+pub(super) struct Selection {
+    /// For each partition, the version of its hint when it had no more work for this poll.
+    exhausted: Vec<Option<u64>>,
+    /// Whether every partition is asked once, whatever its hint.
+    pub asks_all: bool,
+    /// Whether the poll is about to respond, so that it no longer returns to a partition whose hint changes.
+    pub is_ending: bool,
+    has_begun: bool,
+}
+
+impl Selection {
+    pub fn new(partitions: usize) -> Selection {
+        Selection { exhausted: vec![None; partitions], asks_all: false, is_ending: false, has_begun: false }
+    }
+
+    /// Returns whether a partition should be asked now.
+    pub fn wants(&self, partition: usize, hint: Hint) -> bool {
+        match self.exhausted[partition] {
+            Some(version) => !self.is_ending && hint.is_ready() && hint.version != version,
+            None => self.asks_all || hint.is_ready() || hint.readiness.is_none(),
+        }
+    }
+
+    /// Returns up to `count` partitions to ask now: by priority, and then the least recently asked.
+    pub fn next(&mut self, hints: &[Hint], count: usize, last_asked: impl Fn(usize) -> u64) -> Vec<usize> {
+        let mut wanted: Vec<usize> = (0..hints.len()).filter(|&place| self.wants(place, hints[place])).collect();
+        // Partitions that are not known to have work get their turn only at the start of a poll. So they do not starve,
+        // and many of them do not delay known work.
+        let has_begun = std::mem::replace(&mut self.has_begun, true);
+        wanted.sort_by_cached_key(|&place| match hints[place].readiness {
+            Some(ready @ Readiness::Ready(_)) => (false, ready, last_asked(place)),
+            _ => (has_begun, UNKNOWN, last_asked(place)),
+        });
+        wanted.truncate(count);
+        wanted
+    }
+
+    /// Records that a partition had less work than it was asked for.
+    pub fn exhaust(&mut self, partition: usize, hint: Hint) {
+        self.exhausted[partition] = Some(hint.version);
+    }
+}
+
+/// Returns the partitions that may get work without a change of their hints. A waiting poll needs sessions there.
+pub(super) fn uncertain(hints: &[Hint]) -> impl Iterator<Item = usize> + '_ {
+    (0..hints.len()).filter(|&place| hints[place].readiness != Some(Readiness::Empty))
+}
+
+#[cfg(test)]
+mod tests {
+    use Readiness::{Empty, Limited, Ready};
+
+    use super::*;
+
+    fn hints<const N: usize>(all: [Option<Readiness>; N]) -> [Hint; N] {
+        all.map(|readiness| Hint { readiness, version: 1 })
+    }
+
+    #[test]
+    fn partitions_with_work_are_asked_by_priority_and_then_in_turn() {
+        let hints = hints([Empty, Ready(2), Ready(1), Limited, Ready(1), Ready(0)].map(Some));
+        assert_eq!(Selection::new(6).next(&hints, 9, |place| place as u64), [5, 2, 4, 1]);
+        assert_eq!(Selection::new(6).next(&hints, 2, |place| 9 - place as u64), [5, 4]);
+    }
+
+    #[test]
+    fn a_partition_without_a_hint_neither_starves_nor_delays_known_work() {
+        let (hints, mut selection) = (hints([None, None, Some(Ready(1))]), Selection::new(3));
+        assert_eq!(selection.next(&hints, 1, |place| place as u64), [0]);
+        selection.exhaust(0, hints[0]);
+        assert_eq!(selection.next(&hints, 9, |place| place as u64), [2, 1]);
+    }
+
+    #[test]
+    fn an_exhausted_partition_is_asked_again_only_for_new_work() {
+        let ([mut hint], mut selection) = (hints([Some(Ready(1))]), Selection::new(1));
+        selection.exhaust(0, hint);
+        assert!(!hint.update(Some(Ready(1))) && !selection.wants(0, hint));
+        assert_eq!(uncertain(&[hint]).count(), 1);
+        assert!(hint.update(Some(Empty)) && !selection.wants(0, hint));
+        assert!(hint.update(Some(Ready(1))) && selection.wants(0, hint));
+        selection.is_ending = true;
+        assert!(!selection.wants(0, hint));
+    }
+
+    #[test]
+    fn a_poll_can_ask_every_partition_once() {
+        let (hints, mut selection) = (hints([Empty, Limited, Empty].map(Some)), Selection::new(3));
+        selection.asks_all = true;
+        selection.exhaust(2, hints[2]);
+        assert_eq!(selection.next(&hints, 9, |place| place as u64), [0, 1]);
+    }
+}

@@ -1,0 +1,114 @@
+//! Polls and credit with many partitions, and through nodes that lead only some of them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use node::config::{Origin, Values};
+use proto::v1;
+use proto::v1::executor_service_client::ExecutorServiceClient;
+use proto::v1::scheduler_service_client::SchedulerServiceClient;
+use server::dev::{Cluster, Options};
+use tonic::Code;
+use tonic::transport::Channel;
+
+use crate::support::{One, Work, after, channel, reason, request, success, until, within};
+
+async fn poll(channel: &Channel, max: u32, wait_seconds: i64) -> Vec<v1::Delivery> {
+    let wait = Some(prost_types::Duration { seconds: wait_seconds, nanos: 0 });
+    let poll = v1::PollRequest { executor: "w".into(), topics: vec!["t".into()], max, wait, ..Default::default() };
+    within(ExecutorServiceClient::new(channel.clone()).poll(poll)).await.expect("a response").into_inner().deliveries
+}
+
+/// Schedules triggers that are due at once. They are in one partition, because their ids have one tag.
+async fn schedule(channel: &Channel, tag: &str, count: usize) {
+    let items = (0..count).map(|number| after(&format!("{{{tag}}}-{number}"), "t", Duration::ZERO)).collect();
+    let batch = v1::BatchScheduleRequest { items };
+    until(async || {
+        let response = SchedulerServiceClient::new(channel.clone()).batch_schedule(batch.clone()).await.ok()?;
+        let is_ok = |it: &v1::BatchScheduleResult| matches!(it.result, Some(v1::batch_schedule_result::Result::Ok(_)));
+        response.get_ref().results.iter().all(is_ok).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_poll_fills_max_from_one_partition_and_busy_partitions_take_turns() {
+    let one = One::start_with(|config| config.partitions = 8).await;
+    schedule(&one.channel, "a", 100).await;
+    assert_eq!(poll(&one.channel, 40, 0).await.len(), 40);
+
+    let partition_of = |tag: &str| one.server.node().partition_of("default", &format!("{{{tag}}}")).number();
+    let other = ["b", "c", "d", "e"].into_iter().find(|tag| partition_of(tag) != partition_of("a")).expect("a tag");
+    schedule(&one.channel, other, 100).await;
+    let (mut served, mut taken) = (BTreeSet::new(), 0);
+    while served.len() < 2 {
+        served.extend(poll(&one.channel, 1, 10).await.iter().map(|delivery| delivery.partition));
+        taken += 1;
+        assert!(taken < 60, "one partition was drained before the other had a turn");
+    }
+    assert_eq!(poll(&one.channel, 1_000, 10).await.len(), 160 - taken);
+    one.stop().await;
+}
+
+/// The dispatcher numbers its sessions, so the number in a welcome shows how many came before it.
+#[tokio::test(flavor = "multi_thread")]
+async fn polls_open_no_sessions_in_partitions_without_work() {
+    const POLLS: u64 = 30;
+    let one = One::start_with(|config| config.partitions = 8).await;
+    schedule(&one.channel, "a", POLLS as usize).await;
+    let mut busy = 0;
+    for _ in 0..POLLS {
+        busy = poll(&one.channel, 1, 10).await[0].partition;
+    }
+    let mut sessions = 0;
+    for work in one.work("stream", "other").await.iter().filter(|work| work.partition != busy) {
+        sessions += work.welcome.session.rsplit('-').next().and_then(|it| it.parse::<u64>().ok()).expect("a number");
+    }
+    // Each partition also has this stream, the sessions of the node itself, and some from before its first hint.
+    assert!(sessions < 7 * 4 + POLLS, "{sessions} sessions");
+    one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiting_poll_gets_the_work_of_other_nodes() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let options = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
+    let mut values = Values::defaults();
+    values.set("storage.free_space_min", "0B".into(), Origin::Flag);
+    values.set("cluster.partitions", "6".into(), Origin::Flag);
+    let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
+    within(cluster.ready()).await;
+    let channel = channel(&cluster.servers()[2].addresses().client.to_string());
+    let mut client = ExecutorServiceClient::new(channel.clone());
+    for tag in 0..12 {
+        let tag = tag.to_string();
+        let (taken, ()) = tokio::join!(poll(&channel, 1, 50), schedule(&channel, &tag, 1));
+        assert_eq!(taken[0].id, format!("{{{tag}}}-0"));
+        let outcomes = vec![success(&taken[0])];
+        let complete = v1::CompleteRequest { executor: "w".into(), outcomes, omit_receipts: true };
+        until(async || {
+            let results = client.complete(complete.clone()).await.ok()?.into_inner().results;
+            (results[0].verdict() != v1::OutcomeVerdict::Error).then_some(())
+        })
+        .await;
+    }
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn credit_raises_the_limit_of_a_stream() {
+    let one = One::start_with(|config| config.partitions = 1).await;
+    schedule(&one.channel, "a", 150).await;
+    let mut work = Work::open(one.executor(), "e", "t", 0, Vec::new()).await;
+    let credit = |max_in_flight| {
+        request(v1::work_request::Message::Credit(v1::Credit { deliveries: 50, max_in_flight, withdrawn: 0 }))
+    };
+    work.requests.send(credit(150)).await.expect("open");
+    let mut held = 0;
+    while held < 150 {
+        held += work.deliveries().await.len();
+    }
+    work.requests.send(credit(65_537)).await.expect("open");
+    assert_eq!(reason(within(work.answers.message()).await), (Code::InvalidArgument, "INVALID_FIELD".into()));
+    one.stop().await;
+}
