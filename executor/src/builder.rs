@@ -97,7 +97,7 @@ impl Builder {
 
     /// Limits the deliveries that are running or waiting for a handler, over all partitions. The default is four times
     /// the concurrency. Only fast handlers reach this limit: work that has waited for 250 ms is released, and the
-    /// executor then asks for less.
+    /// executor then asks for less. See [`Settings::max_in_flight`] for how partitions share the limit.
     pub fn max_in_flight(mut self, deliveries: u32) -> Self {
         self.max_in_flight = Some(deliveries);
         self

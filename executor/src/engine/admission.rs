@@ -54,21 +54,24 @@ impl Engine {
         Some(oldest.lease.received().saturating_add(WAIT_MAX))
     }
 
-    /// Decides how much of the credit of finished work goes back to the servers.
-    pub(super) fn grant_credit(&mut self, now: Duration) {
+    /// Decides how much of the credit of finished work goes back to the servers, and how much busy streams borrow.
+    pub(super) fn grant_credit(&mut self, now: Duration, actions: &mut Vec<Action>) {
+        self.partitions.values_mut().for_each(|p| p.window.expire_loan(now, p.accepts_release));
         if self.draining || self.works.has_alone() {
             return self.prefetch.suspend();
         }
+        let mut room = usize::MAX;
         if self.prefetch.is_throttled() {
             let open = self.partitions.iter_mut().filter(|(_, p)| p.accepts_release && p.takes_credit());
             let mut windows: Vec<_> = open.map(|(number, partition)| (*number, &mut partition.window)).collect();
-            self.prefetch.share_out(now, self.works.len(), &self.settings, &mut windows);
+            room = self.prefetch.share_out(now, self.works.len(), &self.settings, &mut windows);
         }
         for partition in self.partitions.values_mut().filter(|partition| partition.takes_credit()) {
             if !self.prefetch.is_throttled() || !partition.accepts_release {
-                partition.window.grant_all(now);
+                partition.window.grant(now, partition.window.withheld());
             }
         }
+        self.lend(now, room, actions);
     }
 
     fn start(&mut self, now: Duration, work: WorkId, actions: &mut Vec<Action>) {

@@ -198,6 +198,13 @@ impl Link {
         self.leader = hint.map(|endpoint| Leader { endpoint: endpoint.to_owned(), term });
     }
 
+    /// Gives up a working stream, so that the next one can open at once.
+    pub fn reset(&mut self) {
+        if let State::Up { leader, .. } = std::mem::take(&mut self.state) {
+            self.leader.get_or_insert(leader);
+        }
+    }
+
     /// Returns whether the wait for the welcome has timed out.
     pub fn is_overdue(&self, now: Duration) -> bool {
         matches!(self.state, State::Dialing { until, .. } if until <= now)

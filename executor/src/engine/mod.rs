@@ -8,6 +8,7 @@
 //! | `types` | settings, events and actions |
 //! | `streams`, `link` | which node to connect to, and when |
 //! | `admission`, `prefetch` | which work starts, which is released, and how much to ask for |
+//! | `window`, `pool` | the credit of each stream, and the loans to busy ones |
 //! | `works`, `lease` | the deliveries that are held, and their time limits |
 //! | `partition`, `outbox` | the messages and reports to send to a partition |
 
@@ -16,9 +17,11 @@ mod lease;
 mod link;
 mod outbox;
 mod partition;
+mod pool;
 mod prefetch;
 mod streams;
 mod types;
+mod window;
 mod works;
 
 use std::collections::{BTreeMap, HashSet};
@@ -48,6 +51,8 @@ pub struct Engine {
     partitions: BTreeMap<u32, Partition>,
     works: Works,
     prefetch: Prefetch,
+    /// The partition that gets the next loan, if it needs one.
+    loan_turn: u32,
     /// The latest start of the job that waits to run alone, once no other handler runs.
     alone_starts_at: Option<Duration>,
     next_stream: StreamId,
@@ -75,6 +80,7 @@ impl Engine {
             partitions: BTreeMap::new(),
             works: Works::default(),
             prefetch: Prefetch::default(),
+            loan_turn: 0,
             alone_starts_at: None,
             next_stream: 0,
             streams: BTreeMap::new(),
@@ -119,7 +125,7 @@ impl Engine {
         self.admit(now, actions);
         self.check_leases(now, actions);
         self.connect(now, actions);
-        self.grant_credit(now);
+        self.grant_credit(now, actions);
         self.partitions.values_mut().for_each(|partition| partition.flush(now, actions));
         if self.draining && !self.drained && self.is_idle() {
             self.drained = true;
@@ -133,7 +139,7 @@ impl Engine {
             // A report can be repeated only on an open stream.
             let report = p.link.up().and_then(|_| p.outbox.wake_at());
             let link = p.link.wake_at().filter(|_| self.wants_stream(*number));
-            [link, report, p.drain_unconfirmed_until]
+            [link, report, p.drain_unconfirmed_until, p.window.loan_ends()]
         });
         let work = [self.works.wake_at(), self.release_at(), self.alone_starts_at, self.prefetch.wake_at()];
         partitions.chain(work).chain([self.ask_at()]).flatten().min()

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::v1::work_request::Message;
-use proto::v1::{Credit, Delivery, Drain, Extend, HeldLease, OutcomeReport, Release, WorkRequest, delivery_outcome};
+use proto::v1::{Delivery, Drain, Extend, HeldLease, OutcomeReport, Release, WorkRequest, delivery_outcome};
 
 use super::Action;
 use super::link::Link;
 use super::outbox::Outbox;
-use super::prefetch::Window;
+use super::window::Window;
 
 /// The longest wait for the server to confirm a drain.
 const DRAIN_CONFIRMATION_MAX: Duration = Duration::from_secs(2);
@@ -81,9 +81,8 @@ impl Partition {
             }
             send(Message::Outcomes(OutcomeReport { outcomes }));
         }
-        let credit = self.window.take_unsent();
-        if credit > 0 {
-            send(Message::Credit(Credit { deliveries: credit, ..Credit::default() }));
+        if let Some(credit) = self.window.take_unsent() {
+            send(Message::Credit(credit));
         }
         for (leases, not_started) in std::mem::take(&mut self.extend).into_iter().zip([false, true]) {
             if !leases.is_empty() {
@@ -95,6 +94,16 @@ impl Partition {
     /// Forgets everything that belonged to the stream. The next hello lists the leases that are held.
     pub fn lost(&mut self, now: Duration, hint: Option<&str>, random: u32) {
         self.link.lost(now, hint, random);
+        self.disconnected();
+    }
+
+    /// Like `lost`, for a stream that the executor replaces by another one to the same leader.
+    pub fn replace_stream(&mut self) {
+        self.link.reset();
+        self.disconnected();
+    }
+
+    fn disconnected(&mut self) {
         self.outbox.disconnected();
         self.window = Window::default();
         self.extend = Default::default();

@@ -7,13 +7,12 @@
 use std::time::Duration;
 
 use super::Settings;
+use super::window::Window;
 
 /// Work that has waited this long for a handler is released.
 pub(super) const WAIT_MAX: Duration = Duration::from_millis(250);
 /// A throttled executor prefetches the work of this much time. It is well below [`WAIT_MAX`].
 const HORIZON: Duration = Duration::from_millis(100);
-/// A partition that leaves its credit unused for this long has no work, and the next one gets a turn.
-const TURN: Duration = Duration::from_millis(50);
 /// Throttling ends when a handler has been free for this long.
 const IDLE_MAX: Duration = Duration::from_millis(250);
 
@@ -27,21 +26,6 @@ pub(super) struct Prefetch {
     /// The partition whose turn is next.
     turn: u32,
     wake_at: Option<Duration>,
-}
-
-/// The credit of one stream.
-#[derive(Debug, Default)]
-pub(super) struct Window {
-    /// The stream's `max_in_flight`.
-    size: u32,
-    /// Credit of finished work that has not been granted again.
-    withheld: u32,
-    /// Credit that goes out with the next flush.
-    unsent: u32,
-    /// Credit that the server has not used yet, including `unsent`.
-    unused: u32,
-    /// The time of the last delivery, or of the grant that followed it.
-    active_at: Duration,
 }
 
 impl Prefetch {
@@ -67,25 +51,32 @@ impl Prefetch {
     }
 
     /// Grants credit while throttled, or ends the throttling. `held` counts running and waiting work, and `windows` is
-    /// sorted by partition.
-    pub fn share_out(&mut self, now: Duration, held: usize, settings: &Settings, windows: &mut [(u32, &mut Window)]) {
+    /// sorted by partition. Returns the number of deliveries that loans may add.
+    pub fn share_out(
+        &mut self,
+        now: Duration,
+        held: usize,
+        settings: &Settings,
+        windows: &mut [(u32, &mut Window)],
+    ) -> usize {
         let rounds = usize::try_from(HORIZON.as_micros() / self.run_time.as_micros().max(1)).unwrap_or(usize::MAX);
         let target = settings.concurrency.saturating_mul(rounds.saturating_add(1));
         self.free_since = (held < settings.concurrency).then(|| self.free_since.unwrap_or(now));
         let idle_at = self.free_since.map(|since| since.saturating_add(IDLE_MAX));
         if rounds > 0 && target >= settings.max_in_flight as usize || idle_at.is_some_and(|at| at <= now) {
             self.throttled = false;
-            return self.suspend();
+            self.suspend();
+            return usize::MAX;
         }
         let expected = windows.iter().filter(|(_, window)| !window.is_idle(now));
-        let expected: usize = expected.map(|(_, window)| window.unused as usize).sum();
+        let expected: usize = expected.map(|(_, window)| window.unused() as usize).sum();
         let mut room = target.saturating_sub(held + expected);
         let mut place = windows.partition_point(|(partition, _)| *partition < self.turn);
         let mut skipped = 0;
         while room > 0 && skipped < windows.len() {
             let (partition, window) = &mut windows[place % windows.len()];
             place += 1;
-            if window.withheld == 0 || window.is_idle(now) {
+            if window.withheld() == 0 || window.is_idle(now) {
                 skipped += 1;
                 continue;
             }
@@ -95,59 +86,10 @@ impl Prefetch {
         }
         let turn_ends = windows.iter().filter_map(|(_, window)| window.idle_at()).filter(|at| *at > now);
         self.wake_at = turn_ends.chain(idle_at).min();
+        room
     }
 
     pub fn wake_at(&self) -> Option<Duration> {
         self.wake_at
-    }
-}
-
-impl Window {
-    /// Creates the window of a stream whose hello asked for `size` deliveries.
-    pub fn new(size: u32) -> Self {
-        Window { size, ..Window::default() }
-    }
-
-    /// Accounts for the leases that the server adopted. Only `unfinished` of them still need their credit.
-    pub fn opened(&mut self, now: Duration, adopted: usize, unfinished: usize) {
-        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        self.unused = self.size.saturating_sub(count(adopted));
-        self.withheld = count(adopted.saturating_sub(unfinished));
-        self.active_at = now;
-    }
-
-    pub fn delivered(&mut self, now: Duration) {
-        self.unused = self.unused.saturating_sub(1);
-        self.active_at = now;
-    }
-
-    /// Takes back the credit of a delivery that has ended.
-    pub fn ended(&mut self) {
-        self.withheld = self.withheld.saturating_add(1);
-    }
-
-    pub fn grant_all(&mut self, now: Duration) {
-        self.grant(now, self.withheld);
-    }
-
-    pub fn take_unsent(&mut self) -> u32 {
-        std::mem::take(&mut self.unsent)
-    }
-
-    fn grant(&mut self, now: Duration, credit: u32) {
-        if self.unused == 0 {
-            self.active_at = now;
-        }
-        self.withheld -= credit;
-        self.unsent = self.unsent.saturating_add(credit);
-        self.unused = self.unused.saturating_add(credit).min(self.size);
-    }
-
-    fn idle_at(&self) -> Option<Duration> {
-        (self.unused > 0).then(|| self.active_at.saturating_add(TURN))
-    }
-
-    fn is_idle(&self, now: Duration) -> bool {
-        self.idle_at().is_some_and(|at| at <= now)
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use proto::v1::{Hello, work_request};
 
 use super::partition::{held_lease, request};
-use super::prefetch::Window;
+use super::window::Window;
 use super::{Action, Engine, StreamId};
 
 /// The interval at which leaders are requested while a partition has no stream.
@@ -115,7 +115,7 @@ impl Engine {
                 self.hang_up(now, number, None, actions);
             }
             if self.wants_stream(number) {
-                self.dial(now, number, actions);
+                self.dial(now, number, self.share(), actions);
             }
         }
         if self.ask_at().is_some_and(|at| at <= now) {
@@ -125,14 +125,24 @@ impl Engine {
         }
     }
 
-    fn dial(&mut self, now: Duration, number: u32, actions: &mut Vec<Action>) {
+    /// Replaces the open stream of a partition by one that may hold `size` deliveries.
+    pub(super) fn reopen(&mut self, now: Duration, number: u32, size: u32, actions: &mut Vec<Action>) {
+        let partition = self.partitions.entry(number).or_default();
+        let Some(stream) = partition.link.up() else { return };
+        partition.replace_stream();
+        self.streams.remove(&stream);
+        actions.push(Action::HangUp { stream });
+        self.dial(now, number, size, actions);
+    }
+
+    fn dial(&mut self, now: Duration, number: u32, size: u32, actions: &mut Vec<Action>) {
         let (stream, share) = (self.next_stream + 1, self.share());
         let partition = self.partitions.entry(number).or_default();
         let Some(endpoint) = partition.link.dial(now, stream, &self.fallback) else {
             self.wants_leader |= partition.link.wants_leader();
             return;
         };
-        partition.window = Window::new(share);
+        partition.window = Window::new(share, size);
         self.next_stream = stream;
         self.streams.insert(stream, number);
         let hello = request(work_request::Message::Hello(self.hello(number)));
@@ -166,7 +176,7 @@ impl Engine {
             partition: number,
             held,
             client: concat!("bosingak-rust/", env!("CARGO_PKG_VERSION")).to_owned(),
-            max_in_flight: self.share(),
+            max_in_flight: partition.window.size(),
             direct: partition.link.is_direct(),
             polled: None,
             credit: 0,
@@ -174,7 +184,7 @@ impl Engine {
         }
     }
 
-    /// Returns the number of deliveries that one partition may have here.
+    /// Returns the number of deliveries that one partition may have here without a loan.
     pub(super) fn share(&self) -> u32 {
         let partitions = u32::try_from(self.partitions.len()).unwrap_or(1).max(1);
         self.settings.max_in_flight.div_ceil(partitions).max(1)

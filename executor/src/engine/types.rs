@@ -24,7 +24,8 @@ pub struct Settings {
     /// The maximum number of handlers that run at the same time.
     pub concurrency: usize,
     /// The maximum number of deliveries that are held over all partitions. Each partition gets an equal share, and at
-    /// least one.
+    /// least one. A busy partition borrows the unused shares, so the limit is exceeded briefly when quiet partitions
+    /// get work at the same time, by at most twice the concurrency.
     pub max_in_flight: u32,
     /// How long before the end of its lease a handler is dropped. At most a quarter of the lease is used.
     pub lease_margin: Duration,
