@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use crate::balance;
 use crate::error::{CallError, ChangeError};
 use crate::group::Leader;
 use crate::host::NodeInner;
-use crate::membership;
+use crate::status::Health;
 use crate::types::Member;
 use crate::wire::order::Order;
 use crate::wire::order_reply::Result as Kind;
 use crate::wire::{self, OrderReply};
+use crate::{balance, founding, hints, membership, moves, placement, stale};
 
 fn reply(kind: Kind, reason: impl ToString) -> OrderReply {
-    OrderReply { result: kind.into(), reason: reason.to_string(), leader: None }
+    OrderReply { result: kind.into(), reason: reason.to_string(), leader: None, group: None }
 }
 
 /// Handles an admin request.
@@ -48,6 +48,21 @@ pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, order: Order) -
         Order::Skip(entry) => into_reply(crate::skip::record(&node, &group, entry).map_err(ChangeError::Refused)),
         Order::HasSkipped(entry) => yes_no(group.skipped.contains(entry.index, entry.digest)),
         Order::Transfer(to) => into_reply(balance::transfer(&group, to).await),
+        Order::Hints(hints) => into_reply(hints::receive(&node, hints).map_err(ChangeError::Refused)),
+        Order::Place(voters) => {
+            let voters: Vec<Member> = voters.members.into_iter().map(Member::from).collect();
+            into_reply(moves::place(&node, &group, &voters).await)
+        }
+        Order::Join(member) => into_reply(moves::join(&node, &group, member.into()).await),
+        Order::Describe(_) => {
+            let (view, confirmed) = placement::describe(&group).await;
+            OrderReply { group: view.map(|view| view.to_wire(partition)), ..into_reply(confirmed) }
+        }
+        Order::HasReplica(id) => {
+            yes_no(group.replica().map_or_else(|_| group.health() == Health::Rebuilding, |replica| replica.id == id))
+        }
+        Order::IsMember(id) => stale::is_member(&group, id).await.map_or_else(|e| into_reply(Err(e)), yes_no),
+        Order::Bootstrap(theirs) => into_reply(founding::compare(&node, theirs)),
     }
 }
 

@@ -175,9 +175,9 @@ impl Worker {
         else {
             return halt;
         };
-        let members = newer.unwrap_or(&mark.membership).nodes().map(|(_, member)| member.clone()).collect();
+        let membership = Arc::new(newer.unwrap_or(&mark.membership).clone());
         let digest = skipped::digest(&entry.payload);
-        self.skipped.halt(Poison { index: halt.index, digest, members });
+        self.skipped.halt(Poison { index: halt.index, digest, membership });
         Halt { reason: format!("{} (digest {digest:08x})", halt.reason), ..halt }
     }
 

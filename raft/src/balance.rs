@@ -10,11 +10,11 @@ use crate::error::ChangeError;
 use crate::group::{GroupInner, leads};
 use crate::host::NodeInner;
 use crate::membership::{self, is_alive, led};
-use crate::metrics;
 use crate::store::Backlog;
 use crate::types::{Member, TypeConfig};
 use crate::wire::order::Order;
 use crate::wire::order_reply::Result as Kind;
+use crate::{metrics, spread};
 
 /// Most entries that a transfer target may lag behind. The group has no leader while the target catches up.
 const LAG_MAX: u64 = 16;
@@ -25,7 +25,7 @@ const SETTLED: Duration = Duration::from_secs(5);
 const ASK: Duration = Duration::from_millis(500);
 
 /// Returns the followers that could take over at once, each with its lag, smallest lag first.
-fn ready(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>) -> Vec<(u64, Member)> {
+pub(crate) fn ready(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>) -> Vec<(u64, Member)> {
     let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
         // Do not transfer during a membership change.
@@ -45,7 +45,7 @@ fn ready(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>) -> Vec<(u64
     ready
 }
 
-async fn may_lead(node: &Arc<NodeInner>, group: &GroupInner, member: &Member) -> bool {
+pub(crate) async fn may_lead(node: &Arc<NodeInner>, group: &GroupInner, member: &Member) -> bool {
     let asked = node.send_order(member, group.partition, Order::MayLead(true), ASK).await;
     asked.is_ok_and(|reply| reply.result == i32::from(Kind::Ok))
 }
@@ -109,9 +109,9 @@ pub(crate) async fn end_term(group: &GroupInner, term: u64) -> Result<(), Change
     Ok(())
 }
 
-/// Transfers leadership of every group that this node leads. Returns how many groups it still leads.
-pub(crate) async fn transfer_all(node: &Arc<NodeInner>) -> usize {
-    let mut left = 0;
+/// Transfers leadership of every group that this node leads. Returns the partitions that it still leads.
+pub(crate) async fn transfer_all(node: &Arc<NodeInner>) -> Vec<u32> {
+    let mut left = Vec::new();
     for group in &node.groups {
         let Some(raft_metrics) = group.metrics().filter(leads) else { continue };
         let moved = match best_target(node, group, &raft_metrics).await {
@@ -119,7 +119,7 @@ pub(crate) async fn transfer_all(node: &Arc<NodeInner>) -> usize {
             None => false,
         };
         if !moved {
-            left += 1;
+            left.push(group.partition);
         }
     }
     left
@@ -138,6 +138,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         }
         let backlog = node.groups.iter().map(|group| group.backlog()).fold(Backlog::default(), Backlog::and);
         metrics::stores(node.shared.write_buffer_bytes(), node.shared.cache_bytes(), backlog);
+        let mut choice = None;
         for (group, since) in node.groups.iter().zip(&mut since) {
             metrics::status(&group.status());
             let Some(raft_metrics) = group.metrics().filter(leads) else {
@@ -149,12 +150,20 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             if since.is_none_or(|(led, _)| led != term) {
                 *since = Some((term, Instant::now()));
             }
-            if node.avoids_leadership() {
+            // A leader that was elected in the middle of a membership change may have lost its vote by finishing it.
+            let is_voter = raft_metrics.membership_config.voter_ids().any(|id| id == raft_metrics.id);
+            if node.avoids_leadership() || !is_voter {
                 if let Some(member) = best_target(&node, group, &raft_metrics).await {
                     report(group, transfer(group, member.node).await);
                 }
             } else if node.config.balance && since.is_some_and(|(_, at)| at.elapsed() >= SETTLED) {
-                let Some(member) = preferred(&node, group, &raft_metrics).await else { continue };
+                // A new leader would have to start the copy for a new replica again.
+                if group.changing.try_lock().is_err() {
+                    continue;
+                }
+                let choice = choice.get_or_insert_with(|| Choice::new(&node));
+                let Some(wanted) = choice.leader(group.partition as usize) else { continue };
+                let Some(member) = preferred(&node, group, &raft_metrics, wanted).await else { continue };
                 report(group, transfer(group, member.node).await);
                 // At most one transfer per tick, so that the next decision sees its effect. A failed one is not retried
                 // at once.
@@ -175,18 +184,41 @@ fn report(group: &GroupInner, outcome: Result<(), ChangeError>) {
     }
 }
 
-/// Returns the preferred leader of the group, if that is another node that has every entry and agrees to lead.
+/// The preferred leaders of all partitions.
+enum Choice {
+    /// Every node has every partition. The fields are the voters and the pin of each partition.
+    Everywhere(Vec<Vec<u64>>, Vec<u64>),
+    /// The leader of each partition, or nothing while the voters of one are unknown.
+    Placed(Vec<u64>),
+}
+
+impl Choice {
+    fn new(node: &NodeInner) -> Self {
+        let voters: Vec<Vec<u64>> =
+            node.groups.iter().map(|group| group.placement().map(|it| it.voters).unwrap_or_default()).collect();
+        let pins: Vec<u64> = node.pinned.iter().map(|pin| pin.load(Ordering::Relaxed)).collect();
+        if spread::is_nested(&voters) {
+            Choice::Everywhere(voters, pins)
+        } else {
+            Choice::Placed(spread::leaders(&voters, &pins))
+        }
+    }
+
+    fn leader(&self, partition: usize) -> Option<u64> {
+        match self {
+            Choice::Everywhere(voters, pins) => placement(&voters[partition], pins).get(partition).copied(),
+            Choice::Placed(leaders) => leaders.get(partition).copied(),
+        }
+    }
+}
+
+/// Returns the voter on node `wanted`, if that is another node that has every entry and agrees to lead.
 async fn preferred(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     raft_metrics: &RaftMetrics<TypeConfig>,
+    wanted: u64,
 ) -> Option<Member> {
-    let membership = raft_metrics.membership_config.membership();
-    let mut nodes: Vec<u64> =
-        membership.voter_ids().filter_map(|id| membership.get_node(&id).map(|m| m.node)).collect();
-    nodes.sort_unstable();
-    let pins: Vec<u64> = node.pinned.iter().map(|pin| pin.load(Ordering::Relaxed)).collect();
-    let wanted = *placement(&nodes, &pins).get(group.partition as usize)?;
     if wanted == node.me() {
         return None;
     }

@@ -70,6 +70,11 @@ impl Contact {
         }
     }
 
+    /// Returns whether any leader has made contact since this replica started.
+    pub(crate) fn is_made(&self) -> bool {
+        lock(&self.0).is_some()
+    }
+
     /// Returns how long the leader of `term` has been silent, or `None` if it sent nothing since this replica started.
     pub(crate) fn silence(&self, term: u64) -> Option<Duration> {
         lock(&self.0).as_ref().filter(|heard| heard.term == term).map(|heard| heard.at.elapsed())

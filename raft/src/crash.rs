@@ -6,6 +6,7 @@
 //!
 //! - `POINT kill`: the process gets SIGKILL. Its unsynced writes stay in the page cache.
 //! - `POINT stop`: the process freezes at the point until the test simulates a power failure.
+//! - `POINT wait`, for a step of a move: only the move pauses, until the file changes. The test can then kill any node.
 //!
 //! `tests/chaos` exercises every point.
 
@@ -48,6 +49,31 @@ pub const POINTS: [&str; 28] = [
     "file-renamed",
 ];
 
+/// The steps of moving a replica, in order.
+pub const MOVE_STEPS: [&str; 8] = [
+    // On the leader: `membership` and `moves`.
+    "move-created",
+    "move-admitted",
+    "move-caught-up",
+    "move-transferred",
+    "move-joint",
+    "move-changed",
+    // On the node that deletes its replica: `host`.
+    "move-stopped",
+    "move-vacated",
+];
+
+/// Passes a step of a move.
+pub(crate) async fn step(name: &'static str) {
+    point(name);
+    if is_armed(name) {
+        eprintln!("crash point {name} reached");
+        while is_armed(name) {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    }
+}
+
 #[cfg(not(feature = "crash-points"))]
 mod armed {
     #[inline(always)]
@@ -61,11 +87,11 @@ mod armed {
 
 #[cfg(feature = "crash-points")]
 mod armed {
-    use super::POINTS;
+    use super::{MOVE_STEPS, POINTS};
 
     /// Kills or stops the process if the file names this point.
     pub(crate) fn point(name: &'static str) {
-        debug_assert!(POINTS.contains(&name));
+        debug_assert!(POINTS.contains(&name) || MOVE_STEPS.contains(&name));
         let Some(order) = order() else { return };
         let signal = match order.trim().split_once(' ') {
             Some((at, "kill")) if at == name => libc::SIGKILL,
@@ -112,13 +138,13 @@ mod tests {
                     folders.push(path);
                 } else if !path.ends_with("crash.rs") {
                     let text = std::fs::read_to_string(&path).unwrap();
-                    let calls = text.split("crash::point(\"").skip(1);
+                    let calls = text.split("crash::point(\"").skip(1).chain(text.split("crash::step(\"").skip(1));
                     called.extend(calls.map(|call| call.split('"').next().unwrap_or_default().to_owned()));
                 }
             }
         }
         called.sort();
-        let mut listed: Vec<String> = POINTS.map(str::to_owned).into();
+        let mut listed: Vec<String> = POINTS.into_iter().chain(MOVE_STEPS).map(str::to_owned).collect();
         listed.sort();
         assert_eq!(called, listed);
     }

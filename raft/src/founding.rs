@@ -1,19 +1,27 @@
-//! Cluster bootstrap. Every initial member creates its replicas, and one member per group initializes that group. The
-//! members take turns by partition number.
+//! Cluster bootstrap. Every initial member creates its replicas, and one voter per group initializes that group.
+//!
+//! A node creates partition 0 last. Once that exists, the bootstrap arguments never create a replica again: they may be
+//! outdated, and a second group could form for a partition that has moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
+use openraft::EntryPayload;
 use openraft::errors::{InitializeError, RaftError};
+use openraft::raft::AppendEntriesRequest;
 
-use crate::error::Error;
+use crate::error::{ChangeError, Error};
 use crate::group::GroupInner;
 use crate::host::NodeInner;
+use crate::progress::lock;
+use crate::replica::Replica;
+use crate::spread;
 use crate::status::Health;
-use crate::types::{Member, replica_id};
+use crate::types::{Entry, FOUNDING, Member, Membership, TypeConfig, Vote, log_id, replica_id};
 use crate::wire::order::Order;
 use crate::wire::order_reply::Result as Kind;
+use crate::wire::{self, OrderReply};
 
 const ASK: Duration = Duration::from_secs(1);
 const AGAIN: Duration = Duration::from_millis(50);
@@ -22,64 +30,110 @@ const AGAIN: Duration = Duration::from_millis(50);
 /// timeouts later.
 const GATHER: Duration = Duration::from_secs(5);
 
-/// Sequence number of the initial replicas. Later replicas use log indexes, which are higher.
-const FOUNDING: u32 = 1;
+/// The initial members and each partition's voters, all sorted by id.
+struct Layout {
+    members: Vec<Member>,
+    voters: Vec<Vec<u64>>,
+}
 
-/// Creates and initializes the groups that do not exist yet.
-pub(crate) async fn found(node: &Arc<NodeInner>, members: &[Member]) -> Result<(), Error> {
-    let members = match check(node, members) {
-        Ok(members) => members,
-        // For an existing cluster the list may be outdated. It then serves only to find the other nodes.
-        Err(_) if is_founded(node).await => members.to_vec(),
-        Err(refused) => return Err(refused),
-    };
-    {
-        let mut founders = node.founders.write().unwrap_or_else(PoisonError::into_inner);
-        *founders = members.clone();
+impl Layout {
+    fn has_replica(&self, partition: u32, node: u64) -> bool {
+        partition == 0 || self.voters[partition as usize].contains(&node)
     }
-    let me = node.me();
-    let mut missing = Vec::new();
-    let mut empty = true;
-    for group in &node.groups {
-        if group.health() != Health::Vacant {
-            empty = false;
-        } else if node.place(group.partition).open()?.is_none() {
-            missing.push(group.clone());
+
+    /// Returns the node that initializes each group, which becomes its first leader.
+    fn starters(&self) -> Vec<u64> {
+        if spread::is_nested(&self.voters) {
+            self.voters.iter().enumerate().map(|(partition, voters)| voters[partition % voters.len()]).collect()
         } else {
-            // This node was removed from the group. Only adding it again brings it back.
-            empty = false;
+            spread::leaders(&self.voters, &vec![0; self.voters.len()])
         }
     }
-    if empty {
-        remember(node, &members).await?;
+
+    fn digest(&self) -> u32 {
+        let ids: Vec<u64> = self.members.iter().map(|member| member.node).collect();
+        let numbers = [&ids].into_iter().chain(&self.voters).flat_map(|nodes| nodes.iter().chain(&[0]));
+        crc32fast::hash(&numbers.flat_map(|node| node.to_be_bytes()).collect::<Vec<u8>>())
     }
-    for group in &missing {
-        node.create(group, replica_id(me, FOUNDING)).await?;
-    }
+}
+
+/// Creates and initializes the groups that do not exist yet. Without `voters`, every member votes in every partition.
+pub(crate) async fn found(
+    node: &Arc<NodeInner>,
+    members: &[Member],
+    voters: Option<Vec<Vec<u64>>>,
+) -> Result<(), Error> {
+    let remember_founders = || *node.founders.write().unwrap_or_else(PoisonError::into_inner) = members.to_vec();
+    let is_placed = voters.is_some();
+    let layout = match check(node, members).and_then(|members| check_voters(node, members, voters)) {
+        Ok(layout) => layout,
+        // For an existing cluster the list may be outdated. It then serves only to find the other nodes.
+        Err(_) if is_founded(node).await => {
+            remember_founders();
+            return Ok(());
+        }
+        Err(refused) => return Err(refused),
+    };
+    remember_founders();
+    *lock(&node.layout) = Some(layout.digest());
+    let me = node.me();
+    // A deleted replica leaves its `CURRENT` file, so these groups never had one here.
+    let mut missing = Vec::new();
     for group in &node.groups {
-        let starter = &members[group.partition as usize % members.len()];
-        if starter.node == me {
-            start(node, group, &members).await?;
+        if node.place(group.partition).read()?.is_none() {
+            missing.push(group);
+        }
+    }
+    if missing.len() == node.groups.len() {
+        remember(node, &layout.members).await?;
+        if is_placed {
+            agree(node, &layout).await?;
+        }
+    }
+    if missing.first().is_some_and(|group| group.partition == 0) {
+        missing.rotate_left(1);
+        for group in missing {
+            if layout.has_replica(group.partition, me) && group.health() == Health::Vacant {
+                node.create(group, replica_id(me, FOUNDING)).await?;
+            }
+        }
+    }
+    for (group, starter) in node.groups.iter().zip(layout.starters()) {
+        if starter == me {
+            start(node, group, &layout).await?;
         }
     }
     Ok(())
 }
 
-/// Returns whether every group has a replica here, and every running one knows its members. Waits briefly for cores
-/// that have just started.
+/// Returns whether partition 0 has a replica here that knows its members or has halted. Waits briefly for a core that
+/// has just started.
 async fn is_founded(node: &NodeInner) -> bool {
-    let until = Instant::now() + ASK;
-    let is_vacant = |group: &Arc<GroupInner>| group.health() == Health::Vacant;
-    let knows_members = |group: &Arc<GroupInner>| {
-        group.metrics().is_none_or(|raft_metrics| raft_metrics.membership_config.membership().nodes().next().is_some())
-    };
-    while !node.groups.iter().any(is_vacant) && Instant::now() < until {
-        if node.groups.iter().all(knows_members) {
+    let (first, until) = (&node.groups[0], Instant::now() + ASK);
+    while first.health() != Health::Vacant && Instant::now() < until {
+        if first.replica().is_err() || first.membership().is_some() {
             return true;
         }
         tokio::time::sleep(AGAIN).await;
     }
     false
+}
+
+fn check_voters(node: &NodeInner, members: Vec<Member>, voters: Option<Vec<Vec<u64>>>) -> Result<Layout, Error> {
+    let refuse = |reason: String| Err(Error::Config { field: "voters", reason });
+    let ids: Vec<u64> = members.iter().map(|member| member.node).collect();
+    let mut voters = voters.unwrap_or_else(|| vec![ids.clone(); node.groups.len()]);
+    if voters.len() != node.groups.len() {
+        return refuse(format!("there are {} lists for {} partitions", voters.len(), node.groups.len()));
+    }
+    for (partition, nodes) in voters.iter_mut().enumerate() {
+        nodes.sort_unstable();
+        let has_duplicate = nodes.windows(2).any(|pair| pair[0] == pair[1]);
+        if nodes.is_empty() || has_duplicate || nodes.iter().any(|node| !ids.contains(node)) {
+            return refuse(format!("partition {partition} has {nodes:?}, but needs different members of {ids:?}"));
+        }
+    }
+    Ok(Layout { members, voters })
 }
 
 fn check(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Error> {
@@ -102,38 +156,74 @@ fn check(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Error> {
 async fn remember(node: &Arc<NodeInner>, members: &[Member]) -> Result<(), Error> {
     let me = node.me();
     for member in members.iter().filter(|m| m.node != me) {
-        let mut warned = false;
-        loop {
-            let heard = Order::Heard(replica_id(me, FOUNDING));
-            match node.send_order(member, 0, heard, ASK).await {
-                Ok(reply) if reply.result == i32::from(Kind::No) => break,
-                Ok(_) => return Err(Error::Amnesia { node: me, peer: member.node }),
-                Err(error) if !warned => {
-                    tracing::info!(peer = member.node, %error, "bootstrap is waiting until every initial member is reachable");
-                    warned = true;
-                }
-                Err(_) => {}
-            }
-            tokio::select! {
-                () = tokio::time::sleep(AGAIN) => {}
-                () = node.stop.cancelled() => return Err(Error::Raft("shutting down".into())),
-            }
+        let reply = ask(node, member, Order::Heard(replica_id(me, FOUNDING))).await?;
+        if reply.result != i32::from(Kind::No) {
+            return Err(Error::Amnesia { node: me, peer: member.node });
         }
     }
     Ok(())
 }
 
-async fn start(node: &Arc<NodeInner>, group: &GroupInner, members: &[Member]) -> Result<(), Error> {
-    let Ok(replica) = group.replica() else {
-        // The replica is halted or removed, so there is nothing to start.
+/// Checks that every other member bootstraps the same layout. Nodes that disagree, or new nodes that take themselves
+/// for initial members of an existing cluster, could form two groups for one partition.
+async fn agree(node: &Arc<NodeInner>, layout: &Layout) -> Result<(), Error> {
+    let ours = wire::Bootstrap { replica: replica_id(node.me(), FOUNDING), layout: layout.digest() };
+    for member in layout.members.iter().filter(|m| m.node != node.me()) {
+        let reply = ask(node, member, Order::Bootstrap(ours)).await?;
+        if reply.result != i32::from(Kind::Ok) {
+            return Err(Error::Config { field: "members", reason: format!("node {} {}", member.node, reply.reason) });
+        }
+    }
+    Ok(())
+}
+
+/// Handles [`Order::Bootstrap`].
+pub(crate) fn compare(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), ChangeError> {
+    let is_founder = node.groups[0].membership().map(|membership| membership.get_node(&theirs.replica).is_some());
+    let ours = *lock(&node.layout);
+    let reason = match (is_founder, ours) {
+        (Some(false), _) => "belongs to a cluster that was bootstrapped without this node, which must join it instead",
+        (_, Some(ours)) if ours != theirs.layout => {
+            "was started with other members, partitions or replicas; all initial members need the same settings"
+        }
+        (None, None) => return Err(ChangeError::Busy),
+        _ => return Ok(()),
+    };
+    Err(ChangeError::Refused(reason.to_owned()))
+}
+
+/// Repeats a request until the member can answer it.
+async fn ask(node: &Arc<NodeInner>, member: &Member, order: Order) -> Result<OrderReply, Error> {
+    let mut warned = false;
+    loop {
+        let error = match node.send_order(member, 0, order.clone(), ASK).await {
+            Ok(reply) if reply.result == i32::from(Kind::Busy) => "it has not begun to bootstrap".to_owned(),
+            Ok(reply) => return Ok(reply),
+            Err(error) => error.to_string(),
+        };
+        if !std::mem::replace(&mut warned, true) {
+            tracing::info!(peer = member.node, %error, "bootstrap is waiting until every initial member is reachable");
+        }
+        tokio::select! {
+            () = tokio::time::sleep(AGAIN) => {}
+            () = node.stop.cancelled() => return Err(Error::Raft("shutting down".into())),
+        }
+    }
+}
+
+async fn start(node: &Arc<NodeInner>, group: &GroupInner, layout: &Layout) -> Result<(), Error> {
+    let founding = |node: u64| replica_id(node, FOUNDING);
+    let Some(replica) = group.replica().ok().filter(|replica| replica.id == founding(node.me())) else {
+        // The replica is halted, removed or replaced, so there is nothing to start.
         return Ok(());
     };
+    let voters = &layout.voters[group.partition as usize];
     let fatal = |e: &dyn std::fmt::Display| Error::Raft(e.to_string());
     if replica.raft.is_initialized().await.map_err(|e| fatal(&e))? {
         return Ok(());
     }
     let gathered = Instant::now() + GATHER;
-    for member in members {
+    for member in layout.members.iter().filter(|member| voters.contains(&member.node)) {
         while Instant::now() < gathered {
             let ready = node.send_order(member, group.partition, Order::MayLead(true), ASK).await;
             if ready.is_ok_and(|reply| reply.result == i32::from(Kind::Ok)) {
@@ -142,14 +232,34 @@ async fn start(node: &Arc<NodeInner>, group: &GroupInner, members: &[Member]) ->
             tokio::time::sleep(AGAIN).await;
         }
     }
-    let nodes: BTreeMap<u64, Member> = members.iter().map(|m| (replica_id(m.node, FOUNDING), m.clone())).collect();
-    match replica.raft.initialize(nodes).await {
+    let members = layout.members.iter().filter(|member| layout.has_replica(group.partition, member.node));
+    let members: BTreeMap<u64, Member> = members.map(|member| (founding(member.node), member.clone())).collect();
+    if members.len() > voters.len() {
+        let voters = voters.iter().copied().map(founding).collect();
+        let membership = Membership::new(vec![voters], members).map_err(|e| fatal(&e))?;
+        return start_with_learners(&replica, membership).await.map_err(|e| fatal(&e));
+    }
+    match replica.raft.initialize(members).await {
         Ok(()) => {
-            tracing::info!(partition = group.partition, members = members.len(), "bootstrapped a partition");
+            tracing::info!(partition = group.partition, members = voters.len(), "bootstrapped a partition");
             Ok(())
         }
         // An earlier run of this node, or another member, initialized the group first.
         Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
         Err(e) => Err(fatal(&e)),
     }
+}
+
+/// Does what openraft's `initialize` does, which accepts only voters: it writes the first entry, and starts an election.
+///
+/// The entry comes from a leader of term 0 that does not exist, so a replica that has met a real one rejects it.
+async fn start_with_learners(replica: &Replica, membership: Membership) -> Result<(), RaftError<TypeConfig>> {
+    let entries = vec![Entry { log_id: log_id(0, 0), payload: EntryPayload::Membership(membership) }];
+    let first =
+        AppendEntriesRequest { vote: Vote::new_committed(0, 0), prev_log_id: None, entries, leader_commit: None };
+    if replica.raft.append_entries(first).await?.is_success() {
+        replica.raft.trigger().elect(false).await?;
+        tracing::info!(partition = replica.rows.partition, "bootstrapped a partition");
+    }
+    Ok(())
 }

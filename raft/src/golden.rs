@@ -109,11 +109,18 @@ fn bodies() -> Vec<(&'static str, Body)> {
     let member = wire::Member { node: 5, endpoint: "c5:1".into(), peer_endpoint: "p5:2".into() };
     let leader = member.clone();
     let order_reply = |answer: Answer| {
-        Body::OrderReply(wire::OrderReply { result: answer.into(), reason: "no".into(), leader: Some(leader.clone()) })
+        Body::OrderReply(wire::OrderReply {
+            result: answer.into(),
+            reason: "no".into(),
+            leader: Some(leader.clone()),
+            group: None,
+        })
     };
     let order = |order| Body::Order(wire::Order { order: Some(order) });
     let reply = wire::call_reply::Outcome::Reply(Bytes::from_static(b"answer"));
     let refused = wire::call_reply::Outcome::Refused("no".into());
+    let stored = types::StoredMembership::new(Some(types::log_id(7, 41)), membership());
+    let view = wire::GroupView { partition: 3, term: 7, leader: 9, membership: Some((&stored).into()) };
     vec![
         ("append", Body::Append(append)),
         ("appended-success", appended(AppendEntriesResponse::Success)),
@@ -138,6 +145,14 @@ fn bodies() -> Vec<(&'static str, Body)> {
         ("order-destroy", order(order::Order::Destroy(5))),
         ("order-may-lead", order(order::Order::MayLead(true))),
         ("order-add", order(order::Order::Add(member.clone()))),
+        ("order-hints", order(order::Order::Hints(wire::Hints { groups: vec![view.clone()] }))),
+        ("order-place", order(order::Order::Place(wire::Members { members: vec![member.clone()] }))),
+        ("order-join", order(order::Order::Join(member.clone()))),
+        ("order-describe", order(order::Order::Describe(true))),
+        ("order-has-replica", order(order::Order::HasReplica(5))),
+        ("order-is-member", order(order::Order::IsMember(5))),
+        ("order-bootstrap", order(order::Order::Bootstrap(wire::Bootstrap { replica: 5, layout: 6 }))),
+        ("order-reply-group", Body::OrderReply(wire::OrderReply { group: Some(view), ..Default::default() })),
         ("order-here", order(order::Order::Here(member))),
         ("order-remove", order(order::Order::Remove(5))),
         ("order-transfer", order(order::Order::Transfer(5))),

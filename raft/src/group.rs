@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::marker::PhantomData;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -18,10 +18,12 @@ use openraft_rt::Instant as _;
 use tokio::sync::{oneshot, watch};
 
 use crate::error::{ChangeError, ProposeError, ReadError};
+use crate::hints::Hint;
 use crate::lease::Lease;
 use crate::machine::StateMachine;
 use crate::metrics;
 use crate::node::Timing;
+use crate::placement::Placement;
 use crate::replica::Replica;
 use crate::skipped::Skipped;
 use crate::status::{GroupStatus, Health};
@@ -161,7 +163,20 @@ impl<M: StateMachine> Group<M> {
         self.inner.role()
     }
 
-    /// Watches the leadership, starting with its current value.
+    /// Returns whether this node has a usable replica. One that is still being filled, or that may have been removed,
+    /// has a [`store`](Self::store) but is not usable. This can change at any time.
+    pub fn is_local(&self) -> bool {
+        self.inner.is_local()
+    }
+
+    /// Returns where the replicas are, as far as this node knows, without asking another node. It may lag behind
+    /// [`Node::placement`](crate::Node::placement), and is `None` until this node has learned the members.
+    pub fn placement(&self) -> Option<Placement> {
+        self.inner.placement()
+    }
+
+    /// Watches the leadership, starting with its current value. Without a usable replica, it follows the hints that
+    /// leaders send to all nodes.
     ///
     /// `we_lead` means that a majority elected this node. It may not have applied earlier leaders' entries yet, so pass
     /// a [`read_barrier`](Self::read_barrier) before acting on the state.
@@ -243,6 +258,9 @@ pub(crate) struct GroupInner {
     pub(crate) handing_over: Arc<AtomicU64>,
     /// Held during a membership change.
     pub(crate) changing: tokio::sync::Mutex<()>,
+    /// Held from the creation of a replica until it is a member.
+    pub(crate) admitting: tokio::sync::Mutex<()>,
+    pub(crate) hint: Mutex<Option<Hint>>,
 }
 
 struct Slot {
@@ -288,6 +306,12 @@ impl From<Member> for Leader {
     }
 }
 
+impl From<Leader> for Member {
+    fn from(l: Leader) -> Self {
+        Member { node: l.node, endpoint: l.endpoint, peer_endpoint: l.peer_endpoint }
+    }
+}
+
 impl GroupInner {
     pub(crate) fn new(partition: u32, timing: Timing, entry_bytes_max: usize) -> Self {
         GroupInner {
@@ -302,6 +326,8 @@ impl GroupInner {
             leads_since: Mutex::new(Instant::now()),
             handing_over: Arc::default(),
             changing: tokio::sync::Mutex::default(),
+            admitting: tokio::sync::Mutex::default(),
+            hint: Mutex::default(),
         }
     }
 
@@ -331,12 +357,31 @@ impl GroupInner {
         Some(if is_voter { Role::Voter } else { Role::Learner })
     }
 
+    /// See [`Group::is_local`].
+    pub(crate) fn is_local(&self) -> bool {
+        let Ok(replica) = self.replica() else { return false };
+        let we_lead = self.leadership.borrow().we_lead;
+        let applied = *self.applied.borrow();
+        if replica.is_in_doubt.load(Ordering::Relaxed) {
+            if !we_lead && !replica.contact.is_made() {
+                return false;
+            }
+            replica.is_in_doubt.store(false, Ordering::Relaxed);
+        }
+        !replica.is_removed.load(Ordering::Relaxed) && (we_lead || replica.is_complete(applied))
+    }
+
+    /// Returns the leader, if this node knows it.
+    pub(crate) fn leader(&self) -> Option<Leader> {
+        self.leadership.borrow().leader.clone()
+    }
+
     pub(crate) fn health(&self) -> Health {
         let slot = self.slot.read().unwrap_or_else(PoisonError::into_inner);
         slot.health.clone()
     }
 
-    /// Sets the running replica and the health. Without a replica, the leader becomes unknown.
+    /// Sets the running replica and the health. Without a replica, only a hint can name the leader.
     pub(crate) fn set(&self, replica: Option<Arc<Replica>>, health: Health) {
         let serves = replica.is_some();
         {
@@ -348,6 +393,7 @@ impl GroupInner {
                 l.leader = None;
                 l.we_lead = false;
             });
+            self.follow_hint();
         }
     }
 
@@ -371,6 +417,7 @@ impl GroupInner {
         let replica = match self.replica() {
             Ok(replica) => replica,
             Err(_) if self.health() == Health::Stopped => return Err(ProposeError::ShuttingDown),
+            Err(_) if self.is_remote() => return Err(ProposeError::NotLeader { leader: self.leader() }),
             Err(reason) => return Err(ProposeError::Unavailable { reason }),
         };
         {
@@ -390,7 +437,7 @@ impl GroupInner {
         Ok(outcome)
     }
 
-    fn read_barrier(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
+    pub(crate) fn read_barrier(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
         self.confirm().boxed()
     }
 
@@ -410,6 +457,7 @@ impl GroupInner {
         let replica = match self.replica() {
             Ok(replica) => replica,
             Err(_) if self.health() == Health::Stopped => return Err(ReadError::ShuttingDown),
+            Err(_) if self.is_remote() => return Err(ReadError::NotLeader { leader: self.leader() }),
             Err(reason) => return Err(ReadError::Unavailable { reason }),
         };
         {

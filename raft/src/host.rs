@@ -8,9 +8,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::Config as RaftConfig;
-use openraft::storage::RaftLogStorage;
-use openraft_rt::WatchReceiver;
-use tokio::sync::watch;
+use tokio::sync::{MutexGuard, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -22,18 +20,22 @@ use crate::identity::Identity;
 use crate::log::Log;
 use crate::net::client::Network;
 use crate::net::link::Links;
+use crate::net::pacer::Pacer;
 use crate::net::{Host, Lane};
 use crate::node::{CallHandler, Config};
 use crate::progress::lock;
 use crate::replica::{Replica, Start, log_group, open_rows};
 use crate::status::Health;
 use crate::store::{Current, GroupDir, Shared};
-use crate::supervisor;
 use crate::threads::Threads;
 use crate::ticker::Ticker;
 use crate::types::{Member, node_of};
 use crate::wire::frame::Body;
 use crate::wire::{self, Frame, OrderReply, order};
+use crate::{crash, metrics, supervisor};
+
+/// How long the deletion of a replica waits for the readers of its store.
+const CLOSE_WITHIN: Duration = Duration::from_secs(1);
 
 /// Creates the state machine of a partition.
 pub(crate) type Machines = Box<dyn Fn(u32) -> Box<dyn Machine> + Send + Sync>;
@@ -64,6 +66,10 @@ pub(crate) struct NodeInner {
     pub(crate) votes_from: Instant,
     /// The bootstrap members, used until the groups' memberships are known.
     pub(crate) founders: RwLock<Vec<Member>>,
+    /// The digest of the layout that this node was asked to bootstrap.
+    pub(crate) layout: Mutex<Option<u32>>,
+    /// See [`Config::snapshot_bytes_per_second`].
+    pub(crate) pacer: Option<Pacer>,
     /// Held while a replica is opened or closed.
     pub(crate) opening: tokio::sync::Mutex<()>,
 }
@@ -175,10 +181,9 @@ impl NodeInner {
         if node_of(replica) != self.me() {
             return refuse(format!("replica {replica:#x} is not for node {}", self.me()));
         }
-        let _turn = self.opening.lock().await;
+        let turn = self.opening.lock().await;
         let place = self.place(group.partition);
-        let found = self.present(group)?;
-        if let Some(found) = &found {
+        if let Some(found) = self.present(group)?.filter(|found| found.replica != 0) {
             if found.replica == replica && group.replica().is_ok() {
                 return Ok(());
             }
@@ -188,8 +193,9 @@ impl NodeInner {
                     found.replica
                 ));
             }
-            self.close(group, found).await?;
+            self.destroy_in_turn(&turn, group, found.replica).await?;
         }
+        let found = place.open()?;
         let current = Current {
             replica,
             incarnation: found.as_ref().map_or(0, |c| c.incarnation) + 1,
@@ -201,58 +207,62 @@ impl NodeInner {
     }
 
     /// Deletes a replica that was removed from its group. Does nothing if it is not on this node.
-    pub(crate) async fn destroy(self: &Arc<Self>, group: &Arc<GroupInner>, replica: u64) -> Result<(), Error> {
-        let _turn = self.opening.lock().await;
-        let Some(found) = self.present(group)? else {
-            return Ok(());
-        };
-        if found.replica != replica {
-            return Ok(());
+    pub(crate) async fn destroy(&self, group: &GroupInner, replica: u64) -> Result<(), Error> {
+        let turn = self.opening.lock().await;
+        self.destroy_in_turn(&turn, group, replica).await
+    }
+
+    /// Like [`destroy`](Self::destroy), for a caller that holds `opening`.
+    ///
+    /// `CURRENT` is replaced first. After a crash, the next start deletes what is left of the rows and the log.
+    pub(crate) async fn destroy_in_turn(
+        &self,
+        _turn: &MutexGuard<'_, ()>,
+        group: &GroupInner,
+        replica: u64,
+    ) -> Result<(), Error> {
+        let Some(found) = self.present(group)?.filter(|found| found.replica == replica) else { return Ok(()) };
+        let (partition, place) = (group.partition, self.place(group.partition));
+        tracing::info!(partition, replica = format!("{replica:#x}"), "deleting a removed replica");
+        let running = group.replica().ok();
+        group.set(None, Health::Vacant);
+        let mut closed = None;
+        if let Some(running) = running {
+            running.stop().await;
+            closed = Some(running.rows.slot.get().closed());
         }
-        tracing::info!(partition = group.partition, replica = format!("{replica:#x}"), "deleting a removed replica");
-        self.close(group, &found).await?;
-        self.place(group.partition).vacate(&found).map_err(|e| Error::io("write CURRENT", e))
+        // The replica may have published its state until it stopped.
+        group.set(None, Health::Vacant);
+        group.applied.send_replace(0);
+        metrics::replica_deleted(partition);
+        crash::step("move-stopped").await;
+        // A snapshot may have raised the epoch since `found` was read.
+        let found = place.read()?.unwrap_or(found);
+        place.vacate(&found).map_err(|e| Error::io("write CURRENT", e))?;
+        crash::step("move-vacated").await;
+        group.skipped.load(&self.identity.state_dir(partition))?;
+        self.forget(log_group(partition, found.incarnation)).await?;
+        if let Some(closed) = closed {
+            // A reader that takes longer keeps the open files, and the disk space, until it ends.
+            let _ = tokio::time::timeout(CLOSE_WITHIN, closed).await;
+        }
+        let swept = tokio::task::spawn_blocking(move || place.sweep(None)).await;
+        swept.map_err(|e| Error::Raft(e.to_string()))?.map_err(|e| Error::io("delete the rows", e))
     }
 
     /// Returns the group's `CURRENT` record. The caller holds `opening`.
     fn present(&self, group: &GroupInner) -> Result<Option<Current>, Error> {
         match group.replica() {
             Ok(replica) => Ok(Some(lock(&replica.rows.current).clone())),
-            Err(_) => self.place(group.partition).open(),
+            Err(reason) if matches!(group.health(), Health::Rebuilding | Health::Stopped) => Err(Error::Raft(reason)),
+            Err(_) => self.place(group.partition).read(),
         }
     }
 
-    /// Stops a replica and releases its rows and its log entries.
-    async fn close(&self, group: &GroupInner, current: &Current) -> Result<(), Error> {
-        if let Ok(replica) = group.replica() {
-            group.set(None, Health::Vacant);
-            replica.stop().await;
-            replica.rows.slot.get().delete_on_close();
-        }
-        let mut log = self.log()?.group(log_group(group.partition, current.incarnation));
-        let state = log.get_log_state().await.map_err(|e| Error::io("read the log", e))?;
-        if let Some(last) = state.last_log_id {
-            log.purge(last).await.map_err(|e| Error::io("purge the log", e))?;
-        }
-        Ok(())
-    }
-
-    /// Returns the members of all local groups, or the bootstrap members if none is known yet.
-    pub(crate) fn members(&self) -> Vec<Member> {
-        let mut members = std::collections::BTreeMap::new();
-        for group in &self.groups {
-            let Ok(replica) = group.replica() else { continue };
-            let raft_metrics = replica.raft.server_metrics();
-            let raft_metrics = raft_metrics.borrow_watched();
-            for (_, member) in raft_metrics.membership_config.membership().nodes() {
-                members.insert(member.node, self.current_address(member));
-            }
-        }
-        if members.is_empty() {
-            let founders = self.founders.read().unwrap_or_else(PoisonError::into_inner);
-            members.extend(founders.iter().map(|m| (m.node, m.clone())));
-        }
-        members.into_values().collect()
+    /// Deletes the vote and the entries of a deleted replica from the shared log.
+    pub(crate) async fn forget(&self, log_group: u32) -> Result<(), Error> {
+        let log = self.log()?.group(log_group);
+        log.forget().await.map_err(|e| Error::io("delete a replica's log", e))
     }
 
     /// Sends a request over the control lane to the node at `address` and waits for the reply.
@@ -345,6 +355,12 @@ impl Host for NodeInner {
         for replica in self.groups.iter().filter_map(|group| group.replica().ok()) {
             replica.contact.part(node);
         }
+    }
+
+    fn pacer(&self, partition: u32, to: u64) -> Option<&Pacer> {
+        // A voter that has fallen behind weakens the majority, so it is not slowed down.
+        let membership = self.groups.get(partition as usize)?.membership()?;
+        self.pacer.as_ref().filter(|_| membership.voter_ids().all(|voter| voter != to))
     }
 
     fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String> {

@@ -11,6 +11,8 @@
 //! - A **checkpoint** is a flush of the rows, after which older log entries can be purged. It is also the name of a
 //!   hard-linked copy of the rows, made for a backup or to send as a **snapshot**.
 //! - A **rebuild** reopens a replica whose core died. A **halt** stops a replica that cannot apply or read its data.
+//! - In a **placed** cluster, a partition has replicas on only some nodes. Partition 0 has one on every node, and those
+//!   that do not vote are **learners**.
 //! - A **lane** is one of the three kinds of connection to a peer: log, control or snapshot.
 //!
 //! # Invariants
@@ -22,6 +24,7 @@
 //!   the log is purged only up to a durable checkpoint.
 //! - A replica that lost its votes or acknowledged entries never rejoins under its old id. Replica ids are not reused,
 //!   and an incomplete or damaged data directory is rejected.
+//! - A replica is deleted only after its group's leader has confirmed that it is not a member.
 //! - Only one thread at a time applies entries to a store.
 //! - A replica halts at an entry that it cannot apply. Only an operator can skip it ([`Node::skip_entry`]).
 //! - A leader's lease starts when an acknowledged request was sent, and ends before any follower may vote for another
@@ -56,8 +59,10 @@
 //! 5. Peers: `net` (lanes and snapshot transfer), `wire` (messages), `admin` (requests between nodes), `addresses`
 //!    (nodes that moved).
 //! 6. Leadership: `acks`, `lease` and `barrier` (leases and linearizable reads), `contact` and `elections` (detecting a
-//!    dead leader), `balance` (transfer and drain). The timeouts are in the crate `raft-tuning`.
-//! 7. Membership: `founding` (bootstrap), `membership` (adding and removing nodes).
+//!    dead leader), `balance` (transfer and drain), `spread` (even leaders in a placed cluster). The timeouts are in the
+//!    crate `raft-tuning`.
+//! 7. Membership: `founding` (bootstrap), `membership` (adding and removing nodes), `placement` and `hints` (where the
+//!    replicas and leaders are), `moves` (moving replicas), `stale` (deleting those that missed their removal).
 //! 8. Operations: [`backup`], [`restore`], [`verify`], `skip` and `skipped` (skipping an entry).
 //! 9. Test support: [`crash`] (crash points), `fuzzing`, `golden`.
 
@@ -81,6 +86,7 @@ pub mod fuzzing;
 #[cfg(test)]
 mod golden;
 pub mod group;
+mod hints;
 mod host;
 mod identity;
 mod lease;
@@ -88,8 +94,10 @@ pub mod log;
 pub mod machine;
 mod membership;
 pub mod metrics;
+mod moves;
 mod net;
 pub mod node;
+mod placement;
 mod progress;
 mod purge;
 mod replica;
@@ -97,6 +105,8 @@ pub mod restore;
 mod running;
 mod skip;
 mod skipped;
+mod spread;
+mod stale;
 mod status;
 pub mod store;
 mod supervisor;
@@ -112,6 +122,7 @@ pub use log::LogConfig;
 pub use machine::{Committed, CompactionFilter, Halt, StateMachine};
 pub use net::transport::{Accepted, Connection, Plain, Transport};
 pub use node::{CallHandler, Checkpoints, Config, Node, Timing};
+pub use placement::Placement;
 pub use status::{GroupStatus, Health, ReplicaStatus};
 pub use store::{Batch, InMemory, ReadRows, Snapshot, Store, StoreConfig};
 pub use types::Member;

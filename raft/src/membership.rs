@@ -8,27 +8,30 @@ use std::time::Duration;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition, RaftMetrics};
 
-use crate::admin;
-use crate::balance;
-use crate::error::ChangeError;
+use crate::error::{ChangeError, ReadError};
 use crate::group::{GroupInner, Leader, leads, since};
 use crate::host::NodeInner;
 use crate::replica::Replica;
 use crate::types::{Member, TypeConfig, node_of, replica_id};
 use crate::wire::order::Order;
+use crate::{admin, balance, crash, metrics};
 
 /// How long a new replica may take to catch up, including a snapshot.
-const CATCH_UP: Duration = Duration::from_secs(600);
+pub(crate) const CATCH_UP: Duration = Duration::from_secs(600);
 
 /// Timeout for committing one membership entry.
-const AGREE: Duration = Duration::from_secs(10);
+pub(crate) const AGREE: Duration = Duration::from_secs(10);
 
 /// A learner is promoted to voter when it is at most this many entries behind.
 const LAG_MAX: u64 = 64;
 
 /// Returns the replica and its metrics if this node leads the group.
 pub(crate) fn led(group: &GroupInner) -> Result<(Arc<Replica>, RaftMetrics<TypeConfig>), ChangeError> {
-    let replica = group.replica().map_err(ChangeError::Unavailable)?;
+    let replica = match group.replica() {
+        Ok(replica) => replica,
+        Err(_) if group.is_remote() => return Err(ChangeError::NotLeader { leader: group.leader() }),
+        Err(reason) => return Err(ChangeError::Unavailable(reason)),
+    };
     let raft_metrics = replica.raft_metrics();
     if leads(&raft_metrics) {
         return Ok((replica, raft_metrics));
@@ -37,6 +40,16 @@ pub(crate) fn led(group: &GroupInner) -> Result<(Arc<Replica>, RaftMetrics<TypeC
     let leader = raft_metrics.current_leader.filter(|id| *id != raft_metrics.id);
     let leader = leader.and_then(|id| membership.get_node(&id)).cloned();
     Err(ChangeError::NotLeader { leader: leader.map(Leader::from) })
+}
+
+/// Confirms with a majority that this node leads the group.
+pub(crate) async fn confirm(group: &GroupInner) -> Result<(), ChangeError> {
+    group.read_barrier().await.map(drop).map_err(|error| match error {
+        ReadError::NotLeader { leader } => ChangeError::NotLeader { leader },
+        ReadError::NoQuorum | ReadError::Unavailable { .. } | ReadError::ShuttingDown => {
+            ChangeError::Unavailable(format!("partition {}: {error}", group.partition))
+        }
+    })
 }
 
 fn changed<T>(outcome: Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>) -> Result<T, ChangeError> {
@@ -68,10 +81,52 @@ pub(crate) async fn change(
     raft_metrics: &RaftMetrics<TypeConfig>,
     members: ChangeMembers<u64, Member>,
 ) -> Result<(), ChangeError> {
+    change_keeping(replica, raft_metrics, members, false).await
+}
+
+/// Like [`change`]. With `keep`, the replicas that lose their vote stay as learners.
+pub(crate) async fn change_keeping(
+    replica: &Replica,
+    raft_metrics: &RaftMetrics<TypeConfig>,
+    members: ChangeMembers<u64, Member>,
+    keep: bool,
+) -> Result<(), ChangeError> {
     let guard = Precondition::LastMembershipLogId { last_membership_log_id: *raft_metrics.membership_config.log_id() };
-    let change = replica.raft.change_membership_if(members, false, [guard]);
-    changed(in_time("committing the membership change", AGREE, change).await?)?;
+    let wait = replica.raft.wait(Some(AGREE));
+    let change = async {
+        let mut change = std::pin::pin!(replica.raft.change_membership_if(members, keep, [guard]));
+        if crash::is_armed("move-joint") {
+            // openraft leaves the joint state only when `change` is polled again.
+            let joint = wait.metrics(|m| m.membership_config.get_joint_config().len() > 1, "a joint membership");
+            tokio::select! {
+                biased;
+                Ok(_) = joint => crash::step("move-joint").await,
+                outcome = &mut change => return outcome,
+            }
+        }
+        change.await
+    };
+    let at = Some(changed(in_time("committing the membership change", AGREE, change).await?)?.log_id);
+    // The next step is planned from the metrics.
+    let _ = wait.metrics(|m| *m.membership_config.log_id() >= at, "the new membership").await;
     Ok(())
+}
+
+/// Returns the id of the member's replica, if it has one. Fails if that node is a member at another address.
+pub(crate) fn find(raft_metrics: &RaftMetrics<TypeConfig>, member: &Member) -> Result<Option<u64>, ChangeError> {
+    match raft_metrics.membership_config.nodes().find(|(_, known)| known.node == member.node) {
+        Some((_, known)) if known.peer_endpoint != member.peer_endpoint => Err(ChangeError::Refused(format!(
+            "node {} is already a member at {}; remove it before adding it at {}",
+            member.node, known.peer_endpoint, member.peer_endpoint
+        ))),
+        found => Ok(found.map(|(id, _)| *id)),
+    }
+}
+
+/// Returns whether a learner has so many of its leader's entries that it can be promoted.
+pub(crate) fn has_caught_up(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
+    let matched = raft_metrics.replication.as_ref().and_then(|all| *all.get(&id)?);
+    matched.is_some_and(|matched| raft_metrics.last_log_index.unwrap_or(0).saturating_sub(matched.index) <= LAG_MAX)
 }
 
 /// Adds a node as a learner, waits until it has caught up, and promotes it to voter. This node must lead the group.
@@ -82,35 +137,17 @@ pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Membe
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
     }
-    let present = membership.nodes().find(|(_, m)| m.node == member.node);
-    let present = present.map(|(id, known)| (*id, known.clone()));
-    let id = match present {
-        Some((_, known)) if known.peer_endpoint != member.peer_endpoint => {
-            return Err(ChangeError::Refused(format!(
-                "node {} is already a member at {}; remove it before adding it at {}",
-                member.node, known.peer_endpoint, member.peer_endpoint
-            )));
-        }
-        Some((id, _)) if membership.voter_ids().any(|voter| voter == id) => return Ok(()),
-        Some((id, _)) => id,
+    let id = match find(&raft_metrics, &member)? {
+        Some(id) if membership.voter_ids().any(|voter| voter == id) => return Ok(()),
+        Some(id) => id,
         None => {
             // Override any announcement from an earlier membership of this node.
             node.note_address(member.clone());
-            let id = begin(node, group, &raft_metrics, &member).await?;
-            let add = replica.raft.add_learner(id, member.clone(), false);
-            changed(in_time("adding a learner", AGREE, add).await?)?;
-            id
+            add_learner(node, group, &member).await?
         }
     };
     let wait = replica.raft.wait(Some(CATCH_UP));
-    let caught_up = wait.metrics(
-        |m| {
-            let matched = m.replication.as_ref().and_then(|r| *r.get(&id)?);
-            let lag = m.last_log_index.unwrap_or(0).saturating_sub(matched.map_or(0, |m| m.index));
-            !leads(m) || (matched.is_some() && lag <= LAG_MAX)
-        },
-        "a learner catches up",
-    );
+    let caught_up = wait.metrics(|m| !leads(m) || has_caught_up(m, id), "a learner catches up");
     caught_up.await.map_err(|e| ChangeError::TimedOut(e.to_string()))?;
     let (replica, raft_metrics) = led(group)?;
     change(&replica, &raft_metrics, ChangeMembers::AddVoterIds([id].into())).await?;
@@ -118,21 +155,26 @@ pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Membe
     Ok(())
 }
 
-/// Creates an empty replica on a node and returns its id.
+/// Creates an empty replica on a node, adds it to the group as a learner, and returns its id.
 ///
 /// Its sequence number is the next log index. No earlier replica has it, because each got a number no higher than the
 /// index of the entry that added it. Only the low 32 bits fit, so an id repeats only if the same node was added exactly
 /// a multiple of 2^32 entries ago.
-async fn begin(
+pub(crate) async fn add_learner(
     node: &Arc<NodeInner>,
     group: &GroupInner,
-    raft_metrics: &RaftMetrics<TypeConfig>,
     member: &Member,
 ) -> Result<u64, ChangeError> {
+    let _turn = group.admitting.lock().await;
+    let (replica, raft_metrics) = led(group)?;
     let sequence = (raft_metrics.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
     let id = replica_id(member.node, sequence as u32);
     let reply = node.send_order(member, group.partition, Order::Create(id), AGREE).await;
-    admin::outcome(reply)?;
+    let reply =
+        reply.map_err(|error| ChangeError::Unavailable(format!("node {} does not respond ({error})", member.node)))?;
+    admin::outcome(Ok(reply))?;
+    crash::step("move-created").await;
+    change(&replica, &raft_metrics, ChangeMembers::AddNodes([(id, member.clone())].into())).await?;
     Ok(id)
 }
 
@@ -173,6 +215,7 @@ pub(crate) async fn remove(node: &Arc<NodeInner>, group: &Arc<GroupInner>, gone:
     let members = if voters.is_empty() { ChangeMembers::RemoveNodes(ids) } else { ChangeMembers::RemoveVoters(voters) };
     change(&replica, &raft_metrics, members).await?;
     tracing::info!(partition = group.partition, node = gone, "a node was removed");
+    metrics::follower_removed(group.partition, gone);
     for (id, member) in leaving {
         // Best effort: the group rejects a removed replica even if it misses this request.
         let (node_, partition) = (node.clone(), group.partition);
@@ -192,20 +235,27 @@ pub(crate) fn is_alive(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig
     id == raft_metrics.id || heard.is_some_and(|at| since(at) < group.timing.election_max * 2)
 }
 
-/// Finishes a membership change that an earlier leader left in the joint state.
+/// Finishes a membership change that an earlier leader left in the joint state, unless another change is running.
 pub(crate) async fn finish_joint(group: &GroupInner) {
     let Ok(_turn) = group.changing.try_lock() else { return };
-    let Ok((replica, raft_metrics)) = led(group) else { return };
+    match leave_joint(group).await {
+        Ok(()) | Err(ChangeError::Busy | ChangeError::NotLeader { .. }) => {}
+        Err(error) => {
+            tracing::warn!(partition = group.partition, %error, "cannot finish the interrupted membership change");
+        }
+    }
+}
+
+/// Leaves the joint state, if the group is in it. The caller holds `changing`.
+pub(crate) async fn leave_joint(group: &GroupInner) -> Result<(), ChangeError> {
+    let (replica, raft_metrics) = led(group)?;
     let effective = &raft_metrics.membership_config;
+    let [_, last] = effective.membership().get_joint_config().as_slice() else { return Ok(()) };
     if effective.log_id() != raft_metrics.committed_membership_config.log_id() {
-        return;
+        return Err(ChangeError::Busy);
     }
-    let [_, last] = effective.membership().get_joint_config().as_slice() else {
-        return;
-    };
     tracing::warn!(partition = group.partition, voters = ?last, "finishing an interrupted membership change");
-    let members = ChangeMembers::ReplaceAllVoters(last.clone());
-    if let Err(error) = change(&replica, &raft_metrics, members).await {
-        tracing::warn!(partition = group.partition, %error, "cannot finish the interrupted membership change");
-    }
+    // The joint state does not show whether a node was to leave the cluster or only to lose its vote. It stays a member
+    // of partition 0, and a repeated removal finishes the job.
+    change_keeping(&replica, &raft_metrics, ChangeMembers::ReplaceAllVoters(last.clone()), group.partition == 0).await
 }

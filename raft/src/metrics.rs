@@ -109,6 +109,17 @@ pub(crate) fn halted(partition: u32) {
     gauge!(HALTED, &label(partition)).set(1.0);
 }
 
+/// Resets the lag of a follower that has left a group that this node leads.
+pub(crate) fn follower_removed(partition: u32, node: u64) {
+    let of = [("partition", partition.to_string()), ("peer", node.to_string())];
+    gauge!(LAG, &of).set(0.0);
+}
+
+/// Resets the gauges that are only set while a replica runs.
+pub(crate) fn replica_deleted(partition: u32) {
+    gauge!(SNAPSHOT_AGE, &label(partition)).set(0.0);
+}
+
 pub(crate) fn transferred(partition: u32, done: bool) {
     let outcome = if done { "done" } else { "failed" };
     counter!(TRANSFERS, &labels(partition, "outcome", outcome)).increment(1);

@@ -19,12 +19,16 @@ use crate::host::NodeInner;
 use crate::log::LogConfig;
 use crate::machine::StateMachine;
 use crate::net::transport::{Plain, Transport};
+use crate::placement::Placement;
 use crate::replica::PARTITIONS_MAX;
 use crate::status::GroupStatus;
 use crate::store::StoreConfig;
 use crate::types::Member;
 use crate::wire::order::Order;
 pub use raft_tuning::timing::Timing;
+
+/// The lowest bandwidth limit, in bytes per second. Below it, the receiver would time out between two chunks.
+const SNAPSHOT_RATE_MIN: u64 = 64 << 10;
 
 /// The configuration of a node.
 #[derive(Clone, Debug)]
@@ -46,8 +50,12 @@ pub struct Config {
     /// A delay added to every sync of the log, to benchmark a slower disk. Default 0.
     pub sync_delay: Duration,
     pub store: StoreConfig,
-    /// Whether to spread leaders over the nodes: partition p prefers the (p mod n)-th voter. Default true.
+    /// Whether to spread leaders over the nodes: partition p prefers the (p mod n)-th voter, unless another choice
+    /// is more even. Default true.
     pub balance: bool,
+    /// The most bytes per second of all snapshots that this node sends to learners, such as the new replicas of a move.
+    /// Default 0, which means no limit; otherwise at least 64 KiB.
+    pub snapshot_bytes_per_second: u64,
     /// The transport for peer connections. Default: plain TCP.
     pub transport: Arc<dyn Transport>,
 }
@@ -67,6 +75,7 @@ impl Config {
             sync_delay: Duration::ZERO,
             store: StoreConfig::default(),
             balance: true,
+            snapshot_bytes_per_second: 0,
             transport: Arc::new(Plain),
         }
     }
@@ -89,6 +98,10 @@ impl Config {
         if !(1..=PARTITIONS_MAX).contains(&self.partitions) {
             let reason = format!("{} is not between 1 and {PARTITIONS_MAX}", self.partitions);
             return refuse("partitions", reason);
+        }
+        if (1..SNAPSHOT_RATE_MIN).contains(&self.snapshot_bytes_per_second) {
+            let reason = format!("{} is neither 0 nor at least {SNAPSHOT_RATE_MIN}", self.snapshot_bytes_per_second);
+            return refuse("snapshot_bytes_per_second", reason);
         }
         self.store.check()?;
         self.checkpoints.check()?;
@@ -217,7 +230,16 @@ impl<M: StateMachine> Node<M> {
     /// Does nothing if this node was bootstrapped before. Otherwise it waits until every other member has confirmed
     /// that it never had contact with this node's replica.
     pub async fn init(&self, members: &[Member]) -> Result<(), Error> {
-        self.within(self.inner.clone().found(members.to_vec())).await
+        self.within(self.inner.clone().found(members.to_vec(), None)).await
+    }
+
+    /// Like [`init`](Self::init), but partition p has replicas only on the nodes `voters[p]`. Partition 0 also gets a
+    /// learner on every other member.
+    ///
+    /// Every member must be called with the same arguments, and waits until it has compared them with all others. After
+    /// the bootstrap they have no effect, so they may become outdated.
+    pub async fn init_placed(&self, members: &[Member], voters: &[Vec<u64>]) -> Result<(), Error> {
+        self.within(self.inner.clone().found(members.to_vec(), Some(voters.to_vec()))).await
     }
 
     pub fn id(&self) -> u64 {
@@ -234,9 +256,21 @@ impl<M: StateMachine> Node<M> {
         &self.groups
     }
 
-    /// Returns every node that is a member of a group, sorted by id.
+    /// Returns every node of the cluster, sorted by id.
     pub fn members(&self) -> Vec<Member> {
         self.inner.members()
+    }
+
+    /// Returns whether, as far as this node knows, some member does not vote in some partition. That also holds while
+    /// [`add_node`](Self::add_node) is unfinished.
+    pub fn is_placed(&self) -> bool {
+        self.inner.is_placed()
+    }
+
+    /// Asks the leaders of all partitions where their replicas are. The result is indexed by partition, and has an
+    /// error for each partition whose leader does not respond within a few election timeouts.
+    pub async fn placement(&self) -> Vec<Result<Placement, ChangeError>> {
+        self.within(self.inner.placement()).await
     }
 
     /// Returns, for each other member, the time since its last reply to any request, or since the first request if it
@@ -320,6 +354,22 @@ impl<M: StateMachine> Node<M> {
     /// an error, call it again to continue.
     pub async fn add_node(&self, member: Member) -> Result<(), ChangeError> {
         self.within(self.inner.everywhere(Order::Add(member.into()))).await
+    }
+
+    /// Adds a node only as a learner of partition 0, and waits until it has caught up. It can then be given replicas
+    /// with [`place`](Self::place). Works on any node. After an error, call it again to continue.
+    pub async fn join(&self, member: Member) -> Result<(), ChangeError> {
+        self.within(self.inner.join(member)).await
+    }
+
+    /// Makes exactly these members the voters of a partition. New replicas catch up before the former ones are removed
+    /// and deleted. In partition 0, a former voter stays as a learner.
+    ///
+    /// Works on any node, and needs a majority of both the present and the new voters. After an error, call it again to
+    /// continue, or with other voters to undo what it began. A copy that takes more than 10 minutes is reported as
+    /// [`ChangeError::TimedOut`] and goes on.
+    pub async fn place(&self, partition: u32, voters: &[u64]) -> Result<(), ChangeError> {
+        self.within(self.inner.place_voters(partition, voters)).await
     }
 
     /// Removes a node from every group. Works on any node. After an error, call it again to continue.

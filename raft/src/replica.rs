@@ -1,7 +1,7 @@
 //! One running replica of a group: its Raft core, apply thread and rows.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use openraft::raft::{VoteRequest, VoteResponse};
@@ -24,7 +24,7 @@ use crate::progress::{Progress, lock};
 use crate::skipped::Skipped;
 use crate::store::{Current, GroupDir, Shared, Store, sync_dir};
 use crate::ticker::Ticker;
-use crate::types::{LogId, TypeConfig, Vote};
+use crate::types::{FOUNDING, LogId, StoredMembership, TypeConfig, Vote, node_of, replica_id};
 use raft_tuning::timing::Timing;
 
 /// How often a stuck apply is logged, and how long shutdown waits for it.
@@ -69,6 +69,12 @@ pub(crate) struct Replica {
     /// Whether this leader has paused its appends. See `elections`.
     pub(crate) silent: Arc<AtomicBool>,
     pub(crate) contact: Arc<Contact>,
+    /// Whether it has applied the entry that made it a full member, or was one from the start.
+    is_filled: AtomicBool,
+    /// Whether a leader has reported a later membership without it.
+    pub(crate) is_removed: AtomicBool,
+    /// Whether it may have been removed while the node was down. It stays so until a leader contacts it.
+    pub(crate) is_in_doubt: AtomicBool,
     /// Closes when the apply thread ends.
     applies: watch::Receiver<()>,
     votes_from: Instant,
@@ -144,6 +150,8 @@ impl Replica {
             // Starting an election would be a vote for itself.
             raft.runtime_config().elect(false);
         }
+        let is_filled = current.replica == replica_id(node_of(current.replica), FOUNDING)
+            || is_full_member(&rows.slot.get().mark()?.membership, start.partition, current.replica);
         start.ticker.within(|| raft.run());
         let replica = Replica {
             id: current.replica,
@@ -153,6 +161,9 @@ impl Replica {
             acks,
             silent,
             contact: Arc::default(),
+            is_filled: AtomicBool::new(is_filled),
+            is_removed: AtomicBool::new(false),
+            is_in_doubt: AtomicBool::new(false),
             applies,
             votes_from,
             lease: start.lease,
@@ -161,11 +172,28 @@ impl Replica {
         Ok(replica)
     }
 
+    /// Returns whether this replica is a full member of its group and has been filled with the group's data. `applied`
+    /// is the last index that it has applied.
+    pub(crate) fn is_complete(&self, applied: u64) -> bool {
+        let raft_metrics = self.raft.server_metrics();
+        let raft_metrics = raft_metrics.borrow_watched();
+        let (committed, effective) = (&raft_metrics.committed_membership_config, &raft_metrics.membership_config);
+        let counts = |membership: &StoredMembership| is_full_member(membership, self.rows.partition, self.id);
+        if !self.is_filled.load(Ordering::Relaxed) {
+            if !counts(committed) || committed.log_id().is_some_and(|id| id.index > applied) {
+                return false;
+            }
+            self.is_filled.store(true, Ordering::Relaxed);
+        }
+        // A core that has just started reports no membership.
+        effective.log_id().is_none() || counts(effective)
+    }
+
     /// Enables or disables elections for this replica, depending on its contact with the leader.
     pub(crate) fn stand(&self, timing: &Timing, reluctant: bool) {
         let longer = reluctance(timing, reluctant);
         let over = self.contact.is_over(timing, longer).unwrap_or_else(|| self.opened.elapsed() >= longer);
-        self.raft.runtime_config().elect(over && self.may_be_elected());
+        self.raft.runtime_config().elect(over && self.may_be_elected() && !self.is_removed.load(Ordering::Relaxed));
     }
 
     /// Returns whether any lease that this replica granted before its restart has expired.
@@ -233,6 +261,11 @@ impl Replica {
             None => self.raft.pre_vote(request).await.map_err(|e| e.to_string()),
         }
     }
+}
+
+/// Returns whether a replica has its final role in `membership`. Only partition 0 has permanent learners.
+fn is_full_member(membership: &StoredMembership, partition: u32, id: u64) -> bool {
+    if partition == 0 { membership.get_node(&id).is_some() } else { membership.voter_ids().any(|voter| voter == id) }
 }
 
 /// Waits for an apply thread to end. That happens when openraft's worker drops it, after the core has ended.

@@ -19,17 +19,19 @@ use crate::identity::Identity;
 use crate::log::{FileIo, Log, LogIo, SlowSync};
 use crate::net::incoming::Acceptor;
 use crate::net::link::{Dialer, Links};
+use crate::net::pacer::Pacer;
 use crate::net::server::Server;
 use crate::node::Config;
 use crate::progress::lock;
-use crate::replica::APPLY_TIMEOUT;
+use crate::replica::{APPLY_TIMEOUT, log_group, partition_of};
 use crate::status::Health;
 use crate::store::Shared;
 use crate::threads::Threads;
 use crate::ticker::Ticker;
 use crate::types::Member;
+use crate::wire::OrderReply;
 use crate::wire::order::Order;
-use crate::{addresses, admin, balance, elections, founding, purge};
+use crate::{addresses, admin, balance, elections, founding, hints, purge, stale};
 
 /// How long shutdown waits for readers to release the stores.
 const READERS_END: Duration = Duration::from_secs(5);
@@ -80,6 +82,7 @@ impl NodeInner {
             let inner = Arc::new(NodeInner {
                 threads,
                 votes_from: Instant::now() + config.timing.lease(),
+                pacer: Pacer::new(config.snapshot_bytes_per_second),
                 config,
                 identity,
                 shared,
@@ -98,6 +101,7 @@ impl NodeInner {
                 stop,
                 tasks: TaskTracker::new(),
                 founders: RwLock::default(),
+                layout: Mutex::default(),
                 opening: tokio::sync::Mutex::default(),
             });
             if let Err(error) = inner.threads.within(inner.begin(listener, log_failed)).await {
@@ -115,13 +119,7 @@ impl NodeInner {
         mut log_failed: watch::Receiver<Option<Arc<crate::log::Error>>>,
     ) -> Result<(), Error> {
         let node = self;
-        for group in &node.groups {
-            let place = node.place(group.partition);
-            match place.open()? {
-                Some(current) if current.replica != 0 => node.open_replica(group, place, current).await?,
-                _ => {}
-            }
-        }
+        node.open_replicas().await?;
         // Move the listener from the caller's runtime to the node's own.
         let listener = listener.into_std().and_then(TcpListener::from_std);
         let listener = listener.map_err(|e| Error::io("take over the port for peers", e))?;
@@ -159,12 +157,44 @@ impl NodeInner {
         node.tasks.spawn(elections::run(node.clone()));
         node.tasks.spawn(addresses::run(node.clone()));
         node.tasks.spawn(purge::run(node.clone()));
+        node.tasks.spawn(hints::run(node.clone()));
+        node.tasks.spawn(stale::run(node.clone()));
+        Ok(())
+    }
+
+    /// Opens the replicas in the data directory, and finishes deletions that a crash interrupted.
+    async fn open_replicas(self: &Arc<Self>) -> Result<(), Error> {
+        let in_log = self.log()?.group_ids();
+        for group in &self.groups {
+            let (partition, place) = (group.partition, self.place(group.partition));
+            let Some(current) = place.open()? else { continue };
+            let first_live = log_group(partition, current.incarnation + u32::from(current.replica == 0));
+            for deleted in in_log.iter().copied().filter(|id| partition_of(*id) == partition && *id < first_live) {
+                self.forget(deleted).await?;
+            }
+            if current.replica != 0 {
+                self.open_replica(group, place, current).await?;
+            }
+        }
+        // In a placed cluster, a partition may have moved away while this node was down.
+        let first = self.groups[0].replica().ok().map(|replica| replica.rows.slot.get().mark()).transpose()?;
+        let may_have_learners = first
+            .is_some_and(|mark| mark.applied.is_none() || mark.membership.membership().learner_ids().next().is_some());
+        if may_have_learners || self.groups.iter().any(|group| group.health() == Health::Vacant) {
+            for replica in self.groups[1..].iter().filter_map(|group| group.replica().ok()) {
+                replica.is_in_doubt.store(true, Ordering::Relaxed);
+            }
+        }
         Ok(())
     }
 
     /// See [`Node::init`](crate::Node::init).
-    pub(crate) fn found(self: Arc<Self>, members: Vec<Member>) -> BoxFuture<'static, Result<(), Error>> {
-        async move { founding::found(&self, &members).await }.boxed()
+    pub(crate) fn found(
+        self: Arc<Self>,
+        members: Vec<Member>,
+        voters: Option<Vec<Vec<u64>>>,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        async move { founding::found(&self, &members, voters).await }.boxed()
     }
 
     /// See [`Node::drain`](crate::Node::drain).
@@ -177,17 +207,25 @@ impl NodeInner {
                 let mut led_nothing = false;
                 loop {
                     let left = balance::transfer_all(self).await;
-                    if left == 0 && led_nothing {
-                        return;
+                    if left.is_empty() && led_nothing {
+                        return Ok(());
                     }
-                    led_nothing = left == 0;
+                    led_nothing = left.is_empty();
+                    let is_only_voter = |partition: &u32| {
+                        self.groups[*partition as usize].placement().is_some_and(|it| it.voters.len() == 1)
+                    };
+                    if !led_nothing && left.iter().all(is_only_voter) && self.is_placed() {
+                        return Err(ChangeError::Refused(format!(
+                            "this node is the only voter of partitions {left:?}"
+                        )));
+                    }
                     tokio::time::sleep(self.config.timing.heartbeat).await;
                 }
             };
             let limit = Duration::from_secs(30);
             tokio::time::timeout(limit, give).await.map_err(|_| {
                 ChangeError::TimedOut(format!("this node still leads after {limit:?}: no other voter is ready"))
-            })
+            })?
         }
         .boxed()
     }
@@ -204,8 +242,14 @@ impl NodeInner {
     /// Sends an admin request to the leader of each group in turn.
     pub(crate) fn everywhere(self: &Arc<Self>, order: Order) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
-            for group in &self.groups {
-                self.at_leader(group.partition, order.clone()).await?;
+            let mut partitions: Vec<u32> = (0..self.config.partitions).collect();
+            if matches!(order, Order::Remove(_)) && self.is_placed() {
+                // A node that has left partition 0 gets no more hints, and is unknown to the nodes that share no other
+                // partition with it.
+                partitions.rotate_left(1);
+            }
+            for partition in partitions {
+                self.at_leader(partition, order.clone()).await?;
             }
             Ok(())
         }
@@ -214,36 +258,49 @@ impl NodeInner {
 
     /// Sends an admin request to the leader of a group, and retries if the leader changes.
     pub(crate) fn at_leader(self: &Arc<Self>, partition: u32, order: Order) -> BoxFuture<'_, Result<(), ChangeError>> {
-        async move {
-            let group = self.groups.get(partition as usize);
-            let group: &Arc<GroupInner> =
-                group.ok_or_else(|| ChangeError::Refused(format!("there is no partition {partition}")))?;
-            // A new replica may need a full snapshot. The leader's own timeouts are shorter than this one.
-            let limit = Duration::from_secs(630);
-            let patience = self.config.timing.election_max * 4;
-            let begun = Instant::now();
-            let mut hint: Option<Leader> = None;
-            loop {
-                let leader = hint.take().or_else(|| group.leadership.borrow().leader.clone());
-                let outcome = match leader {
-                    Some(leader) => {
-                        let to = Member {
-                            node: leader.node,
-                            endpoint: leader.endpoint,
-                            peer_endpoint: leader.peer_endpoint,
-                        };
-                        admin::outcome(self.send_order(&to, group.partition, order.clone(), limit).await)
+        async move { self.ask_leader(partition, order).await.map(drop) }.boxed()
+    }
+
+    /// Like [`at_leader`](Self::at_leader), and returns the leader's reply.
+    pub(crate) async fn ask_leader(self: &Arc<Self>, partition: u32, order: Order) -> Result<OrderReply, ChangeError> {
+        let group = self.groups.get(partition as usize);
+        let group = group.ok_or_else(|| ChangeError::Refused(format!("there is no partition {partition}")))?;
+        let timing = &self.config.timing;
+        let patience = timing.election_max * 4;
+        // A new replica may need a full snapshot. The leader's own timeouts are shorter than this one.
+        let limit = if matches!(order, Order::Describe(_)) { patience } else { Duration::from_secs(630) };
+        // These requests outlast a leader that fails. A leader of an older release always rejects them.
+        let persists = matches!(order, Order::Place(_) | Order::Join(_))
+            || (matches!(order, Order::Describe(_)) && self.is_placed());
+        let mut failing_since: Option<Instant> = None;
+        let mut hint: Option<Leader> = None;
+        loop {
+            let asked = Instant::now();
+            let error = match hint.take().or_else(|| group.leader()) {
+                Some(leader) => {
+                    let reply = self.send_order(&Member::from(leader), partition, order.clone(), limit).await;
+                    let kept = reply.as_ref().ok().cloned().unwrap_or_default();
+                    match admin::outcome(reply) {
+                        Ok(()) => return Ok(kept),
+                        Err(error) => error,
                     }
-                    None => Err(ChangeError::NotLeader { leader: None }),
-                };
-                match outcome {
-                    Err(ChangeError::NotLeader { leader }) if begun.elapsed() < patience => hint = leader,
-                    other => return other,
                 }
-                tokio::time::sleep(self.config.timing.heartbeat).await;
+                None => ChangeError::NotLeader { leader: None },
+            };
+            match &error {
+                ChangeError::NotLeader { leader } => {
+                    hint.clone_from(leader);
+                    // A leader that worked on the request before it stepped down has made progress.
+                    failing_since = failing_since.filter(|_| asked.elapsed() < timing.election_max);
+                }
+                ChangeError::Unavailable(_) if persists => {}
+                _ => return Err(error),
             }
+            if failing_since.get_or_insert_with(Instant::now).elapsed() >= patience || self.stop.is_cancelled() {
+                return Err(error);
+            }
+            tokio::time::sleep(timing.heartbeat).await;
         }
-        .boxed()
     }
 
     /// See [`Node::shutdown`](crate::Node::shutdown).

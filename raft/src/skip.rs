@@ -1,7 +1,7 @@
 //! The protocol by which members agree to skip an entry that halts them. The group has no leader then, so each member
 //! is asked directly.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,8 +9,9 @@ use crate::admin;
 use crate::error::ChangeError;
 use crate::group::GroupInner;
 use crate::host::NodeInner;
+use crate::placement::View;
 use crate::status::Health;
-use crate::types::Member;
+use crate::types::{Member, node_of};
 use crate::wire::EntryName;
 use crate::wire::order::Order;
 use crate::wire::order_reply::Result as Kind;
@@ -28,8 +29,9 @@ pub(crate) async fn skip(
 ) -> Result<Vec<u64>, ChangeError> {
     let group = node.groups.get(partition as usize);
     let group = group.ok_or_else(|| ChangeError::Refused(format!("there is no partition {partition}")))?;
-    let members = members(node, group);
-    if let Some(unknown) = without.iter().find(|id| !members.contains_key(id)) {
+    let (members, voters) = replicas(node, group).await;
+    let nodes = self::members(node, group);
+    if let Some(unknown) = without.iter().find(|id| !members.contains_key(id) && !nodes.contains_key(id)) {
         return Err(ChangeError::UnknownNode(*unknown));
     }
     let (mut halted, mut behind) = (Vec::new(), Vec::new());
@@ -43,7 +45,8 @@ pub(crate) async fn skip(
         }
     }
     // A majority that is still running may apply the entry at any time.
-    if halted.is_empty() || behind.len() * 2 > members.len() {
+    let running = behind.iter().filter(|member| voters.contains(&member.node)).count();
+    if halted.is_empty() || running * 2 > voters.len() {
         let (halted, all, index) = (halted.len(), members.len(), entry.index);
         let reason = format!("{halted} of {all} members have halted at entry {index}; the others may still apply it");
         return Err(ChangeError::Refused(reason));
@@ -118,9 +121,29 @@ async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName
     }
 }
 
+/// Returns all nodes of the cluster.
 fn members(node: &NodeInner, group: &GroupInner) -> BTreeMap<u64, Member> {
-    let known = group.skipped.poison().map(|poison| poison.members).unwrap_or_default();
-    known.into_iter().chain(node.members()).map(|member| (member.node, member)).collect()
+    let poison = group.skipped.poison();
+    let known = poison.iter().flat_map(|poison| poison.membership.nodes()).map(|(_, member)| member.clone());
+    known.chain(node.members()).map(|member| (member.node, member)).collect()
+}
+
+/// Returns the nodes that have a replica of the group, and those of them that vote.
+async fn replicas(node: &Arc<NodeInner>, group: &GroupInner) -> (BTreeMap<u64, Member>, BTreeSet<u64>) {
+    let mut members = members(node, group);
+    if node.is_placed() {
+        // There is no leader to ask, so the newest membership that any node has is used.
+        let all: Vec<Member> = members.values().cloned().collect();
+        let asked = all.iter().map(|to| node.send_order(to, group.partition, Order::Describe(true), ANSWER_WITHIN));
+        let replies = futures::future::join_all(asked).await;
+        let views = replies.into_iter().filter_map(|reply| View::try_from(reply.ok()?.group?).ok());
+        if let Some(newest) = views.map(|view| view.membership).max_by_key(|membership| *membership.log_id()) {
+            members.retain(|id, _| newest.nodes().any(|(_, member)| member.node == *id));
+            return (members, newest.voter_ids().map(node_of).collect());
+        }
+    }
+    let voters = members.keys().copied().collect();
+    (members, voters)
 }
 
 async fn ask(node: &Arc<NodeInner>, member: &Member, partition: u32, order: Order) -> Result<bool, ChangeError> {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
 use openraft::EntryPayload;
@@ -14,7 +14,7 @@ use crate::checksummed;
 use crate::error::Error;
 use crate::progress::lock;
 use crate::store::write_atomic;
-use crate::types::{Entry, Member};
+use crate::types::{Entry, StoredMembership};
 
 pub(crate) const FILE: &str = "SKIPPED";
 
@@ -36,7 +36,7 @@ pub(crate) struct Poison {
     pub(crate) index: u64,
     pub(crate) digest: u32,
     /// The group's members. A halted replica has no Raft core to ask for them.
-    pub(crate) members: Vec<Member>,
+    pub(crate) membership: Arc<StoredMembership>,
 }
 
 /// Returns the digest of an entry's payload. A skip must name it, so that a mistyped index skips nothing.

@@ -15,7 +15,7 @@ pub struct ReplicaStatus {
     pub endpoint: String,
     /// The node's address for peers.
     pub peer_endpoint: String,
-    /// Whether it is a voter. Otherwise it is a learner that is catching up.
+    /// Whether it is a voter. Otherwise it is a learner.
     pub voter: bool,
     /// The last index known to be on its disk. Only the leader knows this for other replicas.
     pub matched: Option<u64>,
@@ -74,6 +74,12 @@ impl GroupInner {
 
     /// See [`Group::is_led`](crate::Group::is_led).
     pub(crate) fn is_led(&self) -> bool {
+        let follows_hints = || matches!(self.health(), Health::Vacant | Health::Running) && !self.is_local();
+        self.has_contact() || (self.fresh_hint().is_some() && follows_hints())
+    }
+
+    /// Returns whether the replica on this node leads with a majority, or has recent contact with a leader.
+    fn has_contact(&self) -> bool {
         let Ok(replica) = self.replica() else { return false };
         let leadership = self.leadership.borrow().clone();
         let silence = match leadership {

@@ -134,9 +134,12 @@ async fn follow(group: &GroupInner, replica: &Replica) {
     let mut raft_metrics = replica.raft.server_metrics();
     loop {
         let now = leadership(&raft_metrics.borrow_and_update());
+        // A replica that is being filled may not know its leader's address yet, but a hint does.
+        let is_hinted =
+            now.leader.is_none() && group.fresh_hint().is_some_and(|hint| hint.term == now.term) && !group.is_local();
         group.leadership.send_if_modified(|known| {
             // A core that just started has not read its vote yet.
-            if now.term < known.term || *known == now {
+            if now.term < known.term || *known == now || (is_hinted && !known.we_lead) {
                 return false;
             }
             if now.we_lead && !(known.we_lead && known.term == now.term) {

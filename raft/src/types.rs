@@ -67,6 +67,9 @@ pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershi
 pub(crate) type Membership = openraft::Membership<u64, Member>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
+/// Sequence number of the replicas that a bootstrap creates. Later replicas use log indexes, which are higher.
+pub(crate) const FOUNDING: u32 = 1;
+
 /// Returns the node that hosts a replica.
 pub(crate) fn node_of(replica: u64) -> u64 {
     replica >> 32

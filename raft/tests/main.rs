@@ -9,6 +9,7 @@ mod log_recovery;
 mod log_suite;
 mod log_support;
 mod members;
+mod placement;
 mod skip;
 mod store;
 mod verify;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
@@ -300,9 +301,13 @@ impl RaftNetworkV2<TypeConfig> for Client {
         let SnapshotData::Own { rows, hold } = snapshot.snapshot else {
             return Err(StreamingError::Network(NetworkError::from_string("only a replica's own rows can be sent")));
         };
+        let host = self.host.clone();
+        let pacer = host.pacer(self.partition, self.target);
+        // At a limited rate, the size of the rows decides how long a transfer takes.
+        let limit = if pacer.is_some() { Duration::MAX } else { option.hard_ttl() };
         let sent = tokio::select! {
             closed = cancel => return Err(closed.into()),
-            sent = tokio::time::timeout(option.hard_ttl(), super::snapshot::send(self, vote, rows)) => sent,
+            sent = tokio::time::timeout(limit, super::snapshot::send(self, vote, rows, pacer)) => sent,
         };
         drop(hold);
         match sent {
@@ -335,8 +340,6 @@ impl RaftNetworkV2<TypeConfig> for Client {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use futures::stream;
 
     use super::super::link::Dialer;
@@ -360,6 +363,10 @@ mod tests {
         }
 
         fn parted(&self, _: u64) {}
+
+        fn pacer(&self, _: u32, _: u64) -> Option<&super::super::pacer::Pacer> {
+            None
+        }
 
         fn call(&self, _: u64, _: bytes::Bytes) -> Result<bytes::Bytes, String> {
             Err("nobody".into())

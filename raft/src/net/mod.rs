@@ -7,6 +7,7 @@ pub(crate) mod client;
 mod commits_tests;
 pub(crate) mod incoming;
 pub(crate) mod link;
+pub(crate) mod pacer;
 pub(crate) mod query;
 pub(crate) mod server;
 pub(crate) mod snapshot;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
+use self::pacer::Pacer;
 use crate::replica::Replica;
 use crate::wire;
 
@@ -50,6 +52,9 @@ pub(crate) trait Host: Send + Sync + 'static {
 
     /// Reports that a connection from `node` has closed.
     fn parted(&self, node: u64);
+
+    /// Returns the bandwidth limit for a snapshot to the replica `to`, if it has one.
+    fn pacer(&self, partition: u32, to: u64) -> Option<&Pacer>;
 
     /// Passes a request to the call handler.
     fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;

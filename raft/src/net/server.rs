@@ -308,6 +308,11 @@ async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Bo
         Some(Body::Order(wire::Order { order: Some(wire::order::Order::Here(member)) })) if member.node != node => {
             Err(format!("node {node} announces the address of node {}", member.node))
         }
+        Some(Body::Order(wire::Order { order: Some(wire::order::Order::Hints(hints)) }))
+            if hints.groups.iter().any(|view| view.leader != node) =>
+        {
+            Err(format!("node {node} announces the leadership of another node"))
+        }
         Some(Body::Order(wire::Order { order: Some(order) })) => {
             Ok(Body::OrderReply(host.order(frame.group, order).await))
         }

@@ -19,6 +19,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::client::Client;
+use super::pacer::Pacer;
 use super::{Host, link};
 use crate::adapter::{MarkedCheckpoint, Rows, SnapshotData};
 use crate::crash;
@@ -35,15 +36,18 @@ use crate::wire::{
 const CHUNK_BYTES: usize = 256 << 10;
 const FILES_MAX: usize = 100_000;
 
-/// How long either side waits for the next frame. Verifying and installing are limited only by the caller's timeout.
+/// How long either side waits for the next frame.
 const IDLE: Duration = Duration::from_secs(30);
+
+/// How long the receiver may take to verify and install the files.
+const INSTALL: Duration = Duration::from_secs(600);
 
 fn frame(body: Body) -> SnapshotFrame {
     SnapshotFrame { body: Some(body) }
 }
 
 /// Sends the current rows, and returns the receiver's vote once it has installed them.
-pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result<Vote, String> {
+pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>, pacer: Option<&Pacer>) -> Result<Vote, String> {
     let partition = client.partition;
     let made = tokio::task::spawn_blocking(move || {
         let made = rows.checkpoint()?;
@@ -82,7 +86,7 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
         Err(_) => return Err(format!("no answer within {IDLE:?}")),
     };
     let sending = async {
-        let sent = send_files(&out, &checkpoint.dir, &files, &have).await;
+        let sent = send_files(&out, &checkpoint.dir, &files, &have, pacer).await;
         drop(out);
         // Read the receiver's reply even after an error. It gives the reason, which a broken pipe does not.
         match sent {
@@ -91,7 +95,8 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
         }
     };
     let sent = sending.await;
-    let vote = match next(&mut answers).await {
+    let installed = tokio::time::timeout(INSTALL, next(&mut answers)).await;
+    let vote = match installed.map_err(|_| format!("the receiver did not install it within {INSTALL:?}"))? {
         Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) })) => vote.into(),
         Ok(_) => return Err("unexpected reply type".into()),
         Err(reason) => return Err(sent.err().map_or(reason.clone(), |e| format!("{e}: {reason}"))),
@@ -126,6 +131,7 @@ async fn send_files(
     dir: &Path,
     files: &[SnapshotFile],
     have: &[u64],
+    pacer: Option<&Pacer>,
 ) -> Result<u64, String> {
     let mut sent = 0;
     for (number, (file, &have)) in files.iter().zip(have).enumerate() {
@@ -151,6 +157,9 @@ async fn send_files(
                 return Err(format!("{} became shorter", file.name));
             }
             let length = data.len() as u64;
+            if let Some(pacer) = pacer {
+                pacer.admit(length).await;
+            }
             let chunk = Chunk { file: number, offset, data: Bytes::from(data) };
             push(out, Body::Data(chunk)).await?;
             offset += length;

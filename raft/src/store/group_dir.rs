@@ -42,7 +42,7 @@ impl GroupDir {
     pub(crate) fn open(&self) -> Result<Option<Current>, Error> {
         make_dir(&self.dir).map_err(|e| Error::io(format!("create {}", self.dir.display()), e))?;
         let current = self.read()?;
-        let keep = current.as_ref().map(|c| self.rows(c));
+        let keep = current.as_ref().filter(|c| c.replica != 0).map(|c| self.rows(c));
         self.sweep(keep.as_deref()).map_err(|e| Error::io(format!("sweep {}", self.dir.display()), e))?;
         Ok(current)
     }
@@ -57,7 +57,8 @@ impl GroupDir {
         }
     }
 
-    fn sweep(&self, keep: Option<&Path>) -> io::Result<()> {
+    /// Deletes all directories, or all but `keep` and a partly received snapshot.
+    pub(crate) fn sweep(&self, keep: Option<&Path>) -> io::Result<()> {
         for entry in fs::read_dir(&self.dir)? {
             let path = entry?.path();
             let incoming = keep.is_some() && path.file_name() == Some(INCOMING.as_ref());
@@ -109,10 +110,9 @@ impl GroupDir {
         write_atomic(&self.dir, CURRENT, text.as_bytes())
     }
 
-    /// Deletes the replica's data, keeping only the counters in `CURRENT`.
+    /// Records that the replica is deleted. Its directories become leftovers, and `CURRENT` keeps the counters.
     pub(crate) fn vacate(&self, current: &Current) -> io::Result<()> {
-        self.set(&Current { replica: 0, incarnation: current.incarnation, epoch: current.epoch + 1 })?;
-        self.sweep(None)
+        self.set(&Current { replica: 0, incarnation: current.incarnation, epoch: current.epoch + 1 })
     }
 }
 

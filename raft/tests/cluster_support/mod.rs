@@ -97,6 +97,7 @@ pub struct Cluster {
     pub partitions: u32,
     pub balance: bool,
     pub checkpoints: Checkpoints,
+    pub snapshot_bytes_per_second: u64,
 }
 
 async fn free_port() -> (TcpListener, u16) {
@@ -123,6 +124,27 @@ impl Cluster {
 
     /// Opens `nodes` nodes and bootstraps a cluster of them.
     pub async fn with(nodes: usize, partitions: u32, balance: bool, checkpoints: Checkpoints) -> Cluster {
+        let cluster = Cluster::unfounded(nodes, partitions, balance, checkpoints).await;
+        let founding = cluster.live().into_iter().map(|node| node.init(&cluster.members));
+        futures::future::try_join_all(founding).await.expect("founded");
+        cluster
+    }
+
+    /// Opens `nodes` nodes and bootstraps a cluster with these voters of each partition.
+    pub async fn placed(nodes: usize, voters: &[Vec<u64>], checkpoints: Checkpoints) -> Cluster {
+        let cluster = Cluster::unfounded(nodes, voters.len() as u32, false, checkpoints).await;
+        cluster.found(voters).await;
+        cluster
+    }
+
+    /// Bootstraps a placed cluster of all nodes.
+    pub async fn found(&self, voters: &[Vec<u64>]) {
+        let founding = self.live().into_iter().map(|node| node.init_placed(&self.members, voters));
+        futures::future::try_join_all(founding).await.expect("founded");
+    }
+
+    /// Opens `nodes` nodes that are not a cluster yet.
+    pub async fn unfounded(nodes: usize, partitions: u32, balance: bool, checkpoints: Checkpoints) -> Cluster {
         let mut cluster = Cluster {
             dir: tempfile::tempdir().expect("a directory"),
             members: Vec::new(),
@@ -130,16 +152,11 @@ impl Cluster {
             partitions,
             balance,
             checkpoints,
+            snapshot_bytes_per_second: 0,
         };
         for _ in 0..nodes {
             cluster.open_next().await;
         }
-        let members = cluster.members.clone();
-        let founding = cluster.live().into_iter().map(|node| {
-            let members = members.clone();
-            async move { node.init(&members).await.expect("founded") }
-        });
-        futures::future::join_all(founding).await;
         cluster
     }
 
@@ -164,6 +181,7 @@ impl Cluster {
         let mut config = Config::new("test", self.members[at].clone(), self.dir(at));
         config.partitions = self.partitions;
         config.balance = self.balance;
+        config.snapshot_bytes_per_second = self.snapshot_bytes_per_second;
         config.checkpoints = self.checkpoints.clone();
         config.timing = Timing {
             heartbeat: Duration::from_millis(100),
