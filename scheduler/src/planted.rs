@@ -75,6 +75,8 @@ pub enum Bug {
     PriorityPushesBack,
     /// A wallet does not detect a duplicate debit.
     MovesMoneyEveryTime,
+    /// A leader responds to a step from another partition before its entry is committed.
+    AnswersStepEarly,
     /// Only the first timer of a line is scheduled.
     OffersNeverEnd,
     /// An executor reports a provider as not reached, although it was reached and did not respond.
@@ -100,7 +102,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    pub const ALL: [Bug; 44] = [
+    pub const ALL: [Bug; 45] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
         Bug::SnapshotForgetsIds,
@@ -134,6 +136,7 @@ impl Bug {
         Bug::ForgetsOffers,
         Bug::PriorityPushesBack,
         Bug::MovesMoneyEveryTime,
+        Bug::AnswersStepEarly,
         Bug::OffersNeverEnd,
         Bug::TakesSilenceForAbsence,
         Bug::SendsAgainUnseen,

@@ -10,6 +10,7 @@ use scheduler::reply::Outcome as Standing;
 use crate::caller;
 use crate::delivery_rate;
 use crate::gifts;
+use crate::node::Node;
 use crate::swarm::NODES;
 use crate::topics;
 use crate::wire;
@@ -41,8 +42,9 @@ pub fn unrest(world: &World) -> Option<String> {
     world.held_back(leader)
 }
 
-/// Reads the final state, runs every checker, and returns the violations as (promise, detail).
-pub fn judge(world: &mut World) -> Vec<(String, String)> {
+/// Reads the final state, runs every checker, and returns the violations as (promise, detail). `others` has a
+/// replica of each further partition, for the checks of the sales.
+pub fn judge(world: &mut World, others: &[&Node]) -> Vec<(String, String)> {
     let mut found: Vec<(String, String)> = world.broken.iter().map(|what| ("core".to_owned(), what.clone())).collect();
     resolve_unknown(world);
     world.coverage.events = world.happened;
@@ -79,7 +81,11 @@ pub fn judge(world: &mut World) -> Vec<(String, String)> {
     all.extend(graceful::check(&unstarted, &world.counted));
     all.extend(effects::check(&world.history, &world.ledger));
     found.extend(all.into_iter().map(|one| (one.promise.to_owned(), format!("{}: {}", one.trigger, one.detail))));
-    found.extend(if world.sales.is_some() { world.judge_sale(leader) } else { gifts::judge::judge(world, leader) });
+    found.extend(if world.sales.is_some() {
+        world.judge_sale(leader, others)
+    } else {
+        gifts::judge::judge(world, leader)
+    });
     found.extend(world.held_back(leader).map(|why| (topics::STANDING.to_owned(), why)));
     let too_fast = world.topics.iter().flat_map(|topics| &topics.broken);
     found.extend(too_fast.map(|what| (topics::PACE.to_owned(), what.clone())));

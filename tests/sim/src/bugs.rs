@@ -5,6 +5,7 @@ use scheduler::planted::Bug;
 
 use crate::coverage::Agreement;
 use crate::delivery_rate;
+use crate::sales::wallets::ONCE;
 use crate::topics::{PACE, STANDING};
 
 /// An injected bug, and the checkers that should detect it.
@@ -39,7 +40,7 @@ const MONEY: &str = checkers::gifts::PROMISES[4];
 const CORE: &str = "core";
 
 /// Every injected bug. Some are listed twice, once for each consensus implementation.
-pub const PLANTED: [Planted; 47] = [
+pub const PLANTED: [Planted; 48] = [
     ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 82),
     ideal(Bug::CommitsAlone, "commits-alone", &[LOST, REPLICAS], 2),
     ideal(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 10),
@@ -79,6 +80,7 @@ pub const PLANTED: [Planted; 47] = [
     ideal(Bug::ClaimsNeverDelivered, "claims-never-delivered", &[ABORTED], 2),
     ideal(Bug::DispatchesAborted, "dispatches-aborted", &[ABORTED], 129),
     ideal(Bug::IgnoresDeliveryRate, "ignores-delivery-rate", &[delivery_rate::PROMISE], 1),
+    ideal(Bug::AnswersStepEarly, "answers-step-early", &[ONCE], 47),
     openraft(Bug::LeaderRestore, "leader-restore", &[CORE, LOST, REPLICAS], 1),
     openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 2),
     openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 13),

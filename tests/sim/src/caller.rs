@@ -17,7 +17,9 @@ use outcome::outcome;
 pub use outcome::state;
 
 use crate::events::{MS, Micros, SECOND};
+use crate::partitions::FIRST;
 use crate::rng::Rng;
+use crate::steps::Message;
 use crate::swarm::NODES;
 use crate::world::{About, Ask, Call, CallerEvent, Event, Said, World, duration, endpoint, micros, node_at};
 
@@ -100,6 +102,9 @@ impl World {
     pub fn caller_event(&mut self, number: usize, event: CallerEvent) {
         match event {
             CallerEvent::Next => self.next_call(number),
+            CallerEvent::Answer(attempt, call, answer) if self.is_gateway(number) => {
+                self.message_leaves(FIRST, Box::new(Message::Response { attempt, call, answer }));
+            }
             CallerEvent::Answer(call, attempt, answer) => {
                 if self.waits_for(number, call, Some(attempt)) {
                     self.answered(number, answer);
@@ -133,7 +138,9 @@ impl World {
         if self.change_setting(number) || self.quiet {
             return;
         }
-        if let Some((ask, about)) = self.invent_purchase().or_else(|| self.invent_gift(number)) {
+        if let Some((ask, about)) =
+            self.invent_purchase().or_else(|| self.invent_top_up()).or_else(|| self.invent_gift(number))
+        {
             return self.begin_call(number, ask, about);
         }
         let (ask, recorded) = self.invent(number);

@@ -214,6 +214,18 @@ counters! {
     orders_paid: "required",
     /// Orders that were paid from a wallet.
     orders_from_wallets: "required",
+    /// Steps that another partition answered.
+    steps_across: "required",
+    /// Such steps that were debits which the wallet rejected.
+    debits_refused_across: "required",
+    /// Such steps that were refunds.
+    refunds_across: "required",
+    /// Such steps that the other partition had already applied.
+    steps_repeated: "ideal",
+    /// Attempts to run a step that timed out.
+    steps_timed_out: "ideal",
+    /// Attempts to run a step whose leader lost its term.
+    steps_interrupted: "ideal",
     /// Orders that failed.
     orders_failed: "required",
     /// Orders with a refund.

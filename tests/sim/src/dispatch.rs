@@ -26,7 +26,7 @@ use crate::events::{MS, Micros};
 use crate::wire;
 use crate::world::{Call, NodeEvent, World, endpoint};
 
-/// The maximum number of triggers in flight in the node's internal session.
+/// The maximum number of triggers in flight in each of the node's own sessions.
 const INTERNAL_MAX: u32 = 64;
 
 /// The dispatcher of a term, with its queued inputs.
@@ -43,6 +43,8 @@ pub struct Desk {
     inbox: VecDeque<Heard>,
     /// The node's internal session, for triggers that only change state. Only runs with gifts or sales have one.
     internal: Option<SessionId>,
+    /// The node's session for cross-partition steps. Only runs with several partitions have one.
+    steps: Option<SessionId>,
     /// The number and time of the current timer. Timers with other numbers are stale.
     alarm: (u64, Micros),
     withheld: bool,
@@ -69,6 +71,8 @@ enum Heard {
     Report(u64, Vec<Outcome>),
     /// The outcomes of the node's internal session.
     Internal(Vec<Outcome>),
+    /// The outcome of a cross-partition step.
+    Step(Outcome),
 }
 
 impl World {
@@ -92,6 +96,7 @@ impl World {
             decisions: VecDeque::new(),
             inbox: VecDeque::new(),
             internal: None,
+            steps: None,
             alarm: (0, Micros::MAX),
             withheld: false,
             aborts: BTreeMap::new(),
@@ -99,7 +104,10 @@ impl World {
             rates: DeliveryRates::default(),
         };
         if self.gifts.is_some() {
-            self.open_internal(number, &mut desk, now);
+            desk.internal = self.open_own(number, &mut desk, triggers::INTERNAL, now);
+        }
+        if self.link.is_some() {
+            desk.steps = self.open_own(number, &mut desk, triggers::REMOTE, now);
         }
         for (stream, hello) in std::mem::take(&mut self.nodes[number].hellos) {
             desk.inbox.push_back(Heard::Open(stream, hello.0));
@@ -110,19 +118,27 @@ impl World {
         self.turn_in(number, 0);
     }
 
-    /// Opens the internal session. As in the server, the leader completes internal triggers with their own payload.
-    fn open_internal(&mut self, number: usize, desk: &mut Desk, now: Now) {
+    /// Opens a session for a topic whose triggers the leader runs itself.
+    fn open_own(&mut self, number: usize, desk: &mut Desk, topic: &str, now: Now) -> Option<SessionId> {
         let hello = scheduler::dispatcher::Hello {
-            executor: triggers::INTERNAL.into(),
+            executor: topic.into(),
             namespace: crate::gifts::NAMESPACE.into(),
-            topics: vec![triggers::INTERNAL.into()],
+            topics: vec![topic.into()],
             in_flight_max: INTERNAL_MAX,
             bytes_max: usize::MAX,
             ..Default::default()
         };
-        match desk.driver.dispatcher.open(now, hello, &Source(&self.nodes[number].store)) {
-            Ok(welcome) => desk.internal = Some(welcome.session),
-            Err(error) => self.broke(format!("the dispatcher of node {number} cannot open: {error}")),
+        let opened = desk.driver.dispatcher.open(now, hello, &Source(&self.nodes[number].store));
+        let opened =
+            opened.map_err(|error| self.broke(format!("the dispatcher of node {number} cannot open: {error}")));
+        opened.ok().map(|welcome| welcome.session)
+    }
+
+    /// Queues the outcome of a cross-partition step for the dispatcher.
+    pub fn report_step(&mut self, number: usize, outcome: Outcome) {
+        if let Some(desk) = self.desk(number) {
+            desk.inbox.push_back(Heard::Step(outcome));
+            self.turn_in(number, 0);
         }
     }
 
@@ -286,6 +302,13 @@ impl World {
                     desk.driver.dispatcher.credit(now, session, count);
                 }
             }
+            Heard::Step(outcome) => {
+                if let Some(session) = desk.steps {
+                    let executor = triggers::REMOTE.into();
+                    desk.driver.dispatcher.report(now, Origin::Session(session), &executor, vec![outcome]);
+                    desk.driver.dispatcher.credit(now, session, 1);
+                }
+            }
             Heard::Report(stream, outcomes) => {
                 if let Some((session, executor)) = desk.streams.get(&stream).cloned() {
                     desk.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
@@ -339,6 +362,9 @@ impl World {
             Action::Deliver { session, deliveries } if desk.internal == Some(session) => {
                 self.coverage.internal_runs += deliveries.len() as u64;
                 desk.inbox.push_back(Heard::Internal(deliveries.into_iter().map(wire::run_internal).collect()));
+            }
+            Action::Deliver { session, deliveries } if desk.steps == Some(session) => {
+                deliveries.into_iter().for_each(|delivery| self.begin_step(number, delivery));
             }
             Action::Deliver { session, deliveries } => {
                 let Some(&stream) = desk.sessions.get(&session) else { return desk.driver.dispatcher.drain(session) };

@@ -48,6 +48,11 @@ impl<E> Queue<E> {
         self.order.push(Reverse((at.max(self.now), self.sequence, slot)));
     }
 
+    /// Returns the time of the next event.
+    pub fn next_at(&self) -> Option<Micros> {
+        self.order.peek().map(|&Reverse((at, ..))| at)
+    }
+
     /// Removes the next event and advances the time to it. Returns `None` if no event is due by `end`.
     pub fn next(&mut self, end: Micros) -> Option<E> {
         let &Reverse((at, _, slot)) = self.order.peek()?;

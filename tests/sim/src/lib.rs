@@ -1,4 +1,4 @@
-//! A deterministic simulation of a three-node cluster with one partition, and of its callers and executors.
+//! A deterministic simulation of a cluster with one or three partitions, and of its callers and executors.
 //!
 //! A run chooses its settings from a seed, generates load and faults, heals all faults, waits until the cluster has
 //! settled, and passes the recorded history to the `checkers` crate.
@@ -20,11 +20,12 @@
 //! | modules | purpose |
 //! |---|---|
 //! | [`run`], [`swarm`] | the phases of one run, and its random settings |
-//! | [`world`], [`events`], [`rng`] | all state and the event loop, virtual time, random numbers |
+//! | [`partitions`], [`world`] | the event loop over all partitions, and the state of one |
+//! | [`events`], [`rng`] | virtual time and random numbers |
 //! | [`clock`], [`net`], [`streams`], [`disk`] | the simulated environment |
 //! | [`node`] | a replica: apply, checkpoints, crashes and restarts |
 //! | [`log`], [`openraft`](mod@openraft) | the two consensus implementations |
-//! | [`proposer`], [`dispatch`], [`wire`] | replacements for the server's tasks, threads and message conversions |
+//! | [`proposer`], [`dispatch`], [`steps`], [`wire`] | replacements for the server's tasks, threads and conversions |
 //! | [`caller`], [`worker`] | the load: callers and executors |
 //! | [`nemesis`] | fault injection and healing |
 //! | [`gifts`], [`sales`], [`topics`], [`upgrade`] | additional workloads in some seeds |
@@ -48,10 +49,12 @@ pub mod nemesis;
 pub mod net;
 pub mod node;
 pub mod openraft;
+pub mod partitions;
 pub mod proposer;
 pub mod rng;
 pub mod run;
 pub mod sales;
+pub mod steps;
 pub mod streams;
 pub mod swarm;
 pub mod sweep;

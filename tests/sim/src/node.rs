@@ -140,7 +140,8 @@ fn is_snooze(payload: &Bytes, place: usize) -> bool {
 }
 
 /// Creates the state machine of a build.
-fn machine_of(build: u32) -> Machine<Composed> {
+#[must_use]
+pub fn machine_of(build: u32) -> Machine<Composed> {
     Machine::of_build(Composed { changed: Changed { build } }, build)
 }
 

@@ -370,6 +370,9 @@ impl World {
             }
             Ask::Decide(Kind::Abort(command)) => self.abort(number, call, command),
             Ask::Decide(kind) => {
+                if planted::is(Bug::AnswersStepEarly) && self.is_gateway(call.caller) {
+                    self.answer_before_commit(number, &call, kind.clone());
+                }
                 let held = self.nodes[number].office.as_ref().is_some_and(|office| office.hold);
                 let commands = Commands::of(kind);
                 if held && commands.is_relative() {

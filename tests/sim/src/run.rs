@@ -2,17 +2,19 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::audit;
 use crate::coverage::{Agreement, Coverage};
 use crate::events::{Micros, SECOND};
 use crate::openraft::runtime;
 use crate::openraft::setting::Setting;
+use crate::partitions::{FIRST, Partitions};
 use crate::rng::Rng;
 use crate::swarm::Swarm;
 use crate::world::{About, World};
 
 /// The maximum additional time for the cluster to settle after the planned end.
 const REST_MAX: Micros = 60 * SECOND;
+/// The maximum number of rounds for gifts to settle. Each is an optional suspension plus one second.
+const GIFT_ROUNDS_MAX: usize = 400;
 
 /// The result of a run.
 #[derive(Clone, Debug)]
@@ -61,10 +63,11 @@ pub fn run_with(seed: u64, swarm: Swarm, rng: Rng) -> Outcome {
 fn run_in(seed: u64, swarm: Swarm, setting: Option<Setting>, rng: Rng) -> Outcome {
     // A failed assertion in the code under test is reported like any other violation.
     let ran = catch_unwind(AssertUnwindSafe(|| {
-        let mut world = World::new(seed, swarm, setting, rng);
-        live(&mut world);
-        let violations = audit::judge(&mut world);
-        Outcome { seed, trace: world.trace.value(), coverage: world.coverage, violations }
+        let mut partitions = Partitions::new(seed, swarm, setting, rng);
+        live(&mut partitions);
+        let violations = partitions.judge();
+        let (trace, coverage) = partitions.summary();
+        Outcome { seed, trace, coverage, violations }
     }));
     // Clear the runtime, even after a panic, so that no task survives into the next run.
     runtime::clear();
@@ -75,23 +78,31 @@ fn run_in(seed: u64, swarm: Swarm, setting: Option<Setting>, rng: Rng) -> Outcom
     })
 }
 
-fn live(world: &mut World) {
-    let quiet_at = world.swarm.quiet_at;
-    world.run_until(quiet_at);
-    world.heal();
+fn live(partitions: &mut Partitions) {
+    let Swarm { quiet_at, end, .. } = partitions.first().swarm;
+    partitions.run_until(quiet_at);
+    partitions.each(World::heal);
     // Let the callers finish their calls, and then resume the paused topic.
-    world.run_until(quiet_at + 12 * SECOND);
-    if !world.callers.is_empty() && world.topics.is_none() {
-        let ask = world.callers[0].resume();
-        world.begin_call(0, ask, About::Nothing);
+    partitions.run_until(quiet_at + 12 * SECOND);
+    partitions.with(FIRST, |world| {
+        if !world.callers.is_empty() && world.topics.is_none() {
+            let ask = world.callers[0].resume();
+            world.begin_call(0, ask, About::Nothing);
+        }
+    });
+    partitions.run_until(end);
+    if partitions.first().gifts.is_some() {
+        for _ in 0..GIFT_ROUNDS_MAX {
+            if !partitions.with(FIRST, World::sleep_until_next_gift) && partitions.is_settled() {
+                break;
+            }
+            partitions.run_until(partitions.first().now() + SECOND);
+        }
     }
-    let end = world.swarm.end;
-    world.run_until(end);
-    world.rest_gifts(|world| audit::unrest(world).is_some());
-    let end = world.now();
+    let end = partitions.first().now();
     let mut until = end;
-    while audit::unrest(world).is_some() && until < end + REST_MAX {
+    while !partitions.is_settled() && until < end + REST_MAX {
         until += 5 * SECOND;
-        world.run_until(until);
+        partitions.run_until(until);
     }
 }

@@ -14,7 +14,6 @@ use proto::v1::{delivery_outcome, work_request, work_response};
 use scheduler::planted::{self, Bug};
 
 use crate::events::{MS, Micros};
-use crate::gifts;
 use crate::gifts::executors::{Happened, Job};
 use crate::rng::Rng;
 use crate::swarm::{NODES, Swarm};
@@ -48,7 +47,8 @@ pub struct Worker {
     pub up: bool,
     number: usize,
     seed: u64,
-    gifts: bool,
+    /// The topics of gifts and sales that it also serves.
+    gifts: &'static [&'static str],
     began: Micros,
     /// Set during a graceful stop: the downtime after the exit.
     stopping: Option<Micros>,
@@ -63,8 +63,8 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Creates a running executor. With `gifts`, it also serves the topics of gifts and sales.
-    pub fn new(number: usize, swarm: &Swarm, gifts: bool, rng: &mut Rng) -> Self {
+    /// Creates a running executor. It serves [`TOPICS`] and `gifts`.
+    pub fn new(number: usize, swarm: &Swarm, gifts: &'static [&'static str], rng: &mut Rng) -> Self {
         let (seed, concurrency) = (rng.draw(), swarm.concurrency);
         Worker {
             boot: 0,
@@ -88,10 +88,10 @@ impl Worker {
     }
 }
 
-fn engine(number: usize, concurrency: usize, gifts: bool, seed: u64) -> Engine {
+fn engine(number: usize, concurrency: usize, gifts: &'static [&'static str], seed: u64) -> Engine {
     // The fourth executor omits one topic, so that the shards of different topics have different owners.
     let topics = TOPICS.iter().filter(|topic| number != 3 || **topic != "bulk");
-    let topics = topics.chain(gifts::TOPICS.iter().filter(|_| gifts));
+    let topics = topics.chain(gifts);
     Engine::new(Settings {
         name: format!("e{number}"),
         namespace: "default".into(),

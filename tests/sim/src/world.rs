@@ -1,4 +1,4 @@
-//! The complete state of a run, the types of its events, and the event loop.
+//! The complete state of one partition, the types of its events, and their handling.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +32,7 @@ use crate::openraft::trouble::Trouble;
 use crate::openraft::types::node_of;
 use crate::rng::Rng;
 use crate::sales::{self, Sales};
+use crate::steps::{self, Link, StepEvent};
 use crate::swarm::{NODES, Swarm};
 use crate::topics::Topics;
 use crate::upgrade;
@@ -67,6 +68,10 @@ pub enum Event {
     Worker(usize, u32, WorkerEvent),
     /// A request reaches an external provider.
     Provider(u64),
+    /// A message for the partition with this number reaches the gateway.
+    Leaves(usize, Box<steps::Message>),
+    /// A message from another partition reaches the gateway.
+    Arrives(Box<steps::Message>),
     /// The nemesis injects a fault.
     Fault,
     /// A fault that targets openraft is injected.
@@ -102,6 +107,8 @@ pub enum NodeEvent {
     Start,
     /// An event of the node's openraft replica.
     Raft(Happening),
+    /// An event of the attempt with this number to run a cross-partition step.
+    Step(u64, StepEvent),
 }
 
 /// An event of a caller.
@@ -214,7 +221,7 @@ pub struct Stream {
     pub broken: bool,
 }
 
-/// The complete state of a run.
+/// The complete state of one partition: its nodes, callers, executors and faults.
 #[derive(Debug)]
 pub struct World {
     pub seed: u64,
@@ -240,6 +247,8 @@ pub struct World {
     pub sales: Option<Box<Sales>>,
     /// The workload that changes topic settings, if the run has it.
     pub topics: Option<Box<Topics>>,
+    /// The connection to the other partitions, if the run has several.
+    pub link: Option<Box<Link>>,
     /// Executors.
     pub workers: Vec<Worker>,
     pub callers: Vec<Caller>,
@@ -275,9 +284,10 @@ pub struct World {
 }
 
 impl World {
-    /// Creates the world of a seed, boots its nodes, and schedules the first events.
+    /// Creates the world of a seed, boots its nodes, and schedules the first events. `partition` is its number in
+    /// a run with several.
     #[must_use]
-    pub fn new(seed: u64, swarm: Swarm, setting: Option<Setting>, mut rng: Rng) -> Self {
+    pub fn new(seed: u64, partition: Option<usize>, swarm: Swarm, setting: Option<Setting>, mut rng: Rng) -> Self {
         let mut swarm = swarm;
         gifts::adapt(seed, &mut swarm);
         sales::adapt(seed, &mut swarm);
@@ -288,6 +298,8 @@ impl World {
         // In some seeds, one more caller changes topic settings, and the first caller then does not.
         swarm.topics_change &= topics.is_none();
         let callers = swarm.callers + clerks + usize::from(topics.is_some());
+        let link = partition.map(|partition| Box::new(Link::new(partition, callers, rng.fork())));
+        let callers = callers + usize::from(link.is_some());
         let net = Net::new(weather, NODES + callers + swarm.workers, rng.fork());
         // Start shortly before the end of an hour, so that the wheel enters slots of every size.
         let hour = 3_600_000_000;
@@ -297,7 +309,7 @@ impl World {
         let build = if upgrades { upgrade::old(seed) } else { upgrade::NEW };
         let nodes = (0..NODES).map(|number| Node::new(number, build, &swarm, &mut fate)).collect();
         let workers =
-            (0..swarm.workers).map(|number| Worker::new(number, &swarm, gifts::has_gifts(seed), &mut rng)).collect();
+            (0..swarm.workers).map(|number| Worker::new(number, &swarm, gifts::topics(seed), &mut rng)).collect();
         let callers = (0..callers).map(|number| Caller::new(number, &mut rng)).collect();
         let mut world = World {
             seed,
@@ -312,6 +324,7 @@ impl World {
             gifts: Gifts::of(seed, epoch / 1_000),
             sales: Sales::of(seed),
             topics,
+            link,
             cluster: setting.map(|setting| Box::new(Cluster::new(setting))),
             workers,
             callers,
@@ -374,16 +387,13 @@ impl World {
         self.history.push(event);
     }
 
-    /// Runs all events that are due by `end`.
-    pub fn run_until(&mut self, end: Micros) {
-        while let Some(event) = self.queue.next(end) {
-            self.happened += 1;
-            assert!(self.happened < EVENTS_MAX, "a run of {} events does not end", self.happened);
-            self.trace.add(self.queue.now());
-            self.happen(event);
-            self.settle();
-        }
-        self.queue.advance(end);
+    /// Runs the next event, if it is due by `end`.
+    pub fn run_next(&mut self, end: Micros) {
+        let Some(event) = self.queue.next(end) else { return };
+        self.happened += 1;
+        assert!(self.happened < EVENTS_MAX, "a run of {} events does not end", self.happened);
+        self.trace.add(self.queue.now());
+        self.happen(event);
         self.settle();
     }
 
@@ -464,6 +474,14 @@ impl World {
                 self.trace.add(15 | number << 8);
                 self.reach_provider(number);
             }
+            Event::Leaves(partition, message) => {
+                self.trace.add(16 | (partition as u64) << 8);
+                self.message_leaves(partition, message);
+            }
+            Event::Arrives(message) => {
+                self.trace.add(17);
+                self.message_arrives(*message);
+            }
             Event::Fault => self.fault(),
             Event::Trouble(trouble) => self.trouble(trouble),
             Event::Relief(relief) => {
@@ -494,6 +512,7 @@ impl World {
             NodeEvent::ReadsExpire => self.expire_reads(node),
             NodeEvent::HelloExpires(stream) => self.hello_expires(node, stream),
             NodeEvent::Raft(what) => self.happens(node, what),
+            NodeEvent::Step(attempt, what) => self.step_event(attempt, what),
         }
     }
 

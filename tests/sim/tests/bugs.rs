@@ -73,6 +73,7 @@ found! {
     claims_never_delivered Ideal ClaimsNeverDelivered
     dispatches_aborted Ideal DispatchesAborted
     ignores_delivery_rate Ideal IgnoresDeliveryRate
+    answers_step_early Ideal AnswersStepEarly
     leader_restore Openraft LeaderRestore
     flush_reported_early Openraft FlushReportedEarly
     vote_not_synced Openraft VoteNotSynced

@@ -28,6 +28,17 @@ fn the_same_seed_gives_the_same_run_to_the_byte() {
     assert_eq!(traces.len(), 20, "other seeds give other runs");
 }
 
+/// Fails if the partitions of a run interleave differently from one time to the next, or send each other nothing.
+#[test]
+fn a_run_with_several_partitions_is_deterministic() {
+    assert!(sim::partitions::has_several(47));
+    for agreement in [Agreement::Ideal, Agreement::Openraft] {
+        let (one, other) = (run::run_as(agreement, 47), run::run_as(agreement, 47));
+        assert_eq!((one.trace, &one.coverage), (other.trace, &other.coverage), "{agreement:?}");
+        assert!(one.coverage.steps_across > 0, "{agreement:?}");
+    }
+}
+
 #[test]
 fn an_idle_sweep_is_vacuous() {
     let outcome = run::run_with(7, Swarm::idle(), Rng::new(7));

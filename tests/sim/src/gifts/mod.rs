@@ -55,13 +55,11 @@ pub const TOPICS: [&str; 14] = [
     "payment.refund-part",
     crate::sales::APPROVAL_TOPIC,
     EVENT_TOPIC,
-    // A real node runs these steps itself. Here an executor runs them, over the faulty network.
+    // A leader runs these steps itself. With one partition, an executor runs them instead, over the faulty network.
     "bosingak.remote",
 ];
 /// The time from the start of a run to the first midnight, and from the first to the second, in milliseconds.
 pub const MIDNIGHT_MS: u64 = 2 * 3_600_000;
-/// The maximum number of steps for gifts to settle. Each step is an optional suspension plus one second.
-const STEPS_MAX: usize = 400;
 
 /// The state of the gift workload.
 #[derive(Debug)]
@@ -118,6 +116,16 @@ pub fn has_gifts(seed: u64) -> bool {
     seed.is_multiple_of(8) || crate::sales::has_sale(seed)
 }
 
+/// Returns the topics of gifts and sales that the executors of a seed serve.
+#[must_use]
+pub fn topics(seed: u64) -> &'static [&'static str] {
+    match (has_gifts(seed), crate::partitions::has_several(seed)) {
+        (false, _) => &[],
+        (true, false) => &TOPICS,
+        (true, true) => &TOPICS[..TOPICS.len() - 1],
+    }
+}
+
 /// Disables the `Sleep` fault in a run with gifts, where machines are suspended only until the midnights.
 pub fn adapt(seed: u64, swarm: &mut Swarm) {
     if has_gifts(seed) && swarm.callers > 0 {
@@ -172,22 +180,13 @@ impl World {
         self.coverage.midnights += 1;
     }
 
-    /// Lets all gifts finish, by repeatedly suspending all machines until the next gift trigger is due.
-    pub fn rest_gifts(&mut self, unrest: impl Fn(&World) -> bool) {
-        if self.gifts.is_none() {
-            return;
+    /// Suspends all machines until the next gift trigger is nearly due. Returns false if there is none.
+    pub fn sleep_until_next_gift(&mut self) -> bool {
+        let next = self.next_of_gifts();
+        if let Some(due) = next.filter(|due| *due > self.true_ms() + 1_000) {
+            self.sleep_until(due - 200);
         }
-        for _ in 0..STEPS_MAX {
-            let next = self.next_of_gifts();
-            if next.is_none() && !unrest(self) {
-                return;
-            }
-            if let Some(due) = next.filter(|due| *due > self.true_ms() + 1_000) {
-                self.sleep_until(due - 200);
-            }
-            let until = self.now() + SECOND;
-            self.run_until(until);
-        }
+        next.is_some()
     }
 
     /// Returns the due time of the next gift trigger in the leader's rows, in milliseconds, or `None` if there is none.

@@ -114,6 +114,18 @@ fn current<T>(f: impl FnOnce(&mut Process) -> T) -> T {
     })
 }
 
+/// The processes of a partition that is not running.
+#[derive(Default)]
+pub struct Parked(Processes);
+
+/// Runs `f` with these processes as the runtime's. Their tasks must not be woken at any other time.
+pub fn resume<T>(parked: &mut Parked, f: impl FnOnce() -> T) -> T {
+    with(|here| std::mem::swap(here, &mut parked.0));
+    let result = f();
+    with(|here| std::mem::swap(here, &mut parked.0));
+    result
+}
+
 /// Resets the runtime, with one process for each clock and random number generator.
 pub fn begin(processes: impl IntoIterator<Item = (Clock, Rng)>) {
     clear();

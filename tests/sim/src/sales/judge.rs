@@ -7,14 +7,15 @@ use prost::Message as _;
 use proto::payment::v1::Balance;
 use proto::sale::v1;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
-use scheduler::store::{Read, Write};
+use scheduler::store::Write;
 use scheduler::time::Timestamp;
 
 use super::shop::{BUYERS, SHOP, buyer};
-use super::{Asked, CHARGE_WON, READ, SALE, USERS, user, view};
+use super::{Asked, READ, SALE, USERS, user, view, wallets};
 use crate::coverage::Coverage;
 use crate::gifts::NAMESPACE;
 use crate::gifts::provider::Provider;
+use crate::node::Node;
 use crate::world::{Said, World};
 
 impl World {
@@ -85,31 +86,36 @@ impl World {
         }
     }
 
-    /// Runs the final checks of both sales, and returns the violations as (promise, detail).
-    pub fn judge_sale(&mut self, leader: usize) -> Vec<(String, String)> {
+    /// Runs the final checks of both sales, and returns the violations as (promise, detail). `others` has a replica of
+    /// each further partition.
+    pub fn judge_sale(&mut self, leader: usize, others: &[&Node]) -> Vec<(String, String)> {
         let (Some(sales), Some(gifts)) = (&mut self.sales, &self.gifts) else { return Vec::new() };
         let (rows, now) = (&self.nodes[leader].store, self.nodes[leader].machine.watermark());
+        let replicas = [&[&self.nodes[leader]], others].concat();
         let (mut found, mut in_wallets) = (sales.broken.clone(), 0);
         let concert = (SALE, &mut sales.seen, (0..USERS).map(user).collect::<Vec<_>>());
         for (id, seen, users) in [concert, (SHOP, &mut sales.shop.seen, (0..BUYERS).map(buyer).collect())] {
             read_provider(&gifts.provider, id, seen);
-            in_wallets += users.iter().map(|user| read_wallet(rows, user, seen)).sum::<i64>();
+            in_wallets += users.iter().map(|user| read_wallet(&replicas, user, seen)).sum::<i64>();
             let end = view::snapshot(rows, id, now);
             count(&mut self.coverage, &end, seen);
             found.extend([sales::check(&end, seen), sales::check_settled(&end)].concat());
             found.extend([sales::check_cards(&end, seen), sales::check_approvals(&end, seen)].concat());
         }
-        let report = ledger::report(rows, NAMESPACE, now).expect(READ);
-        let balance = Balance {
-            captured_won: report.captured,
-            held_won: report.held,
-            in_transit_won: report.in_transit,
-            delivered_won: report.delivered,
-            refunded_won: report.refunded,
-            wallet_won: report.wallet,
-        };
+        // The ledger adds up only over all partitions, because a wallet's debits are posted where the sale is.
+        let mut balance = Balance::default();
+        for replica in &replicas {
+            let report = ledger::report(&replica.store, NAMESPACE, replica.machine.watermark()).expect(READ);
+            balance.captured_won += report.captured;
+            balance.held_won += report.held;
+            balance.in_transit_won += report.in_transit;
+            balance.delivered_won += report.delivered;
+            balance.refunded_won += report.refunded;
+            balance.wallet_won += report.wallet;
+        }
         found.extend(sales::check_ledger(&balance, &[&sales.seen, &sales.shop.seen], in_wallets));
-        found.into_iter().map(|one| (one.promise.to_owned(), format!("{}: {}", one.trigger, one.detail))).collect()
+        let found = found.into_iter().map(|one| (one.promise.to_owned(), format!("{}: {}", one.trigger, one.detail)));
+        found.chain(wallets::check(&replicas)).collect()
     }
 }
 
@@ -126,13 +132,12 @@ fn read_provider(provider: &Provider, sale: &str, seen: &mut Seen) {
 }
 
 /// Records what a wallet has paid and got back, and returns its balance.
-fn read_wallet(rows: &dyn Read, user: &str, seen: &mut Seen) -> i64 {
-    let movements = wallet::history(rows, NAMESPACE, user, wallet::Cursor::START, usize::MAX).expect(READ);
-    let balance_won = wallet::get(rows, NAMESPACE, user).expect(READ).balance_won.cast_signed();
+fn read_wallet(replicas: &[&Node], user: &str, seen: &mut Seen) -> i64 {
+    let (movements, balance_won) = wallets::read(replicas, user);
     if !movements.is_empty() {
-        seen.kept.insert(user.to_owned(), CHARGE_WON.cast_signed() - balance_won);
+        seen.kept.insert(user.to_owned(), wallets::topped_up_won(&movements) - balance_won);
     }
-    for (_, refund) in movements.into_iter().filter(|(_, movement)| movement.kind() == wallet::Kind::Refund) {
+    for refund in movements.into_iter().filter(|movement| movement.kind() == wallet::Kind::Refund) {
         *seen.refunded.entry(refund.reference).or_default() += refund.won;
     }
     balance_won

@@ -3,12 +3,14 @@
 //! At the concert (`users`), users join a line for a few seats and mugs, pay by card or from a wallet, abandon orders
 //! and cancel them, while the seller changes prices and stock. The shop (`shop`, `cards`) sells items that need feature
 //! level 3. The checkers (`judge`, `view`) run after every write that changes a sale, and at the end.
+//! In half of these seeds, the [`wallets`] are spread over several partitions.
 
 mod cards;
 mod judge;
 mod shop;
 mod users;
 mod view;
+pub mod wallets;
 
 use checkers::Violation;
 use checkers::sales::Seen;
@@ -24,7 +26,7 @@ pub const APPROVAL_TOPIC: &str = "order.check";
 const READ: &str = "the rows of the sale can be read";
 const SALE: &str = "concert";
 const USERS: u64 = 14;
-/// The amount with which each wallet is topped up, once.
+/// The amount with which each wallet is topped up once, in a run with one partition.
 const CHARGE_WON: u64 = 5_000;
 
 /// The state of the sales workload.
@@ -33,6 +35,8 @@ pub struct Sales {
     rng: Rng,
     /// The number of orders requested for the concert.
     orders: u64,
+    /// Orders per million that are paid from a wallet.
+    wallet_ppm: u32,
     seen: Seen,
     shop: Shop,
     /// The index of the newest entry after which the checkers ran.
@@ -60,8 +64,9 @@ impl Sales {
     pub fn of(seed: u64) -> Option<Box<Sales>> {
         let mut rng = Rng::new(seed ^ 0x0073_616c_6573);
         has_sale(seed).then(|| {
-            let shop = Shop::new(rng.fork());
-            Box::new(Sales { rng, orders: 0, seen: Seen::default(), shop, checked: 0, broken: Vec::new() })
+            let wallet_ppm = if crate::partitions::has_several(seed) { 800_000 } else { 400_000 };
+            let shop = Shop::new(wallet_ppm, rng.fork());
+            Box::new(Sales { rng, orders: 0, wallet_ppm, seen: Seen::default(), shop, checked: 0, broken: Vec::new() })
         })
     }
 

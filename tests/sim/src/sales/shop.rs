@@ -35,6 +35,8 @@ const LATE: &str = "-late";
 pub(super) struct Shop {
     rng: Rng,
     orders: u64,
+    /// Orders per million that are paid from a wallet.
+    wallet_ppm: u32,
     /// Whether the sale closes, and its cards expire, during the second suspension of all machines.
     ends_early: bool,
     pub(super) cards: Cards,
@@ -42,8 +44,15 @@ pub(super) struct Shop {
 }
 
 impl Shop {
-    pub(super) fn new(mut rng: Rng) -> Shop {
-        Shop { orders: 0, ends_early: rng.coin(), cards: Cards::new(rng.fork()), seen: Seen::default(), rng }
+    pub(super) fn new(wallet_ppm: u32, mut rng: Rng) -> Shop {
+        Shop {
+            orders: 0,
+            wallet_ppm,
+            ends_early: rng.coin(),
+            cards: Cards::new(rng.fork()),
+            seen: Seen::default(),
+            rng,
+        }
     }
 
     /// Returns the next command of a caller.
@@ -116,7 +125,7 @@ impl Shop {
             numbers.take(units as usize).filter(|_| CLASSES.contains(&item)).map(|seat| seat.to_string()).collect();
         let is_rival = |order: &&Order| order.item != item && order.seats.iter().any(|seat| seats.contains(seat));
         let asked = if live.iter().any(is_rival) { Asked::SeatOfOtherClass } else { Asked::Other };
-        if self.rng.chance(400_000) {
+        if self.rng.chance(self.wallet_ppm) {
             self.seen.from_wallet.insert(id.clone());
         }
         let (user, codes) = (buyer(self.rng.below(BUYERS)), (0..units).map(|_| code(&mut self.rng)).collect());

@@ -32,6 +32,9 @@ impl World {
         // Like the server, propose the shop's commands and fields only at this feature level.
         let at_shop = sales.rng.coin() && node.machine.level() >= LEVEL_CONTROL;
         let (own, about) = if sales.rng.chance(80_000) {
+            if self.link.is_some() {
+                return self.invent_top_up();
+            }
             let user = if at_shop { buyer(sales.rng.below(BUYERS)) } else { user(sales.rng.below(USERS)) };
             let (kind, id) = (wallet::Kind::Charge.into(), "once".into());
             let charge = wallet::Command { kind, user, id, won: CHARGE_WON, ..Default::default() };
@@ -106,7 +109,7 @@ impl Sales {
         let (id, units) = (format!("order-{}", self.orders), self.rng.between(1, 2) as u32);
         let (item, first) = (if self.rng.coin() { "show" } else { "mug" }, self.rng.between(1, u64::from(SEATS) - 1));
         let seats = (first..).take(units as usize).filter(|_| item == "show").map(|seat| seat.to_string()).collect();
-        if self.rng.chance(400_000) {
+        if self.rng.chance(self.wallet_ppm) {
             self.seen.from_wallet.insert(id.clone());
         }
         Kind::PlaceOrder(PlaceOrder {
