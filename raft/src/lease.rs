@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use openraft::Raft;
+use openraft::{Raft, RaftMetrics};
 use openraft_rt::WatchReceiver;
 
 use crate::acks::Acks;
@@ -55,8 +55,7 @@ impl Lease {
     pub(crate) fn is_valid(&self) -> bool {
         let metrics = self.raft.metrics();
         let raft_metrics = metrics.borrow_watched();
-        // Followers elect a transfer target regardless of the lease, and this leader may not learn of it.
-        let stays = self.handing_over.load(Ordering::SeqCst) < raft_metrics.vote.leader_id.term;
+        let stays = stays(&raft_metrics, self.handing_over.load(Ordering::SeqCst));
         let now = BootTime::now();
         let acked = self.acks.quorum_of(&raft_metrics, now);
         stays && acked.is_some_and(|at| now.since(at) < self.trust)
@@ -70,9 +69,32 @@ impl Lease {
     }
 }
 
+/// Returns whether a leader cannot be transferring its leadership. Followers elect a transfer target regardless of the
+/// lease, and the leader may not learn of it.
+fn stays(raft_metrics: &RaftMetrics<TypeConfig>, handing_over: u64) -> bool {
+    // openraft starts a transfer by itself when a leader has committed its own removal.
+    let is_member = raft_metrics.membership_config.membership().get_node(&raft_metrics.id).is_some();
+    is_member && handing_over < raft_metrics.vote.leader_id.term
+}
+
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
+    use crate::types::{Member, Membership, StoredMembership, Vote, log_id};
+
+    #[test]
+    fn a_transfer_or_a_removal_ends_the_lease() {
+        for (voters, handing_over, expected) in [([1, 2, 3], 6, true), ([1, 2, 3], 7, false), ([2, 3, 4], 6, false)] {
+            let nodes = BTreeMap::from(voters.map(|id| (id, Member::default())));
+            let membership = Membership::new(vec![voters.into()], nodes).unwrap();
+            let mut raft_metrics = RaftMetrics::<TypeConfig>::new_initial(1);
+            raft_metrics.vote = Vote::new_committed(7, 1);
+            raft_metrics.membership_config = Arc::new(StoredMembership::new(Some(log_id(7, 9)), membership));
+            assert_eq!(stays(&raft_metrics, handing_over), expected, "{voters:?}, {handing_over}");
+        }
+    }
 
     /// Fails if the clock ignores suspends, provided that the machine was suspended once. `/proc/uptime` includes them.
     #[test]
