@@ -124,8 +124,17 @@ fn values_of_every_table(golden: &mut Golden) {
     golden.value("topic-name", TopicId(7), |id| encode_topic_number(*id), |kept| decode_topic_number(&kept).unwrap());
     let lanes = [Lane::default(); 5];
     let (id, namespace, name) = (TopicId(7), "shop".to_owned(), "mail".to_owned());
-    let topic =
-        Topic { id, namespace, name, settings: settings(), version: 4, idle: false, namespace_paused: false, lanes };
+    let topic = Topic {
+        id,
+        namespace,
+        name,
+        settings: settings(),
+        version: 4,
+        idle: false,
+        namespace_paused: false,
+        share: None,
+        lanes,
+    };
     golden.value("topic", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
     let marks = Lane { floor: position(), forgotten: Position { due: at(3), ..position() }, released: None };
     golden.value("lane", marks, Lane::encode, |kept| Lane::decode(&kept).unwrap());
@@ -348,7 +357,8 @@ fn pauses(golden: &mut Golden) {
     golden.value("namespace", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
     let settings = TopicSettings { pause: pause.clone(), target_ms: 60_000, ..settings() };
     let (id, namespace, name, lanes) = (TopicId(7), "shop".into(), "mail".into(), Default::default());
-    let topic = Topic { id, namespace, name, settings, version: 4, idle: false, namespace_paused: true, lanes };
+    let topic =
+        Topic { id, namespace, name, settings, version: 4, idle: false, namespace_paused: true, share: None, lanes };
     golden.value("topic-paused", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
     let kinds = [
         Kind::SetNamespace(SetNamespace { namespace: "*".into(), version: 3, pause, settings: None }),
@@ -444,6 +454,40 @@ fn control(golden: &mut Golden) {
     golden.value("id-restarted-and-aborted", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 }
 
+fn shares(golden: &mut Golden) {
+    use crate::shares::{Grants, Order, Report, State, Usage};
+    let (order, slots, rate) =
+        (OrderId { term: 5, sequence: 6 }, Part { granted: 1, owned: 2 }, Part { granted: 3, owned: 4 });
+    let executors = vec!["e-1".to_owned()];
+    let share =
+        Share { epoch: 7, revision: 8, order, slots, rate, executors, has_unlisted: true, long_leases_until_ms: 9_000 };
+    let commands = vec![Command { kind: Some(Kind::SetShare(SetShare { topic: 7, share: share.clone() })) }];
+    let entry = Entry { time: 5_000, commands, level: 3 };
+    golden.value("entry-set-share", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
+    let (id, namespace, name) = (TopicId(7), String::from("shop"), String::from("mail"));
+    let topic = Topic {
+        id,
+        namespace: namespace.clone(),
+        name: name.clone(),
+        settings: settings(),
+        version: 4,
+        idle: false,
+        namespace_paused: false,
+        share: Some(Box::new(share)),
+        lanes: Default::default(),
+    };
+    golden.value("topic-with-share", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
+
+    let (slots, rate) = (Usage { total: 12, part: slots, wanted: 10 }, Usage { total: 13, part: rate, wanted: 11 });
+    let state = State { version: 4, order, slots, rate, has_delivered: true, has_executor: true };
+    let report =
+        Report { namespace: namespace.clone(), topic: name.clone(), partition: 2, term: 3, sequence: 9, state };
+    golden.value("share-report", report, Report::encode_to_vec, |kept: Bytes| Report::decode(kept).unwrap());
+    let grants = Some(Grants { slots: 1, rate: 3 });
+    let order = Order { namespace, topic: name, partition: 2, version: 4, id: order, grants };
+    golden.value("share-order", order, Order::encode_to_vec, |kept: Bytes| Order::decode(kept).unwrap());
+}
+
 /// Fails if any field of a record, key or command changes its position, number or width.
 #[test]
 fn what_was_written_is_read_and_written_the_same() {
@@ -455,5 +499,6 @@ fn what_was_written_is_read_and_written_the_same() {
     conditions(&mut golden);
     quotas(&mut golden);
     control(&mut golden);
+    shares(&mut golden);
     golden.done();
 }

@@ -39,7 +39,8 @@
 //! 4. The state [`machine`], with a file per command. It uses [`retry`] for backoff, [`domain`] to call business
 //!    domains, and [`upgrade`] for feature levels. [`retention`] is the compaction filter.
 //! 5. Timing: the [`wheel`] counts what is due when, and [`forecast`] summarises it for operators.
-//! 6. Delivery: the [`dispatcher`], which runs only on the leader.
+//! 6. Delivery: the [`dispatcher`], which runs only on the leader. [`shares`] divides the limits of topics among the
+//!    partitions.
 //! 7. Checks: [`verify`] checks a partition's rows for consistency. `planted` injects bugs for the simulation,
 //!    `fuzzing` has the fuzz targets, and `golden` tests the stored formats.
 //! 8. Restores: [`split`] divides a partition's rows among new partitions.
@@ -68,6 +69,7 @@ pub mod retention;
 pub mod retry;
 pub mod run_codec;
 pub mod sealed;
+pub mod shares;
 mod sparse;
 pub mod split;
 pub mod store;

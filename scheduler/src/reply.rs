@@ -46,7 +46,7 @@ pub enum Reply {
         /// The positions that did not count, for example because they had already ended. Sorted.
         rejected: Vec<Position>,
     },
-    /// To Release, RaiseFloor, Clear, SetTopic, SetNamespace.
+    /// To Release, RaiseFloor, Clear, SetTopic, SetNamespace, SetShare.
     Done,
     /// To Business, in the domain's own schema.
     Business(bytes::Bytes),
@@ -164,7 +164,7 @@ pub enum Effect {
     Ended { lane: LaneId, position: Position },
     /// A fired row was aborted: an executor that works on it should stop. [`Effect::Ended`] follows.
     Aborted { lane: LaneId, position: Position },
-    /// The marks of this lane, or the settings of its topic, changed.
+    /// The marks of this lane, or the settings or the share of its topic, changed.
     LaneChanged { lane: LaneId },
     /// The settings of a namespace changed to these.
     NamespaceChanged(Box<crate::record::Namespace>),

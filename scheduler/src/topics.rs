@@ -169,6 +169,7 @@ mod tests {
             version: 0,
             idle: false,
             namespace_paused: false,
+            share: None,
             lanes,
         }
     }

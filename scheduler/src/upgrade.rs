@@ -14,7 +14,8 @@ pub const LEVEL_FIRST: u32 = 1;
 /// `docs/adr/0009-feature-levels.md` lists them too.
 pub const LEVEL_CORRECTED: u32 = 2;
 
-/// The level of release 0.3.0. It adds control over fired work: abort, retry now, snooze and restart.
+/// The level of release 0.3.0. It adds control over fired work: abort, retry now, snooze and restart. It also
+/// lets partitions lend each other their shares of a topic's limits.
 pub const LEVEL_CONTROL: u32 = 3;
 
 /// Returns the level at which a leader writes: the highest that its own build and all `others` support, but never below

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use scheduler::command::Kind;
-use scheduler::dispatcher::{Config, Decision, Dispatcher, Extended, HeldLease, Hello, Marks, Term, Ticket, Topic};
+use scheduler::dispatcher::{
+    Config, Decision, Dispatcher, Done, Extended, HeldLease, Hello, Marks, Outcome, Term, Ticket, Topic,
+};
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::record;
 use scheduler::reply::Effect;
@@ -34,7 +36,8 @@ pub struct Proposal {
 impl Proposal {
     pub fn of(ticket: Ticket, command: &Kind) -> Proposal {
         // These commands end no trigger, so they must not cause floors to be raised again.
-        Proposal { ticket, may_end: !matches!(command, Kind::RaiseFloor(_) | Kind::Clear(_) | Kind::Release(_)) }
+        let may_end = !matches!(command, Kind::RaiseFloor(_) | Kind::Clear(_) | Kind::Release(_) | Kind::SetShare(_));
+        Proposal { ticket, may_end }
     }
 }
 
@@ -135,11 +138,30 @@ impl Driver {
         Ok(answer)
     }
 
+    /// Adopts the leases of outcomes that an executor reports without a stream. While the dispatcher
+    /// [has unknown leases](Dispatcher::has_unknown_leases), call it before reporting, so that they free their slots.
+    pub fn adopt_reported(
+        &mut self,
+        now: Now,
+        executor: &Arc<str>,
+        outcomes: &[Outcome],
+        rows: &dyn Read,
+    ) -> Result<(), StoreError> {
+        for outcomes in outcomes.chunk_by(|one, next| one.lease.namespace == next.lease.namespace) {
+            // The earlier leader may have reused the slot of released work, because a release is not logged.
+            let started = outcomes.iter().filter(|outcome| outcome.result != Done::Release);
+            let leases = started.map(|outcome| outcome.lease.clone()).collect();
+            self.extend_by_call(now, executor.clone(), outcomes[0].lease.namespace.clone(), leases, rows)?;
+        }
+        Ok(())
+    }
+
     fn set_topic(&mut self, now: Now, topic: record::Topic) {
         let (id, lanes, settings) = (topic.id, topic.lanes, topic.settings_in_force());
         self.known.insert(id);
         self.dispatcher
             .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });
+        self.dispatcher.set_share(now, id, topic.version, topic.share.as_deref());
         for class in [Class::High, Class::Normal, Class::Low, Class::Retry] {
             let marks = lanes[class as usize];
             self.dispatcher.set_lane(LaneId::new(id, class), Marks { floor: marks.floor, released: marks.released });

@@ -7,6 +7,7 @@
 mod lane;
 mod outcome;
 mod settings;
+mod share;
 mod trigger;
 
 use bytes::Bytes;
@@ -14,6 +15,7 @@ use bytes::Bytes;
 pub use lane::{Clear, RaiseFloor, Release};
 pub use outcome::{Complete, CompleteRun, Fail, Report, Retry, SkipLate, Token};
 pub use settings::{NamespaceSettings, Pause, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
+pub use share::{OrderId, Part, SetShare, Share};
 pub use trigger::{
     Abort, Cancel, Change, Drop, IfExists, Label, LocalTime, Operation, Requeue, Reschedule, RetryNow, RunNow,
     Schedule, Skip, Transact, When,
@@ -37,7 +39,7 @@ pub struct Entry {
 /// One command. After decoding, `kind` is `None` if this build does not know the kind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22")]
     pub kind: Option<Kind>,
 }
 
@@ -107,6 +109,9 @@ pub enum Kind {
     /// Ends the wait for the next attempt. Since feature level 3.
     #[prost(message, tag = "21")]
     RetryNow(RetryNow),
+    /// Changes this partition's share of a topic's limits. Since feature level 3.
+    #[prost(message, tag = "22")]
+    SetShare(SetShare),
 }
 
 /// A command for the business domains.

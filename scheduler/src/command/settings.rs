@@ -25,19 +25,20 @@ pub struct TopicSettings {
     /// Every field must be set.
     #[prost(message, optional, tag = "3")]
     pub retry: Option<RetryPolicy>,
-    /// This partition's share of the rate limit, in thousandths of a trigger per second. 0 means unlimited.
+    /// This partition's even share of the rate limit, in thousandths of a trigger per second. 0 means unlimited. A
+    /// stored [`Share`](super::Share) replaces the even shares.
     #[prost(uint64, tag = "4")]
     pub rate_milli_per_second: u64,
-    /// This partition's share of the concurrency limit. 0 means unlimited.
+    /// This partition's even share of the concurrency limit. 0 means unlimited.
     #[prost(uint32, tag = "5")]
     pub concurrency_max: u32,
     /// How long an ended trigger stays visible.
     #[prost(uint64, tag = "6")]
     pub retention_ms: u64,
-    /// The rate limit of all partitions together. Stored only for display.
+    /// The rate limit of all partitions together. 0 means unlimited.
     #[prost(uint32, tag = "7")]
     pub rate_per_second_total: u32,
-    /// The concurrency limit of all partitions together. Stored only for display.
+    /// The concurrency limit of all partitions together. 0 means unlimited.
     #[prost(uint32, tag = "8")]
     pub concurrency_total: u32,
     /// The details of the pause, if there is one. Since feature level 2.

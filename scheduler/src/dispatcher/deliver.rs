@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use super::lanes::Lane;
 use super::leases::{Held, Phase};
-use super::limits;
 use super::types::{Action, Cause, Delivery, Row, RowSource, SessionId};
 use super::{Dispatcher, TopicState};
 use crate::command::{Kind, SkipLate, Token};
@@ -148,12 +147,15 @@ impl Dispatcher {
             }
             return Ok(0);
         }
-        let concurrency = match topic.info.settings.concurrency_max {
-            0 => usize::MAX,
-            bound => bound.saturating_sub(topic.working) as usize,
+        let concurrency = topic.slots_usable(&self.sessions).map_or(usize::MAX, |free| free as usize);
+        let rate = topic.rate().filter(|_| !planted::is(Bug::IgnoresDeliveryRate));
+        let is_closed = rate.is_some() && topic.is_rate_closed();
+        let rate = rate.filter(|_| !is_closed);
+        let paced = match rate {
+            Some(rate) => topic.delivery_bucket.fill(visit.now.up, rate) as usize,
+            None if is_closed => 0,
+            None => usize::MAX,
         };
-        let rate = limits::rate(&topic.info.settings).filter(|_| !planted::is(Bug::IgnoresDeliveryRate));
-        let paced = rate.map_or(usize::MAX, |rate| topic.delivery_bucket.fill(visit.now.up, rate) as usize);
         let max = visit.max.min(concurrency).min(paced);
         let members = topic.shards.members();
         let mut rooms: Vec<u32> =
@@ -291,6 +293,9 @@ impl Dispatcher {
         }
         if taken < visit.max {
             topic.drained[priority] = self.round;
+        }
+        if let Some(lending) = &mut topic.lending {
+            lending.has_delivered |= taken > 0;
         }
         if let Some(rate) = rate {
             topic.delivery_bucket.take(taken as u64);

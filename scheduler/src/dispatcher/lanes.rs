@@ -55,6 +55,8 @@ pub(super) struct Lane {
     pub unreleased: bool,
     /// A cached count of released but unread rows: (cursor, released mark, count).
     pub released_unread: Option<(Position, Position, u64)>,
+    /// A cached count of the due rows from a cursor on, for reports on shares.
+    pub counted: Option<(Position, u32)>,
     /// Successes that wait to be merged into a run.
     pub successes: Vec<Reported>,
     /// Number of runs in flight.
@@ -85,6 +87,7 @@ impl Lane {
             releasing: false,
             unreleased: true,
             released_unread: None,
+            counted: None,
             successes: Vec::new(),
             runs: 0,
             runs_after: Uptime::default(),
@@ -105,6 +108,7 @@ impl Lane {
     pub fn set_marks(&mut self, marks: Marks) {
         self.marks = marks;
         self.released_unread = None;
+        self.counted = None;
         self.cursor = self.cursor.max(marks.floor);
         self.unread = !(planted::is(Bug::ForgetsRetryLane) && self.id.class() == Class::Retry);
         self.unreleased = true;
@@ -127,6 +131,7 @@ impl Lane {
         (self.ready, self.ready_bytes) = (0, 0);
         self.set_back(first);
         self.unread = true;
+        self.counted = None;
         self.taken_back_until = self.taken_back_until.max(Some(position));
     }
 

@@ -57,19 +57,28 @@ impl Bucket {
         self.level = self.level.saturating_sub(triggers.saturating_mul(TRIGGER));
     }
 
+    pub fn empty(&mut self) {
+        self.level = 0;
+    }
+
     /// Returns unused tokens to the bucket. The level may exceed the capacity until the next `fill`.
-    fn put_back(&mut self, triggers: u64) {
+    pub fn put_back(&mut self, triggers: u64) {
         self.level = self.level.saturating_add(triggers.saturating_mul(TRIGGER));
     }
 
     /// Returns when the bucket will hold one trigger.
     pub fn ready_at(&self, rate: u64) -> Uptime {
-        let missing = TRIGGER.saturating_sub(self.level);
+        self.holds_at(1, rate)
+    }
+
+    /// Returns when the bucket will hold this many triggers.
+    pub fn holds_at(&self, triggers: u64, rate: u64) -> Uptime {
+        let missing = triggers.saturating_mul(TRIGGER).saturating_sub(self.level);
         self.at.after(Delay::from_millis(missing.div_ceil(rate.max(1))))
     }
 }
 
-/// Returns the topic's rate limit, if it has one and is not paused.
+/// Returns the even share of the topic's rate limit, if it has one and is not paused.
 pub(super) fn rate(settings: &TopicSettings) -> Option<u64> {
     (!settings.paused && settings.rate_milli_per_second > 0).then_some(settings.rate_milli_per_second)
 }
@@ -109,11 +118,16 @@ impl Lane {
 }
 
 impl TopicState {
+    /// Returns this partition's rate, if the topic has a rate limit and is not paused. It is 0 without a share.
+    pub(super) fn rate(&self) -> Option<u64> {
+        let even = rate(&self.info.settings)?;
+        Some(self.rate_part().and(self.lending.as_ref()).map_or(even, |lending| lending.rate_milli))
+    }
+
     /// Returns whether an executor could take more work, but has no ready rows.
     fn idle(&self, sessions: &Sessions) -> bool {
-        let bound = self.info.settings.concurrency_max;
         let mut members = self.shards.members().iter().enumerate();
-        (bound == 0 || self.working < bound)
+        self.slots_free() != Some(0)
             && members.any(|(place, member)| {
                 let has_room = sessions.get(&member.session).is_some_and(|session| session.room() > 0);
                 has_room && self.lanes.iter().all(|lane| lane.head(place).is_none())
@@ -129,11 +143,11 @@ impl Dispatcher {
             let Some(topic) = self.topics.get_mut(&id) else {
                 continue;
             };
-            let Some(rate) = rate(&topic.info.settings) else {
+            let Some(rate) = topic.rate() else {
                 continue;
             };
             let idle = topic.idle(&self.sessions);
-            let mut left = topic.bucket.fill(now, rate);
+            let mut left = if topic.is_rate_closed() { 0 } else { topic.bucket.fill(now, rate) };
             let mut releases = Vec::new();
             for place in ORDER {
                 let lane = &mut topic.lanes[place];
@@ -159,6 +173,8 @@ impl Dispatcher {
                     }
                     _ => {
                         lane.unreleased = false;
+                        // Cancelled rows may still be counted.
+                        lane.counted = None;
                         if !lane.backlog() {
                             lane.behind = None;
                         }
@@ -196,7 +212,7 @@ impl Dispatcher {
     pub(super) fn next_release(&self) -> Option<Uptime> {
         let topics = self.limited.iter().filter_map(|id| self.topics.get(id));
         let waiting = topics.filter_map(|topic| {
-            let rate = rate(&topic.info.settings)?;
+            let rate = topic.rate().filter(|_| !topic.is_rate_closed())?;
             let capacity = Bucket::capacity(rate);
             let idle = topic.idle(&self.sessions);
             let has_room = |lane: &&Lane| lane.released_ahead(idle).is_none_or(|ahead| ahead < capacity);

@@ -23,11 +23,14 @@
 mod abort;
 mod assign;
 mod deliver;
+mod demand;
 mod floors;
 mod hot;
+mod inherited;
 mod lanes;
 mod late;
 mod leases;
+mod lending;
 mod limits;
 mod outcomes;
 mod readiness;
@@ -108,6 +111,12 @@ pub struct Dispatcher {
     clears: bool,
     /// Topics with a rate limit.
     limited: BTreeSet<TopicId>,
+    /// Topics that have, or once had, a limit for all partitions together.
+    lent: BTreeSet<TopicId>,
+    /// When a share or a report on it may change without an event.
+    shares_at: Option<Uptime>,
+    /// Number of reports on shares.
+    share_reports: u64,
     /// Whether the last poll held rows back until the end of the grace period.
     graced: bool,
     /// When delivery must run again without an event, for example because an executor without credit will have blocked
@@ -135,6 +144,8 @@ struct TopicState {
     bucket: limits::Bucket,
     /// Paces deliveries, which matters when work fired before the limit was set or while no executor took it.
     delivery_bucket: limits::Bucket,
+    /// Its share of the limits for all partitions together, if it has had such a limit.
+    lending: Option<Box<lending::Lending>>,
     /// For each priority, the last poll (`round`) in which it had nothing more to dispatch.
     drained: [u64; 3],
     /// When its last pause ended in this term.
@@ -225,6 +236,9 @@ impl Dispatcher {
             raise_all: false,
             clears: false,
             limited: BTreeSet::new(),
+            lent: BTreeSet::new(),
+            shares_at: None,
+            share_reports: 0,
             graced: false,
             stall_at: None,
             ready_bytes: 0,
@@ -253,7 +267,7 @@ impl Dispatcher {
             let settings = topic.settings;
             if known.info.settings.paused && !settings.paused {
                 known.resumed = now.time;
-                if let Some(rate) = limits::rate(&settings) {
+                if let Some(rate) = limits::rate(&settings).filter(|_| known.rate_part().is_none()) {
                     known.delivery_bucket.stagger(now.up, rate, self.config.partition);
                 }
             }
@@ -297,6 +311,7 @@ impl Dispatcher {
             in_flight: BTreeMap::new(),
             bucket: limits::Bucket::new(now.up),
             delivery_bucket: limits::Bucket::new(now.up),
+            lending: None,
             drained: [0; 3],
             resumed: Timestamp::MIN,
         };
@@ -366,6 +381,7 @@ impl Dispatcher {
                         lane.remove_ready(position);
                         freed = before - lane.ready_bytes;
                         lane.ended += 1;
+                        lane.counted = None;
                     }
                     self.ready_bytes -= freed;
                     self.ended_lanes.insert(id);
@@ -388,6 +404,7 @@ impl Dispatcher {
         if let Some(lane) = topic.lane_mut(id) {
             lane.unread = true;
             lane.unreleased = true;
+            lane.counted = None;
             if nobody {
                 lane.cause = Some(Cause::NoExecutor);
             }
@@ -402,16 +419,17 @@ impl Dispatcher {
     pub fn poll(&mut self, now: Now, source: &dyn RowSource, actions: &mut Vec<Action>) -> Result<bool, StoreError> {
         self.expire(now);
         self.announce_assignments(actions);
-        let limited = self.release(now.up, source);
+        let limited = self.update_inherited(now.up, source).and_then(|()| self.release(now.up, source));
         let delivered = limited.and_then(|()| self.deliver(now, source, actions));
         self.send(actions);
         self.merge(now.up);
+        let lent = self.lend(now.up, source);
         let raised = self.raise(source);
         actions.append(&mut self.proposed);
         for (to, results) in std::mem::take(&mut self.results) {
             actions.push(Action::Results { to, results });
         }
-        raised.and(delivered)
+        raised.and(lent).and(delivered)
     }
 
     /// Returns when to poll even without an event, on the monotonic clock. `None` means that only an event can create
@@ -419,7 +437,7 @@ impl Dispatcher {
     pub fn next_wake(&mut self) -> Option<Uptime> {
         let grace = self.graced.then_some(self.grace_end);
         let moments = [self.leases.next_deadline(), grace, self.stall_at, self.next_repeat(), self.next_release()];
-        moments.into_iter().fold(None, earlier)
+        moments.into_iter().fold(self.shares_at, earlier)
     }
 
     /// Notifies executors whose number of shards has changed.

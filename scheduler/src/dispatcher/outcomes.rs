@@ -10,7 +10,7 @@ use super::leases::{Held, Phase};
 use super::types::{Action, Decision, Done, Origin, Outcome, OutcomeResult, Ticket, Verdict};
 use super::withdraw::Withdrawal;
 use crate::command::{Complete, Fail, Kind, Report, Retry, Token};
-use crate::lane::{Class, Generation, LaneId, Position};
+use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::reply::{self, Fired, Receipt, Refusal, Reply};
 use crate::run_codec::{self, Success};
 use crate::time::{Delay, Now, Timestamp, Uptime};
@@ -44,6 +44,8 @@ pub(super) enum Proposal {
     },
     /// A release of rows in a rate-limited lane.
     Release { lane: LaneId, to: Position, count: u64 },
+    /// A change of this partition's share of a topic's limits.
+    Share { topic: TopicId },
     /// A removal of ended rows.
     Removal { lane: LaneId, removal: Removal },
 }
@@ -169,6 +171,7 @@ impl Dispatcher {
                 }
             }
             Proposal::Release { lane, count, .. } => self.decided_release(lane, count, &reply),
+            Proposal::Share { topic } => self.decided_share(now.up, topic),
             Proposal::Removal { lane, removal } => self.decided_removal(lane, removal, &reply),
         }
     }
@@ -278,7 +281,9 @@ impl Dispatcher {
                 }
             }
             // The release may have been applied anyway. Repeat the same one, so that its tokens are taken only once.
-            again @ (Proposal::Single { .. } | Proposal::Release { .. }) => self.repeats.push_back((after, again)),
+            again @ (Proposal::Single { .. } | Proposal::Release { .. } | Proposal::Share { .. }) => {
+                self.repeats.push_back((after, again));
+            }
         }
     }
 
@@ -309,6 +314,7 @@ impl Dispatcher {
             let Some((_, proposal)) = self.repeats.pop_front() else { break };
             match proposal {
                 Proposal::Release { lane, to, count } => self.propose_release(lane, to, count),
+                Proposal::Share { topic } => self.propose_share(topic),
                 Proposal::Single { ref command, .. } => {
                     let command = (**command).clone();
                     self.propose(command, proposal);

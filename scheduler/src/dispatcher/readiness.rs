@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::deliver::{PRIORITIES, earlier};
-use super::{Dispatcher, TopicState, limits};
+use super::{Dispatcher, TopicState};
 use crate::time::Uptime;
 
 /// What a new session for some topics can expect. A lower value is more urgent.
@@ -35,11 +35,11 @@ impl TopicState {
         let Some(priority) = priority.filter(|_| !settings.paused) else {
             return (Readiness::Empty, None);
         };
-        if settings.concurrency_max > 0 && self.working >= settings.concurrency_max {
+        if self.slots_free() == Some(0) || (self.rate().is_some() && self.is_rate_closed()) {
             return (Readiness::Limited, None);
         }
         let mut bucket = self.delivery_bucket;
-        match limits::rate(settings) {
+        match self.rate() {
             Some(rate) if bucket.fill(now, rate) == 0 => (Readiness::Limited, Some(bucket.ready_at(rate))),
             _ => (Readiness::Ready(priority as u8), None),
         }

@@ -122,6 +122,7 @@ impl Dispatcher {
         }
         self.take_back_lost_polls(now, &namespace, &executor, &hello.lost_polls);
         if !hello.poll {
+            self.greet(&namespace, &executor);
             let lost = self.leases.select(|held| {
                 held.phase == Phase::Working && !held.poll && held.session != id && held.executor == executor
             });
@@ -205,9 +206,13 @@ impl Dispatcher {
         }
         self.hold_row(lane, position);
         let instance = self.sessions.get(&session).map_or(0, |session| session.instance);
+        let is_inherited = self.of_earlier_term(lease);
         let Some(topic) = self.topics.get_mut(&lane.topic()) else {
             return false;
         };
+        if let Some(lending) = topic.lending.as_mut().filter(|_| is_inherited) {
+            lending.inherited.adopt(lease.generation);
+        }
         let held = Held {
             lane,
             position,

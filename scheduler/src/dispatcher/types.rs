@@ -52,7 +52,8 @@ pub struct Config {
     pub late_bound: Delay,
     /// A namespace that is excluded from the lateness records. Default none.
     pub late_except: Option<Arc<str>>,
-    /// The number of the partition. It staggers the deliveries of a rate-limited topic after a pause. Default 0.
+    /// The number of the partition. It names the partition in reports on shares, and staggers the deliveries under
+    /// an even share of a rate after a pause. Default 0.
     pub partition: u32,
 }
 

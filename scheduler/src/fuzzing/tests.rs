@@ -24,10 +24,8 @@ fn golden(wanted: impl Fn(&str) -> bool) -> Vec<Vec<u8>> {
 /// Fails if a row decoder indexes without a bounds check, or accepts data that it cannot encode again.
 #[test]
 fn any_value_is_read_or_refused() {
-    fuzz::sweep(
-        &VALUES,
-        &golden(|name| !name.starts_with("key-") && !name.starts_with("entry-") && name != "counter.1.hex"),
-    );
+    let is_value = |name: &str| !["key-", "entry-", "share-", "counter."].iter().any(|other| name.starts_with(other));
+    fuzz::sweep(&VALUES, &golden(is_value));
 }
 
 #[test]

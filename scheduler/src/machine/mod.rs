@@ -21,6 +21,7 @@ mod restart;
 mod retry_now;
 mod run;
 mod schedule;
+mod share;
 mod sweep;
 mod topic;
 mod topic_numbers;
@@ -415,13 +416,15 @@ fn run(
         Kind::Transact(command) if context.level >= LEVEL_CORRECTED => context.transact(command),
         Kind::Abort(command) if context.level >= LEVEL_CONTROL => context.abort(command),
         Kind::RetryNow(command) if context.level >= LEVEL_CONTROL => context.retry_now(command),
+        Kind::SetShare(command) if context.level >= LEVEL_CONTROL => context.set_share(command),
         // Halt, as a build that supports only this level would.
         Kind::Clear(_)
         | Kind::SetNamespace(_)
         | Kind::Skip(_)
         | Kind::Transact(_)
         | Kind::Abort(_)
-        | Kind::RetryNow(_) => Err(Stop::Halt("this kind of command needs a higher feature level".into())),
+        | Kind::RetryNow(_)
+        | Kind::SetShare(_) => Err(Stop::Halt("this kind of command needs a higher feature level".into())),
         Kind::Business(command) => {
             let body =
                 domain.apply(&mut DomainContext::new(context), &command.namespace, &command.body).map_err(stop)?;

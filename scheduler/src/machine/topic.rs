@@ -8,7 +8,7 @@ use crate::record::{EVERY_NAMESPACE, Lane, Namespace};
 use crate::reply::{Effect, Refusal, Reply};
 use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
-use super::{ApplyContext, Stop, check};
+use super::{ApplyContext, Stop, check, share};
 
 /// The lanes that pauses and rate limits hold back.
 const HELD: [Class; 4] = [Class::High, Class::Normal, Class::Low, Class::Retry];
@@ -42,7 +42,11 @@ impl ApplyContext<'_, '_> {
             return Ok(Reply::Done);
         }
 
+        let (level, now) = (self.level, self.now);
         self.topics.change(id, |topic| {
+            if level >= LEVEL_CONTROL {
+                share::adapt(topic, &settings, now);
+            }
             topic.settings = settings;
             topic.version = command.version;
         });

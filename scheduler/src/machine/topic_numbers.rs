@@ -49,6 +49,7 @@ impl ApplyContext<'_, '_> {
             version: 0,
             idle: false,
             namespace_paused,
+            share: None,
             lanes: [Lane::default(); 5],
         };
         if id.0 < number {

@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-use crate::command::{RetryPolicy, TopicSettings};
+use crate::command::{RetryPolicy, Share, TopicSettings};
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::planted;
 use crate::store::StoreError;
@@ -25,6 +25,8 @@ pub struct Topic {
     pub idle: bool,
     /// Whether its namespace, or all namespaces, are paused.
     pub namespace_paused: bool,
+    /// This partition's share of the limits. Absent unless the topic has had a limit at feature level 3.
+    pub share: Option<Box<Share>>,
     /// Indexed by class.
     pub lanes: [Lane; 5],
 }
@@ -54,6 +56,8 @@ struct TopicRow {
     idle: bool,
     #[prost(bool, tag = "6")]
     namespace_paused: bool,
+    #[prost(message, optional, boxed, tag = "7")]
+    share: Option<Box<Share>>,
 }
 
 /// Returns the settings of a topic that has not been configured.
@@ -104,6 +108,7 @@ impl Topic {
             version: self.version,
             idle: self.idle,
             namespace_paused: self.namespace_paused,
+            share: self.share.clone(),
         };
         let mut value = vec![FORMAT];
         row.encode_raw(&mut value);
@@ -121,6 +126,7 @@ impl Topic {
             version: row.version,
             idle: row.idle,
             namespace_paused: row.namespace_paused,
+            share: row.share,
             lanes: [Lane::default(); 5],
         })
     }

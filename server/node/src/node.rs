@@ -19,6 +19,7 @@ use crate::cluster::pins::Pins;
 use crate::cluster::quota::Quotas;
 use crate::cluster::reports::Reports;
 use crate::cluster::reserved_topics::ReservedTopics;
+use crate::cluster::shares::Coordination;
 use crate::config::Config;
 use crate::error::Error;
 use crate::leadership::late_triggers::LateTriggers;
@@ -63,6 +64,7 @@ struct Shared {
     ports: Ports,
     reports: Reports,
     quotas: Quotas,
+    coordination: Coordination,
     reserved_topics: ReservedTopics,
     forwarder: Forwarder,
     queries: Queries,
@@ -127,6 +129,7 @@ impl Node {
             ports,
             reports,
             quotas,
+            coordination: Coordination::default(),
             reserved_topics: ReservedTopics::default(),
             keys,
             drained,
@@ -253,6 +256,11 @@ impl Node {
 
     pub fn quotas(&self) -> &Quotas {
         &self.0.quotas
+    }
+
+    /// Returns the coordinator of the partitions' shares of topic limits.
+    pub(crate) fn coordination(&self) -> &Coordination {
+        &self.0.coordination
     }
 
     pub fn forwarder(&self) -> &Forwarder {

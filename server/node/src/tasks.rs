@@ -45,6 +45,7 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
         feature_levels::ask(node.raft().clone(), node.levels().clone(), node.partitions().to_vec()).boxed(),
         warnings::exchange(node.clone()).boxed(),
         quota::report(node.quotas().clone(), node.raft().clone()).boxed(),
+        peers::shares::run(node.clone()).boxed(),
         guard_disk(node.clone()).boxed(),
         settings_sync::reconcile(node.clone()).boxed(),
     ]);

@@ -99,29 +99,32 @@ impl AdminHandler {
     async fn settle(&self, begun: Instant, absent: &mut Absent) -> (Timestamp, Option<Timestamp>) {
         loop {
             let now = self.node.clock().wall();
-            if let Some(states) = self.states().await
+            if let Some((states, shares_at)) = self.states().await
                 && let Stop::At(next) = next_stop(states, now, begun.elapsed(), absent)
+                && shares_at.is_none_or(|at| at > now)
             {
-                return (now, next);
+                return (now, next.into_iter().chain(shares_at).min());
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
 
-    /// Returns the state of every partition, or `None` if one has no leader, does not answer, or has changed meanwhile.
-    async fn states(&self) -> Option<Vec<(Standing, NextEntry)>> {
+    /// Returns the state of every partition, and when shares of limits may move next. Returns `None` if they are
+    /// moving, or if a partition has no leader, does not answer, or has changed meanwhile.
+    async fn states(&self) -> Option<(Vec<(Standing, NextEntry)>, Option<Timestamp>)> {
         let leading = self.leading();
         if leading.len() != self.node.partitions().len() {
             return None;
         }
         let standings = futures::future::join_all(leading.iter().map(backlog::standing)).await;
+        let shares_at = node::peers::shares::settle(&self.node, &leading).await?.into_iter().min();
         // Work in one partition can schedule work in another, so no entry may have been applied since any report.
         let states = leading.iter().zip(standings).map(|(partition, standing)| {
             let next = partition.feed().next_entry();
             let index = partition.feed().progress().borrow().index;
             standing.filter(|standing| standing.index == index).map(|standing| (standing, next))
         });
-        states.collect()
+        Some((states.collect::<Option<_>>()?, shares_at))
     }
 }
 
@@ -157,8 +160,8 @@ fn next_stop(states: Vec<(Standing, NextEntry)>, now: Timestamp, real: Duration,
     // Work that waits for time or for an operator does not stop the clock.
     settled &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.cause {
         Some(Cause::NoExecutor | Cause::Paused | Cause::RateLimit | Cause::Grace) => true,
-        // Workers that have disappeared hold all of the topic's slots.
-        Some(Cause::Concurrency) if given_up.count > 0 => true,
+        // No work is running, so the slots are held by workers that have disappeared, or by another partition.
+        Some(Cause::Concurrency) => true,
         _ => lane.ready == 0 && !lane.unread,
     });
     let next = stops.into_iter().chain(given_up.until).min();

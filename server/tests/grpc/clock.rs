@@ -151,7 +151,7 @@ async fn time_waits_for_the_next_poll_of_a_worker() {
     assert_eq!(completion_times(&one, 10).await, [1, 1, 2, 2, 3, 3, 4, 4, 5, 5].map(|minutes| minutes * 60_000));
 }
 
-/// Fires 12 triggers in two partitions, and then limits their topic to one delivery per second in each.
+/// Fires 12 triggers in two partitions, and then limits their topic to two deliveries per second.
 async fn backlog_with_a_rate() -> One {
     let clock = Clock::standing_at(Timestamp::from_millis(START_MS));
     let one = One::open(tempfile::tempdir().expect("a directory"), clock, |_| {}).await;

@@ -5,6 +5,7 @@ mod canary;
 mod clock;
 pub mod keys;
 mod late;
+mod limits;
 mod metrics;
 mod polls;
 mod protocol;

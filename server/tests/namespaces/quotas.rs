@@ -156,7 +156,7 @@ async fn one_at_a_time() {
     let limits = Some(v1::TopicLimits { max_concurrency: Some(1), ..Default::default() });
     let request = v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() };
     let topic = TopicServiceClient::new(one.channel.clone()).update_topic(request).await.unwrap().into_inner().topic;
-    assert_eq!(topic.unwrap().max_concurrency_in_force, 4);
+    assert_eq!(topic.unwrap().max_concurrency_in_force, 1);
     let items = (0..40).map(|number| after(&format!("{{tag}}-{number}"), "t", Duration::ZERO)).collect();
     one.scheduler().batch_schedule(v1::BatchScheduleRequest { items }).await.unwrap();
 

@@ -68,11 +68,10 @@ pub struct Update {
     /// The largest random reduction of the delay, in percent: 0 to 100.
     #[arg(long, value_name = "PERCENT")]
     jitter: Option<u32>,
-    /// The limit of fired triggers, and of deliveries, per second; 0 means no limit.
+    /// The limit of fired triggers, and of deliveries, per second in the whole cluster; 0 means no limit.
     #[arg(long, value_name = "N")]
     rate: Option<u32>,
-    /// The limit of deliveries in flight; 0 means no limit. Each partition gets a share of at least one, so a limit
-    /// below the number of partitions can be exceeded.
+    /// The limit of deliveries in flight in the whole cluster; 0 means no limit.
     #[arg(long, value_name = "N")]
     max_concurrency: Option<u32>,
     /// How long a trigger can be read after it has ended: 1s to 400d.

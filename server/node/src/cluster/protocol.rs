@@ -31,6 +31,12 @@ pub(crate) const TELL_SCHEDULED: u8 = b'q';
 pub(crate) const ASK_HEALTH: u8 = b's';
 /// Followed by the sender's pins. The response is empty.
 pub(crate) const TELL_PINS: u8 = b'p';
+/// Followed by reports on shares of limits, for the leader of partition 0. The response is empty. Since feature
+/// level 3.
+pub(crate) const TELL_SHARE_REPORTS: u8 = b'w';
+/// Followed by orders that change shares of limits, for the leaders of their partitions. The response is empty. Since
+/// feature level 3.
+pub(crate) const TELL_SHARE_ORDERS: u8 = b'o';
 /// The start of the error for an unknown request. It is the same in every release.
 pub(crate) const UNKNOWN_QUESTION: &str = "unknown question";
 

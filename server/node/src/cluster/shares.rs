@@ -1,9 +1,44 @@
-//! Divides the limits of a topic among the partitions.
+//! Divides the limits of a topic among the partitions: evenly below feature level 3, and from then on by demand.
+
+use std::sync::Mutex;
 
 use scheduler::command::TopicSettings;
+use scheduler::shares::Coordinator;
+use tokio::sync::Notify;
 
-/// Returns one partition's share of the limits. The shares add up to the total, except that each is at least 1: a
-/// concurrency limit below the number of partitions is exceeded.
+use crate::partition::Partition;
+use crate::sync::lock;
+
+/// The coordinator of shares, which exists while this node leads partition 0.
+#[derive(Default)]
+pub(crate) struct Coordination {
+    coordinator: Mutex<Option<Coordinator>>,
+    wake: Notify,
+}
+
+impl Coordination {
+    /// Calls `act` on the coordinator of the current term. Returns `None` if this node does not lead partition 0.
+    pub fn with<T>(&self, partitions: &[Partition], act: impl FnOnce(&mut Coordinator) -> T) -> Option<T> {
+        let mut coordinator = lock(&self.coordinator);
+        // Read under the lock, so that the term never goes back. A second coordinator in a term would reuse order ids.
+        let raft::Leadership { term, we_lead, .. } = partitions.first()?.group().leadership().borrow().clone();
+        coordinator.take_if(|coordinator| coordinator.term() < term);
+        we_lead.then(|| act(coordinator.get_or_insert_with(|| Coordinator::new(term, partitions.len() as u32))))
+    }
+
+    /// Makes the coordinator's task plan again.
+    pub fn wake(&self) {
+        self.wake.notify_one();
+    }
+
+    pub async fn woken(&self) {
+        self.wake.notified().await;
+    }
+}
+
+/// Returns one partition's even share of the limits, which applies until the partition stores a share that can move.
+/// The shares add up to the total, except that each is at least 1: a concurrency limit below the number of partitions
+/// is exceeded.
 pub fn share_of(settings: &TopicSettings, partition: u32, partitions: u32) -> TopicSettings {
     let share = |total: u64| match total {
         0 => 0,
@@ -19,7 +54,7 @@ pub fn share_of(settings: &TopicSettings, partition: u32, partitions: u32) -> To
     }
 }
 
-/// Returns the number of concurrent deliveries that all partitions together allow. 0 means no limit.
+/// Returns the number of concurrent deliveries that the even shares together allow. 0 means no limit.
 pub fn concurrency_in_force(settings: &TopicSettings, partitions: u32) -> u32 {
     let shares = (0..partitions).map(|partition| share_of(settings, partition, partitions).concurrency_max);
     shares.fold(0, u32::saturating_add)

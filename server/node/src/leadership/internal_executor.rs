@@ -201,6 +201,7 @@ mod tests {
             version: 0,
             idle: false,
             namespace_paused: false,
+            share: None,
             lanes,
         };
         let (before, after, read) = (Arc::default(), Arc::new(vec![topic]), AtomicBool::new(false));

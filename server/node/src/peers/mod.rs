@@ -3,6 +3,7 @@
 
 pub mod read_index;
 pub mod settings_sync;
+pub mod shares;
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::cluster::protocol::{
     ASK_APPLIED, ASK_CLOCK, ASK_HEALTH, ASK_LEVEL, ASK_REPORT, ASK_SET_NAMESPACE, ASK_SET_TOPIC, DRAINED, TELL_PINS,
-    TELL_SCHEDULED, UNKNOWN_QUESTION,
+    TELL_SCHEDULED, TELL_SHARE_ORDERS, TELL_SHARE_REPORTS, UNKNOWN_QUESTION,
 };
 use crate::health::report::Report;
 use crate::node::{Node, WeakNode};
@@ -46,6 +47,8 @@ impl raft::CallHandler for Responder {
             Some((&ASK_SET_TOPIC, rest)) => set(node, rest, Change::Topic),
             Some((&ASK_SET_NAMESPACE, rest)) => set(node, rest, Change::Namespace),
             Some((&TELL_SCHEDULED, rest)) => node.quotas().hear(rest, node.clock().mono()).map(|()| Bytes::new()),
+            Some((&TELL_SHARE_REPORTS, rest)) => shares::receive_reports(node, rest),
+            Some((&TELL_SHARE_ORDERS, rest)) => shares::receive_orders(node, rest),
             Some((&ASK_HEALTH, _)) => Ok(Report::of(node).encode_to_vec().into()),
             Some((&TELL_PINS, rest)) => node.pins().receive(node.raft(), rest).map(|()| Bytes::new()),
             _ => Err(format!("{UNKNOWN_QUESTION} of {} bytes", request.len())),

@@ -211,6 +211,9 @@ impl TopicHandler {
             stored.map_or_else(|| (record::default_settings(), 0), |topic| (topic.settings, topic.version));
         let partitions = self.node.config().partitions;
         let mut topic = convert::topic(namespace.into(), name.into(), &settings, version, partitions);
+        if self.node.partition(0)?.writes_at() >= LEVEL_CONTROL {
+            topic.max_concurrency_in_force = settings.concurrency_total;
+        }
         topic.counts = Some(counts);
         topic.pause = self.node.partition(0)?.read_local(|rows| pause::of_topic(rows, namespace, name, &settings))?;
         topic.target = Some(wire::delay(targets::of(name, &settings, self.node.config().late_bound)));

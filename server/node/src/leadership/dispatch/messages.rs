@@ -6,6 +6,8 @@ use std::time::Duration;
 use scheduler::command::Abort;
 use scheduler::dispatcher::{Delivery, Extended, HeldLease, Hello, Outcome, OutcomeResult, SessionId, Welcome};
 use scheduler::lane::{Generation, LaneId, Position};
+use scheduler::shares::{Order, Report};
+use scheduler::time::Uptime;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Activity, Outbox, PollerName, Standing, Waiter};
@@ -97,12 +99,23 @@ pub enum Event {
     },
     /// Requests the dispatcher's status.
     Status(oneshot::Sender<Standing>),
+    /// Requests `all` reports on the shares of topic limits at once, or else the next ones that change.
+    ShareReports { all: bool, reply: oneshot::Sender<ShareReports> },
+    /// The coordinator changes shares of topic limits.
+    ShareOrders(Vec<Order>),
     /// Asks which of these rows are in flight.
     Holds {
         rows: Vec<(LaneId, Position)>,
         /// One value for each row, in order.
         reply: oneshot::Sender<Vec<bool>>,
     },
+}
+
+/// The response to [`Event::ShareReports`].
+pub struct ShareReports {
+    pub reports: Vec<Report>,
+    /// When a share or a report may change without an event.
+    pub wake: Option<Uptime>,
 }
 
 /// Sends events to the dispatcher of one partition and term. Cheap to clone.

@@ -31,7 +31,7 @@ use scheduler::time::{Now, Timestamp, Uptime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-pub use messages::{Event, Handle, Outbound};
+pub use messages::{Event, Handle, Outbound, ShareReports};
 pub use outbox::{Outbox, Unread, outbox};
 pub use pollers::{Activity, PollerName, is_poller};
 pub use standing::Standing;
@@ -133,6 +133,8 @@ struct Runner {
     held_back: HashMap<LaneId, (Cause, Uptime)>,
     /// Status requests. They are answered after dispatching, so that causes and timers are current.
     status_requests: Vec<oneshot::Sender<Standing>>,
+    /// Requests for reports on shares, each with whether it wants all of them.
+    share_requests: Vec<(bool, oneshot::Sender<ShareReports>)>,
 }
 
 struct Call {
@@ -169,6 +171,7 @@ impl Runner {
             renewals: 0,
             held_back: HashMap::new(),
             status_requests: Vec::new(),
+            share_requests: Vec::new(),
         }
     }
 
@@ -218,6 +221,7 @@ impl Runner {
                     self.context.late.remember(self.context.partition, noted.late);
                 }
             }
+            self.report_shares();
             for reply in std::mem::take(&mut self.status_requests) {
                 let _ = reply.send(self.standing(!inputs.decisions.is_empty()));
             }
@@ -258,6 +262,22 @@ impl Runner {
             }
             let level = self.context.feed.progress().borrow().level;
             self.driver.raise_floors(elapsed, level);
+        }
+    }
+
+    /// Answers the requests for reports on shares. One for changes waits until there are some.
+    fn report_shares(&mut self) {
+        let dispatcher = &mut self.driver.dispatcher;
+        for (all, reply) in std::mem::take(&mut self.share_requests) {
+            if reply.is_closed() {
+                continue;
+            }
+            let reports = dispatcher.share_reports(all);
+            if all || !reports.is_empty() {
+                let _ = reply.send(ShareReports { reports, wake: dispatcher.next_share_change() });
+            } else {
+                self.share_requests.push((all, reply));
+            }
         }
     }
 
@@ -315,9 +335,11 @@ impl Runner {
                 self.pollers.deliver(session, &deliveries, |lane, position| dispatcher.holds(lane, position));
                 self.send(session, Outbound::Deliveries(deliveries));
             }
-            // In a later term of this node, another dispatcher may have delivered what this one withheld.
+            // In a later term of this node, another dispatcher may have delivered what this one withheld, or may use
+            // the share that this one gives away.
             Action::Propose { command, .. }
-                if (matches!(command, Kind::Abort(_)) || Withdrawal::is_proposal(&command)) && !self.is_in_term() => {}
+                if (matches!(command, Kind::Abort(_) | Kind::SetShare(_)) || Withdrawal::is_proposal(&command))
+                    && !self.is_in_term() => {}
             Action::Propose { ticket, command } => {
                 let proposal = Proposal::of(ticket, &command);
                 let proposed = self.context.proposer.propose_internal(command);
@@ -441,6 +463,10 @@ impl Runner {
                 self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
             }
             Event::Call { executor, outcomes, reply } => {
+                if self.driver.dispatcher.has_unknown_leases() {
+                    let rows = self.store()?.snapshot();
+                    self.driver.adopt_reported(now, &executor, &outcomes, &Rows(&rows))?;
+                }
                 let origin =
                     self.begin_call(Call { is_report: true, missing: outcomes.len(), results: Vec::new(), reply });
                 self.driver.dispatcher.report(now, origin, &executor, outcomes);
@@ -451,6 +477,10 @@ impl Runner {
                 self.driver.dispatcher.abort(origin, command, generation, &Source(&Rows(&rows)))?;
             }
             Event::Status(reply) => self.status_requests.push(reply),
+            Event::ShareReports { all, reply } => self.share_requests.push((all, reply)),
+            Event::ShareOrders(orders) => {
+                orders.into_iter().for_each(|order| self.driver.dispatcher.order_share(order))
+            }
             Event::Holds { rows, reply } => {
                 let held = rows.into_iter().map(|(lane, position)| self.driver.dispatcher.holds(lane, position));
                 let _ = reply.send(held.collect());

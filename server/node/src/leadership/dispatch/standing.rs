@@ -49,6 +49,10 @@ impl Runner {
             LazyCell::new(|| topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect());
         self.pollers.prune(|lane, position| self.driver.dispatcher.holds(lane, position));
         self.pollers.add_to(&mut status, Instant::now(), |namespace, topic| names.contains(&(namespace, topic)));
+        // Between two polls, the dispatcher does not know that work would wait for a share anyway.
+        for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(Cause::NoCredit)) {
+            lane.cause = self.driver.dispatcher.lacks_share(lane.lane.topic()).or(lane.cause);
+        }
         Standing {
             status,
             polled: self.pollers.served(Instant::now()),

@@ -1,0 +1,63 @@
+//! A partition's share of a topic's limits, and the command that changes it. Since feature level 3.
+
+/// Replaces this partition's share of a topic's limits.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SetShare {
+    /// The topic's number in this partition.
+    #[prost(uint32, tag = "1")]
+    pub topic: u32,
+    /// It is rejected unless its revision follows the stored one, so a repeated command changes nothing.
+    #[prost(message, required, tag = "2")]
+    pub share: Share,
+}
+
+/// The part of a topic's limits that one partition holds. [`crate::shares`] explains how it moves.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Share {
+    /// The cluster epoch in which it was assigned. In another epoch, that is after a restore, the share is empty.
+    #[prost(uint64, tag = "1")]
+    pub epoch: u64,
+    /// Increases with every change of the share or of the topic's settings.
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+    /// The latest order that the partition has carried out.
+    #[prost(message, required, tag = "3")]
+    pub order: OrderId,
+    /// Its part of the concurrency limit, in deliveries.
+    #[prost(message, required, tag = "4")]
+    pub slots: Part,
+    /// Its part of the rate limit, in [units](crate::shares::rate_units).
+    #[prost(message, required, tag = "5")]
+    pub rate: Part,
+    /// The executors with streams that may hold leases, sorted.
+    #[prost(string, repeated, tag = "6")]
+    pub executors: Vec<String>,
+    /// Whether others may hold leases too, such as polling workers.
+    #[prost(bool, tag = "7")]
+    pub has_unlisted: bool,
+    /// The time until which leases may last that were granted before the topic's lease was shortened.
+    #[prost(uint64, tag = "8")]
+    pub long_leases_until_ms: u64,
+}
+
+/// A partition's part of one limit.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Part {
+    /// The amount that the partition may use.
+    #[prost(uint32, tag = "1")]
+    pub granted: u32,
+    /// The amount that no other partition may use. After a decrease it exceeds `granted`, until the difference is no
+    /// longer in use.
+    #[prost(uint32, tag = "2")]
+    pub owned: u32,
+}
+
+/// Identifies an order of the coordinator. A later order has a greater id.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+pub struct OrderId {
+    /// The coordinator's term as leader of partition 0.
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    #[prost(uint64, tag = "2")]
+    pub sequence: u64,
+}

@@ -1,0 +1,105 @@
+//! Counts the leases that earlier leaders may have granted and that this one does not know. They occupy slots of a
+//! concurrency limit.
+//!
+//! A new leader assumes that every slot of its share is occupied. The count falls as executors present their leases. It
+//! is zero when all executors that the share lists have said hello, and at the latest after one lease.
+
+use std::collections::BTreeSet;
+
+use super::lanes::{Lane, next};
+use super::types::RowSource;
+use crate::command::Share;
+use crate::lane::Generation;
+use crate::store::StoreError;
+use crate::time::{Timestamp, Uptime};
+
+/// The limits of one read.
+pub(super) const SCAN_ROWS: usize = 256;
+pub(super) const SCAN_BYTES: usize = 1 << 20;
+
+/// The unknown leases of one topic.
+#[derive(Debug, Default)]
+pub(super) struct Inherited {
+    /// An upper bound on their number.
+    count: u32,
+    /// When the last of them expires.
+    until: Uptime,
+    /// The listed executors that have not said hello in this term.
+    absent: BTreeSet<String>,
+    has_unlisted: bool,
+    adopted: BTreeSet<Generation>,
+    is_scanned: bool,
+}
+
+impl Inherited {
+    pub fn new(share: &Share, until: Uptime) -> Self {
+        let (absent, has_unlisted) = (share.executors.iter().cloned().collect(), share.has_unlisted);
+        let mut inherited = Inherited { count: share.slots.owned, until, absent, has_unlisted, ..Inherited::default() };
+        inherited.end_if_complete();
+        inherited
+    }
+
+    pub fn count(&self) -> u32 {
+        self.count
+    }
+
+    pub fn until(&self) -> Option<Uptime> {
+        (self.count > 0).then_some(self.until)
+    }
+
+    /// Returns the executors that may hold unknown leases, and whether unlisted ones may too.
+    pub fn holders(&self) -> (impl Iterator<Item = &str>, bool) {
+        (self.absent.iter().map(String::as_str), self.has_unlisted)
+    }
+
+    /// Records that an executor has listed all its leases.
+    pub fn greet(&mut self, executor: &str) {
+        self.absent.remove(executor);
+        self.end_if_complete();
+    }
+
+    /// Records that a lease of an earlier term is now known. It accounts for one slot, because a leader reuses a slot
+    /// only after the log has decided the outcome.
+    pub fn adopt(&mut self, generation: Generation) {
+        if self.count > 0 && self.adopted.insert(generation) {
+            self.count -= 1;
+            self.end_if_complete();
+        }
+    }
+
+    /// Ends the count when its time has passed. The first call also limits it to the rows that had fired at `watermark`
+    /// and have not ended.
+    pub fn update(
+        &mut self,
+        now: Uptime,
+        lanes: &[Lane],
+        watermark: Timestamp,
+        source: &dyn RowSource,
+    ) -> Result<(), StoreError> {
+        if now >= self.until {
+            self.count = 0;
+        }
+        if self.count > 0 && !self.is_scanned {
+            let (mut found, wanted) = (0, self.count as usize);
+            for lane in lanes {
+                let (mut from, to) = (lane.marks.floor, lane.fired_to(watermark));
+                while found < wanted && from <= to {
+                    let mut rows = Vec::new();
+                    let scanned = source.rows(lane.id, from, to, SCAN_ROWS, SCAN_BYTES, &mut rows)?;
+                    found += rows.iter().filter(|row| !self.adopted.contains(&row.position.generation)).count();
+                    let Some(last) = scanned.last.filter(|_| scanned.more) else { break };
+                    from = next(last);
+                }
+            }
+            (self.count, self.is_scanned) = (found.min(wanted) as u32, true);
+        }
+        self.end_if_complete();
+        Ok(())
+    }
+
+    fn end_if_complete(&mut self) {
+        if self.count == 0 || (self.absent.is_empty() && !self.has_unlisted) {
+            *self = Inherited::default();
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Divides one limit among the partitions.
+
+use std::cmp::Reverse;
+
+use crate::time::Uptime;
+
+/// One partition's claim to a limit.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Claim {
+    pub granted: u32,
+    /// At least `granted`.
+    pub owned: u32,
+    pub wanted: u32,
+    /// Since when it has wanted a share while owning none.
+    pub starved_since: Option<Uptime>,
+    /// Whether it must give way to a starved partition.
+    pub is_turn_over: bool,
+    /// Whether its grant must stay as it is, because its last order is not confirmed.
+    pub is_fixed: bool,
+}
+
+/// Returns the new grant of each partition. Increases use only the amount that no partition owns.
+///
+/// If the limit is too small for all that want it, or if a starved partition `is_overdue`, partitions take turns.
+pub(super) fn divide(total: u32, claims: &[Claim], is_overdue: bool) -> Vec<u32> {
+    let mut targets = fair_shares(total, claims);
+    distribute_rest(total, claims, &mut targets);
+    let mut free = rest(total, claims.iter().map(|claim| claim.owned));
+    let starved = claims.iter().filter(|claim| claim.starved_since.is_some()).count();
+    let is_scarce = claims.iter().filter(|claim| claim.wanted > 0).count() > total as usize;
+    if starved > free as usize && (is_scarce || is_overdue) {
+        // Every holder offers one, because it is unknown whose work will end first.
+        for (target, claim) in targets.iter_mut().zip(claims) {
+            if claim.owned > 0 && claim.is_turn_over {
+                *target = (*target).min(claim.owned - 1);
+            }
+        }
+    }
+    // After a limit was lowered, running jobs may exceed it. Then no partition may reuse even its own slots.
+    let is_exceeded = claims.iter().map(|claim| u64::from(claim.owned)).sum::<u64>() > u64::from(total);
+    let mut grants: Vec<u32> = claims.iter().map(|claim| claim.granted).collect();
+    for place in sorted(claims, |_, claim| (waiting_order(claim), claim.wanted <= claim.granted, claim.granted)) {
+        let claim = &claims[place];
+        if !claim.is_fixed {
+            grants[place] = targets[place].min(if is_exceeded { claim.granted } else { claim.owned + free });
+            free -= grants[place].saturating_sub(claim.owned);
+        }
+    }
+    grants
+}
+
+/// Returns the max-min fair shares: each partition gets what it wants, up to a level that is the same for all.
+fn fair_shares(total: u32, claims: &[Claim]) -> Vec<u32> {
+    let up_to = |level: u32| claims.iter().map(move |claim| claim.wanted.min(level));
+    let (mut level, mut above) = (0, u64::from(total) + 1);
+    while u64::from(level) + 1 < above {
+        let middle = u64::from(level).midpoint(above) as u32;
+        if up_to(middle).map(u64::from).sum::<u64>() <= u64::from(total) {
+            level = middle;
+        } else {
+            above = u64::from(middle);
+        }
+    }
+    let mut shares: Vec<u32> = up_to(level).collect();
+    // The remainder stays where it is, or else goes to the partitions that have waited longest.
+    let order = sorted(claims, |_, claim| (claim.granted <= level, waiting_order(claim)));
+    let remainder = rest(total, up_to(level)) as usize;
+    for place in order.into_iter().filter(|&place| claims[place].wanted > level).take(remainder) {
+        shares[place] += 1;
+    }
+    shares
+}
+
+/// Adds the amount that no partition wants to the targets, so that few shares have to move now or later.
+fn distribute_rest(total: u32, claims: &[Claim], targets: &mut [u32]) {
+    let count = claims.len().max(1) as u32;
+    let mut left = rest(total, targets.iter().copied());
+    // A borrower gets more than it needs, so that it does not have to ask again at once.
+    let headroom = left / count;
+    for (target, claim) in targets.iter_mut().zip(claims) {
+        if *target > claim.granted {
+            *target += headroom;
+            left -= headroom;
+        }
+    }
+    // The others keep their surplus, except those with the largest.
+    for place in sorted(claims, |place, claim| claim.granted.saturating_sub(targets[place])) {
+        let kept = claims[place].granted.saturating_sub(targets[place]).min(left);
+        targets[place] += kept;
+        left -= kept;
+    }
+    let order = sorted(claims, |place, claim| (targets[place], Reverse(claim.owned)));
+    for (rank, place) in (0..).zip(order) {
+        targets[place] += left / count + u32::from(rank < left % count);
+    }
+}
+
+fn waiting_order(claim: &Claim) -> Uptime {
+    claim.starved_since.unwrap_or(Uptime::MAX)
+}
+
+fn rest(total: u32, parts: impl Iterator<Item = u32>) -> u32 {
+    parts.fold(total, u32::saturating_sub)
+}
+
+/// Returns the indexes of the claims in the order of a key.
+fn sorted<K: Ord>(claims: &[Claim], key: impl Fn(usize, &Claim) -> K) -> Vec<usize> {
+    let mut places: Vec<usize> = (0..claims.len()).collect();
+    places.sort_by_key(|&place| key(place, &claims[place]));
+    places
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns claims from their granted, owned and wanted amounts. Later ones have been starved for longer.
+    fn claims<const N: usize>(amounts: [(u32, u32, u32); N]) -> Vec<Claim> {
+        let claim = |(place, (granted, owned, wanted)): (usize, (u32, u32, u32))| {
+            let starved_since = (owned == 0 && wanted > 0).then(|| Uptime::from_millis((N - place) as u64));
+            Claim { granted, owned, wanted, starved_since, ..Claim::default() }
+        };
+        amounts.into_iter().enumerate().map(claim).collect()
+    }
+
+    #[test]
+    fn an_unused_limit_is_spread_once_and_then_stays() {
+        assert_eq!(divide(10, &claims([(0, 0, 0); 3]), false), [4, 3, 3]);
+        assert_eq!(divide(10, &claims([(0, 0, 0), (9, 9, 2), (1, 1, 1)]), false), [0, 9, 1]);
+        assert_eq!(divide(u32::MAX, &claims([(0, 0, u32::MAX); 3]), false), [u32::MAX / 3; 3]);
+    }
+
+    #[test]
+    fn a_borrower_gets_only_what_the_lenders_no_longer_own() {
+        assert_eq!(divide(9, &claims([(3, 3, 9), (3, 3, 0), (3, 3, 1)]), false), [3, 0, 1]);
+        assert_eq!(divide(9, &claims([(3, 3, 9), (0, 2, 0), (1, 1, 1)]), false), [6, 0, 1]);
+    }
+
+    #[test]
+    fn nothing_is_granted_while_running_jobs_exceed_a_lowered_limit() {
+        assert_eq!(divide(1, &claims([(0, 1, 1), (0, 1, 1)]), false), [0, 0]);
+    }
+
+    #[test]
+    fn a_scarce_limit_goes_to_the_longest_wait_after_the_holders_turn() {
+        let mut held = claims([(1, 1, 1), (0, 0, 1), (0, 0, 1)]);
+        assert_eq!(divide(1, &held, false), [1, 0, 0]);
+        held[0].is_turn_over = true;
+        assert_eq!(divide(1, &held, false), [0, 0, 0]);
+        assert_eq!(divide(1, &claims([(0, 0, 1); 3]), false), [0, 0, 1]);
+    }
+
+    #[test]
+    fn an_overdue_partition_does_not_depend_on_one_lender() {
+        let mut held = claims([(1, 2, 3), (1, 1, 3), (0, 0, 3)]);
+        held.iter_mut().for_each(|claim| claim.is_turn_over = true);
+        assert_eq!(divide(3, &held, false), [1, 1, 0]);
+        assert_eq!(divide(3, &held, true), [1, 0, 0]);
+    }
+}

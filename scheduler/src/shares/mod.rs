@@ -1,0 +1,109 @@
+//! Makes the concurrency limit and the rate limit of a topic hold for all partitions together.
+//!
+//! Each partition stores its [`Share`](crate::command::Share) of the limits in its own log, and its dispatcher stays
+//! within it. The dispatcher sends a [`Report`] when its share or its demand changes. The [`Coordinator`], which runs
+//! on the leader of partition 0, moves shares with [`Order`]s. Messages may be lost, repeated and reordered.
+//!
+//! # Invariants
+//!
+//! - A partition owns every slot that an unexpired lease may occupy, and every unit of rate whose token it has spent.
+//! - Reports describe committed shares. The coordinator grants only what no partition owns or has been granted, so a
+//!   lender has committed its decrease before the borrower's increase is ordered.
+//! - The coordinator stores nothing. What no partition owns is free, so no crash can lose a share.
+//! - A partition ignores an order that is older than its last one, or meant for another version of the settings. A new
+//!   coordinator grants nothing until every partition has committed one of its orders.
+//! - No order is sent while the limits are fully assigned and no partition wants more than it has.
+
+mod allocation;
+mod coordinator;
+
+pub use coordinator::Coordinator;
+
+use crate::command::{OrderId, Part};
+
+/// Returns the number of units into which a rate limit is divided. A unit refills one token of a bucket, in at most
+/// 100 ms unless the limit is below 10 per second. So the buckets of all partitions together allow no larger burst than
+/// a single bucket would.
+pub fn rate_units(rate_per_second: u32) -> u32 {
+    if rate_per_second == 0 { 0 } else { (rate_per_second / 10).max(1) }
+}
+
+/// A dispatcher's message to the coordinator about one topic.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Report {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub topic: String,
+    #[prost(uint32, tag = "3")]
+    pub partition: u32,
+    /// The dispatcher's term. With `sequence`, it orders the reports of a partition.
+    #[prost(uint64, tag = "4")]
+    pub term: u64,
+    #[prost(uint64, tag = "5")]
+    pub sequence: u64,
+    #[prost(message, required, tag = "6")]
+    pub state: State,
+}
+
+/// A partition's share of a topic's limits, and its demand.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct State {
+    /// The version of the topic's settings.
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    /// The latest order that the partition has committed.
+    #[prost(message, required, tag = "2")]
+    pub order: OrderId,
+    #[prost(message, required, tag = "3")]
+    pub slots: Usage,
+    #[prost(message, required, tag = "4")]
+    pub rate: Usage,
+    /// Whether the partition has delivered since it last received a share after having none.
+    #[prost(bool, tag = "5")]
+    pub has_delivered: bool,
+    /// Whether an executor has recently asked the partition for the topic's work.
+    #[prost(bool, tag = "6")]
+    pub has_executor: bool,
+}
+
+/// A partition's use of one limit.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Usage {
+    /// The limit for all partitions together. 0 means unlimited.
+    #[prost(uint32, tag = "1")]
+    pub total: u32,
+    #[prost(message, required, tag = "2")]
+    pub part: Part,
+    /// The amount that is in use, and that waiting work could use.
+    #[prost(uint32, tag = "3")]
+    pub wanted: u32,
+}
+
+/// The coordinator's message to the dispatcher of one partition.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Order {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub topic: String,
+    #[prost(uint32, tag = "3")]
+    pub partition: u32,
+    /// The version of the settings whose limits it divides.
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
+    #[prost(message, required, tag = "5")]
+    pub id: OrderId,
+    /// Absent in a fence, which keeps the grants as they are and only invalidates all earlier orders.
+    #[prost(message, optional, tag = "6")]
+    pub grants: Option<Grants>,
+}
+
+/// The amounts that a partition may use.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Grants {
+    #[prost(uint32, tag = "1")]
+    pub slots: u32,
+    #[prost(uint32, tag = "2")]
+    pub rate: u32,
+}

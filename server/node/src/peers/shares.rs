@@ -1,0 +1,244 @@
+//! Carries the messages with which partitions lend each other their shares of a topic's limits: reports from the
+//! dispatchers to the leader of partition 0, and orders back. [`scheduler::shares`] makes all decisions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt};
+use prost::Message;
+use scheduler::record::Topic;
+use scheduler::shares::{Order, Report};
+use scheduler::time::{Timestamp, Uptime};
+use scheduler::upgrade::LEVEL_CONTROL;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::cluster::protocol::{TELL_SHARE_ORDERS, TELL_SHARE_REPORTS};
+use crate::leadership::dispatch::{Event, Handle, ShareReports};
+use crate::node::Node;
+use crate::partition::Partition;
+use crate::time::clock::{delay, sleep_until_some};
+
+/// The delay before a message that may have been lost is sent again.
+const REPEAT_AFTER: Duration = Duration::from_millis(200);
+const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+/// The most reports or orders in one request. It shares a connection with heartbeats, so it must stay small.
+const MESSAGES_MAX: usize = 128;
+
+#[derive(Message)]
+struct Reports {
+    #[prost(message, repeated, tag = "1")]
+    reports: Vec<Report>,
+}
+
+#[derive(Message)]
+struct Orders {
+    #[prost(message, repeated, tag = "1")]
+    orders: Vec<Order>,
+}
+
+/// Sends the reports of the partitions that this node leads, and coordinates while it leads partition 0.
+pub(crate) async fn run(node: Node) {
+    let reporters = FuturesUnordered::new();
+    for partition in node.partitions() {
+        reporters.push(report_each_term(&node, partition));
+    }
+    tokio::join!(reporters.count(), coordinate(&node));
+}
+
+async fn report_each_term(node: &Node, partition: &Partition) {
+    let mut dispatchers = partition.dispatchers();
+    loop {
+        let dispatcher = dispatchers.borrow_and_update().clone();
+        if let Some(dispatcher) = dispatcher {
+            report(node, partition, &dispatcher).await;
+        }
+        if dispatchers.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Sends the reports of a dispatcher until its term ends.
+async fn report(node: &Node, partition: &Partition, dispatcher: &Handle) {
+    let mut coordinator = node.partitions()[0].group().leadership();
+    let mut all = true;
+    loop {
+        // A new coordinator knows nothing.
+        let found = tokio::select! {
+            biased;
+            Ok(()) = coordinator.changed(), if !all => {
+                all = true;
+                continue;
+            }
+            found = reports_of(partition, dispatcher, all) => found,
+        };
+        let Some(ShareReports { reports, .. }) = found else { return };
+        let leader = coordinator.borrow().leader.as_ref().map(|leader| leader.node);
+        all = match leader {
+            _ if reports.is_empty() => false,
+            Some(leader) if lends(partition) => !send_reports(node, leader, reports).await,
+            _ => true,
+        };
+        if all {
+            let _ = tokio::time::timeout(REPEAT_AFTER, coordinator.changed()).await;
+        }
+    }
+}
+
+/// Returns whether every member of a partition supports shares that move.
+fn lends(partition: &Partition) -> bool {
+    partition.writes_at() >= LEVEL_CONTROL
+}
+
+/// Returns `all` reports of a dispatcher, or else waits for changed ones. Returns `None` if its term has ended.
+async fn reports_of(partition: &Partition, dispatcher: &Handle, all: bool) -> Option<ShareReports> {
+    let (reply, found) = oneshot::channel();
+    dispatcher.tell(partition.number(), Event::ShareReports { all, reply }).await.ok()?;
+    found.await.ok()
+}
+
+/// Returns whether the coordinator has received all the reports.
+async fn send_reports(node: &Node, leader: u64, reports: Vec<Report>) -> bool {
+    if leader == node.raft().id() {
+        return accept_reports(node, reports).is_ok();
+    }
+    for reports in reports.chunks(MESSAGES_MAX) {
+        let request = request(TELL_SHARE_REPORTS, &Reports { reports: reports.to_vec() });
+        if let Err(error) = node.raft().call(leader, request, ANSWER_WITHIN).await {
+            tracing::debug!(leader, %error, "the coordinator did not accept reports on shares");
+            return false;
+        }
+    }
+    true
+}
+
+/// Handles `TELL_SHARE_REPORTS`.
+pub(super) fn receive_reports(node: &Node, request: &[u8]) -> Result<Bytes, String> {
+    let Reports { reports } = Reports::decode(request).map_err(|error| error.to_string())?;
+    accept_reports(node, reports).map(|()| Bytes::new())
+}
+
+fn accept_reports(node: &Node, reports: Vec<Report>) -> Result<(), String> {
+    let now = uptime(node);
+    let received = node.coordination().with(node.partitions(), |coordinator| {
+        reports.into_iter().for_each(|report| coordinator.receive(now, report));
+    });
+    node.coordination().wake();
+    received.ok_or_else(|| "this node does not lead partition 0".to_owned())
+}
+
+/// Sends the coordinator's orders, and repeats them until they are confirmed.
+async fn coordinate(node: &Node) {
+    let mut repeat_at = None;
+    loop {
+        let is_repeat = repeat_at.take_if(|at| *at <= Instant::now()).is_some();
+        let Plan { is_unconfirmed, wake } = plan(node, is_repeat).unwrap_or_default();
+        repeat_at = is_unconfirmed.then(|| repeat_at.unwrap_or_else(|| Instant::now() + REPEAT_AFTER));
+        let turn_ends = async {
+            match wake {
+                Some(at) => node.clock().sleep_until_mono(Duration::from_millis(at.as_millis())).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = node.coordination().woken() => {}
+            () = sleep_until_some(repeat_at) => {}
+            () = turn_ends => {}
+        }
+    }
+}
+
+/// The state of the coordinator after it has planned.
+#[derive(Default)]
+struct Plan {
+    is_unconfirmed: bool,
+    wake: Option<Uptime>,
+}
+
+/// Sends the new orders, or all unconfirmed ones. Returns `None` if this node does not lead partition 0.
+fn plan(node: &Node, is_repeat: bool) -> Option<Plan> {
+    let now = uptime(node);
+    let (orders, plan) = node.coordination().with(node.partitions(), |coordinator| {
+        let new = coordinator.plan(now);
+        let orders = if is_repeat { coordinator.unconfirmed().collect() } else { new };
+        let is_unconfirmed = coordinator.unconfirmed().next().is_some();
+        (orders, Plan { is_unconfirmed, wake: coordinator.next_wake() })
+    })?;
+    let mut by_leader: BTreeMap<u64, Vec<Order>> = BTreeMap::new();
+    for order in orders {
+        let leadership = node.partitions()[order.partition as usize].group().leadership();
+        let leader = leadership.borrow().leader.as_ref().map(|leader| leader.node);
+        if let Some(leader) = leader {
+            by_leader.entry(leader).or_default().push(order);
+        }
+    }
+    for (leader, orders) in by_leader {
+        if leader == node.raft().id() {
+            accept_orders(node, orders);
+            continue;
+        }
+        for orders in orders.chunks(MESSAGES_MAX) {
+            let (raft, request) =
+                (node.raft().clone(), request(TELL_SHARE_ORDERS, &Orders { orders: orders.to_vec() }));
+            // Only a report confirms an order, so the response does not matter.
+            tokio::spawn(async move { drop(raft.call(leader, request, ANSWER_WITHIN).await) });
+        }
+    }
+    Some(plan)
+}
+
+/// Handles `TELL_SHARE_ORDERS`.
+pub(super) fn receive_orders(node: &Node, request: &[u8]) -> Result<Bytes, String> {
+    accept_orders(node, Orders::decode(request).map_err(|error| error.to_string())?.orders);
+    Ok(Bytes::new())
+}
+
+fn accept_orders(node: &Node, mut orders: Vec<Order>) {
+    orders.sort_by_key(|order| order.partition);
+    for orders in orders.chunk_by(|one, next| one.partition == next.partition) {
+        let partition = node.partitions().get(orders[0].partition as usize).filter(|partition| lends(partition));
+        if let Some(dispatcher) = partition.and_then(Partition::dispatcher) {
+            dispatcher.offer(Event::ShareOrders(orders.to_vec()));
+        }
+    }
+}
+
+/// For a virtual clock: brings the coordinator up to date with the `leaders` of all partitions, which run in this
+/// process. Returns `None` while shares are moving, and otherwise the times at which they may move next.
+pub async fn settle(node: &Node, leaders: &[Partition]) -> Option<Vec<Timestamp>> {
+    let mut found = Vec::new();
+    for partition in leaders {
+        // Advancing the clock takes many steps, and most clusters have no limits.
+        if partition.feed().topics().iter().any(has_limit) {
+            found.push(reports_of(partition, &partition.dispatcher()?, true).await?);
+        }
+    }
+    let mut wakes: Vec<Uptime> = found.iter().filter_map(|found| found.wake).collect();
+    let reports: Vec<Report> = found.into_iter().flat_map(|found| found.reports).collect();
+    if reports.is_empty() {
+        return Some(Vec::new());
+    }
+    let coordinator = node.companions().into_iter().find(|node| node.partitions()[0].leads())?;
+    // The nodes of one process have the same build, so the level is about to rise.
+    if !leaders.iter().all(lends) {
+        return None;
+    }
+    accept_reports(&coordinator, reports).ok()?;
+    wakes.extend(plan(&coordinator, false).filter(|plan| !plan.is_unconfirmed)?.wake);
+    let (wall, now) = (node.clock().wall(), uptime(node));
+    Some(wakes.into_iter().map(|at| wall.after(at.since(now))).collect())
+}
+
+fn has_limit(topic: &Topic) -> bool {
+    topic.settings.concurrency_total > 0 || topic.settings.rate_per_second_total > 0
+}
+
+fn request(name: u8, message: &impl Message) -> Bytes {
+    [vec![name], message.encode_to_vec()].concat().into()
+}
+
+fn uptime(node: &Node) -> Uptime {
+    Uptime::default().after(delay(node.clock().mono()))
+}

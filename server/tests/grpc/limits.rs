@@ -1,0 +1,173 @@
+//! The concurrency limit and the rate limit of a topic hold for all partitions together.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use node::config::{Origin, Values};
+use proto::admin::v1 as admin;
+use proto::admin::v1::cluster_service_client::ClusterServiceClient;
+use proto::v1;
+use proto::v1::executor_service_client::ExecutorServiceClient;
+use proto::v1::scheduler_service_client::SchedulerServiceClient;
+use proto::v1::topic_service_client::TopicServiceClient;
+use scheduler::upgrade::LEVEL_CONTROL;
+use server::dev::{Cluster, Options};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tonic::transport::Channel;
+
+use crate::support::{after, channel, success, until, within};
+
+/// Starts a cluster with four partitions and a virtual clock, so that no lease expires unless the test advances it.
+async fn start(nodes: u32) -> (Cluster, Channel, tempfile::TempDir) {
+    let dir = tempfile::tempdir().expect("a directory");
+    let options = Options { nodes, virtual_clock: true, data: dir.path().into(), port: 0 };
+    let mut values = Values::defaults();
+    values.set("storage.free_space_min", "0B".into(), Origin::Flag);
+    values.set("cluster.partitions", "4".into(), Origin::Flag);
+    let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
+    within(cluster.ready()).await;
+    until(async || {
+        let partitions = cluster.servers().iter().flat_map(|server| server.node().partitions());
+        let ready = partitions.filter(|one| one.dispatcher().is_some() && one.writes_at() >= LEVEL_CONTROL);
+        (ready.count() == 4).then_some(())
+    })
+    .await;
+    let channel = channel(&cluster.servers()[0].addresses().client.to_string());
+    // The grace period of the first leaders ends.
+    advance(&channel, 1).await;
+    (cluster, channel, dir)
+}
+
+async fn advance(channel: &Channel, seconds: i64) {
+    let target = Some(admin::advance_clock_request::Target::By(prost_types::Duration { seconds, nanos: 0 }));
+    let mut client = ClusterServiceClient::new(channel.clone());
+    within(client.advance_clock(admin::AdvanceClockRequest { target })).await.expect("advanced");
+}
+
+async fn limit(channel: &Channel, limits: v1::TopicLimits) {
+    let request = v1::UpdateTopicRequest { name: "t".into(), limits: Some(limits), ..Default::default() };
+    let mut client = TopicServiceClient::new(channel.clone());
+    until(async || client.update_topic(request.clone()).await.ok()).await;
+}
+
+async fn schedule(channel: &Channel, ids: impl Iterator<Item = String>) {
+    let mut client = SchedulerServiceClient::new(channel.clone());
+    for id in ids {
+        until(async || client.schedule(after(&id, "t", Duration::ZERO)).await.ok()).await;
+    }
+}
+
+/// The jobs of the workers.
+#[derive(Default)]
+struct Jobs {
+    running: usize,
+    running_max: usize,
+    done: BTreeSet<String>,
+    partitions: BTreeSet<u32>,
+}
+
+/// Starts a worker that polls for more jobs than any limit allows. Each job runs until it gets a permit.
+fn work(channel: &Channel, permits: &Arc<Semaphore>) -> (Arc<Mutex<Jobs>>, JoinSet<()>) {
+    let jobs = Arc::new(Mutex::new(Jobs::default()));
+    let (mut client, permits, shared) = (ExecutorServiceClient::new(channel.clone()), permits.clone(), jobs.clone());
+    let wait = Some(prost_types::Duration { seconds: 1, nanos: 0 });
+    let poll = v1::PollRequest { executor: "p".into(), topics: vec!["t".into()], max: 64, wait, ..Default::default() };
+    let worker = async move {
+        let mut handlers = JoinSet::new();
+        loop {
+            let Ok(answer) = client.poll(poll.clone()).await else { continue };
+            for delivery in answer.into_inner().deliveries {
+                handlers.spawn(run_job(client.clone(), delivery, permits.clone(), shared.clone()));
+            }
+        }
+    };
+    (jobs, JoinSet::from_iter([worker]))
+}
+
+async fn run_job(
+    mut client: ExecutorServiceClient<Channel>,
+    delivery: v1::Delivery,
+    permits: Arc<Semaphore>,
+    jobs: Arc<Mutex<Jobs>>,
+) {
+    {
+        let mut jobs = jobs.lock().unwrap();
+        jobs.running += 1;
+        jobs.running_max = jobs.running_max.max(jobs.running);
+        jobs.partitions.insert(delivery.partition);
+    }
+    permits.acquire().await.expect("open").forget();
+    jobs.lock().unwrap().running -= 1;
+    let request = v1::CompleteRequest { executor: "p".into(), outcomes: vec![success(&delivery)], omit_receipts: true };
+    while client.complete(request.clone()).await.is_err() {}
+    jobs.lock().unwrap().done.insert(delivery.id);
+}
+
+async fn until_jobs(jobs: &Mutex<Jobs>, holds: impl Fn(&Jobs) -> bool) {
+    until(async || holds(&jobs.lock().unwrap()).then_some(())).await;
+}
+
+/// Gives every partition another leader.
+async fn change_leaders(cluster: &Cluster) {
+    for number in 0..4 {
+        until(async || {
+            let mut replicas = cluster.servers().iter().map(|server| &server.node().partitions()[number]);
+            replicas.find(|replica| replica.leads())?.resign().await.then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_job_runs_at_a_time_on_three_nodes_whose_leaders_change() {
+    let (cluster, channel, _dir) = start(3).await;
+    limit(&channel, v1::TopicLimits { max_concurrency: Some(1), ..Default::default() }).await;
+    schedule(&channel, (0..24).map(|number| format!("job-{number}"))).await;
+    let permits = Arc::new(Semaphore::new(0));
+    let (jobs, worker) = work(&channel, &permits);
+    until_jobs(&jobs, |jobs| jobs.running > 0).await;
+
+    // The new leaders do not know the running job. Their grace period ends, and its lease does not.
+    change_leaders(&cluster).await;
+    advance(&channel, 2).await;
+    assert_eq!(jobs.lock().unwrap().running_max, 1);
+    permits.add_permits(24);
+    until_jobs(&jobs, |jobs| !jobs.done.is_empty()).await;
+    // Leaders may move again at any time, and each then needs time for its grace period.
+    until(async || {
+        advance(&channel, 1).await;
+        (jobs.lock().unwrap().done.len() == 24).then_some(())
+    })
+    .await;
+    assert_eq!(jobs.lock().unwrap().running_max, 1);
+    assert_eq!(jobs.lock().unwrap().partitions.len(), 4);
+
+    drop(worker);
+    within(cluster.shutdown()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_busy_partition_gets_the_whole_of_each_limit() {
+    let (cluster, channel, _dir) = start(1).await;
+    limit(&channel, v1::TopicLimits { max_concurrency: Some(8), ..Default::default() }).await;
+    schedule(&channel, (0..12).map(|number| format!("{{busy}}-{number}"))).await;
+    let permits = Arc::new(Semaphore::new(0));
+    let (jobs, worker) = work(&channel, &permits);
+    until_jobs(&jobs, |jobs| jobs.running >= 8).await;
+    assert_eq!(jobs.lock().unwrap().running_max, 8);
+    limit(&channel, v1::TopicLimits { max_concurrency: Some(0), ..Default::default() }).await;
+    until_jobs(&jobs, |jobs| jobs.running == 12).await;
+    permits.add_permits(1_000);
+    until_jobs(&jobs, |jobs| jobs.done.len() == 12).await;
+
+    limit(&channel, v1::TopicLimits { rate_per_second: Some(4), ..Default::default() }).await;
+    schedule(&channel, (12..32).map(|number| format!("{{busy}}-{number}"))).await;
+    advance(&channel, 3).await;
+    let paced = jobs.lock().unwrap().done.len() - 12;
+    assert!((10..=13).contains(&paced), "{paced} jobs in 3 s");
+
+    drop(worker);
+    within(cluster.shutdown()).await;
+}
