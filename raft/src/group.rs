@@ -51,13 +51,6 @@ pub struct Leadership {
     pub we_lead: bool,
 }
 
-/// The role of a replica in its group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    Voter,
-    Learner,
-}
-
 /// The result of an applied proposal.
 #[derive(Debug)]
 pub struct Proposed<R> {
@@ -157,12 +150,6 @@ impl<M: StateMachine> Group<M> {
         self.inner.replica().ok().map(|replica| replica.rows.slot.get())
     }
 
-    /// Returns the role of the replica on this node, as far as its own log has told it. Returns `None` if no replica
-    /// runs here, if a new one has not yet received the entry that added it, or if it has been removed.
-    pub fn role(&self) -> Option<Role> {
-        self.inner.role()
-    }
-
     /// Returns whether this node has a usable replica. One that is still being filled, or that may have been removed,
     /// has a [`store`](Self::store) but is not usable. This can change at any time.
     pub fn is_local(&self) -> bool {
@@ -182,6 +169,11 @@ impl<M: StateMachine> Group<M> {
     /// a [`read_barrier`](Self::read_barrier) before acting on the state.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.subscribe()
+    }
+
+    /// Returns whether this node has no replica at all, not even one that has halted or is being filled.
+    pub fn is_vacant(&self) -> bool {
+        self.inner.health() == Health::Vacant
     }
 
     /// Watches the last index applied on this node.
@@ -345,16 +337,6 @@ impl GroupInner {
                 Health::Stopped => "shutting down".into(),
             }),
         }
-    }
-
-    fn role(&self) -> Option<Role> {
-        let replica = self.replica().ok()?;
-        let metrics = replica.raft.server_metrics();
-        let metrics = openraft_rt::WatchReceiver::borrow_watched(&metrics);
-        let membership = metrics.membership_config.membership();
-        membership.get_node(&replica.id)?;
-        let is_voter = membership.get_joint_config().iter().any(|voters| voters.contains(&replica.id));
-        Some(if is_voter { Role::Voter } else { Role::Learner })
     }
 
     /// See [`Group::is_local`].

@@ -117,7 +117,7 @@ pub mod verify;
 mod wire;
 
 pub use error::{CallError, ChangeError, Error, ProposeError, ReadError, StoreError};
-pub use group::{Group, Leader, Leadership, Pending, Proposed, Role};
+pub use group::{Group, Leader, Leadership, Pending, Proposed};
 pub use log::LogConfig;
 pub use machine::{Committed, CompactionFilter, Halt, StateMachine};
 pub use net::transport::{Accepted, Connection, Plain, Transport};

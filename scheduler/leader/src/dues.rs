@@ -72,6 +72,11 @@ impl Dues {
         Ok(())
     }
 
+    /// Empties the wheel, after the replica was removed.
+    pub fn clear(&mut self) {
+        *self = Dues { wheels: self.wheels + 1, ..Dues::default() };
+    }
+
     pub fn wheel(&self) -> &Wheel {
         &self.wheel
     }

@@ -37,12 +37,16 @@ impl<'a> Intake<'a> {
     pub fn is_needless(node: &Node, partition: &Partition, namespace: &str, topic: &str) -> bool {
         partition.has_caught_up()
             && partition.feed().namespaces().settings(namespace).is_none()
-            && !node.is_reserved_topic(namespace, topic)
+            && node.reserved_topics().known(node.partitions(), namespace, topic) == Some(false)
+    }
+
+    async fn is_reserved(&self, topic: &str) -> bool {
+        self.node.reserved_topics().contains(self.node.queries(), self.node.partitions(), self.namespace, topic).await
     }
 
     /// Rejects a topic that a business of the namespace uses. `field` is the path of the topic in the request.
-    pub fn check_topic(&self, field: &str, topic: &str) -> Result<(), Error> {
-        if !self.node.is_reserved_topic(self.namespace, topic) {
+    pub async fn check_topic(&self, field: &str, topic: &str) -> Result<(), Error> {
+        if !self.is_reserved(topic).await {
             return Ok(());
         }
         let namespace = self.namespace;
@@ -57,8 +61,8 @@ impl<'a> Intake<'a> {
 
     /// Like [`check_topic`](Self::check_topic), but accepts a request that cannot create a trigger because its id is
     /// taken. The topic may have been free when the request was first sent. `prefix` is the path of the request.
-    pub fn check_schedule(&self, prefix: &str, command: &Schedule) -> Result<(), Error> {
-        if !self.node.is_reserved_topic(self.namespace, &command.topic) {
+    pub async fn check_schedule(&self, prefix: &str, command: &Schedule) -> Result<(), Error> {
+        if !self.is_reserved(&command.topic).await {
             return Ok(());
         }
         let find = |rows: &dyn Read| read::get_at(rows, self.namespace, &command.id, self.partition.present());
@@ -66,7 +70,7 @@ impl<'a> Intake<'a> {
         {
             return Ok(());
         }
-        self.check_topic(&format!("{prefix}topic"), &command.topic)
+        self.check_topic(&format!("{prefix}topic"), &command.topic).await
     }
 
     /// Encrypts the payload of the record `id` if the namespace is sealed, and returns the key that was used. The same
@@ -118,7 +122,7 @@ impl<'a> Intake<'a> {
         let Some(settings) = &self.settings else { return Ok(Admission::default()) };
         let Intake { node, partition, namespace, .. } = *self;
         let (quotas, clock, partitions) = (node.quotas(), node.clock(), node.partitions());
-        let asked = quota::Asked { quotas, clock, partitions, partition, namespace, settings };
+        let asked = quota::Asked { quotas, queries: node.queries(), clock, partitions, partition, namespace, settings };
         // The future is large, and most namespaces have no quota.
         Box::pin(asked.admit(&count_new)).await
     }

@@ -1,4 +1,4 @@
-//! One node without its client port: the replicas of all partitions, the work of a leader, and what the node knows about
+//! One node without its client port: its replicas of partitions, the work of a leader, and what the node knows about
 //! the other nodes. The request handlers in the crates above reach all of it through [`Node`].
 //!
 //! # Invariants
@@ -7,6 +7,8 @@
 //!   and nothing after the commit compares with a clock.
 //! - Overload is rejected before a command is proposed. Every queue has a limit.
 //! - `wire` is the only module that maps errors to gRPC codes and HTTP statuses.
+//! - Only partition 0 has a replica on every node. [`Node::at`] reads a partition wherever it is, and fails instead of
+//!   returning a partial result.
 //! - A row or an entry that cannot be read halts the replica.
 //!
 //! # Modules, in reading order

@@ -161,7 +161,7 @@ impl Node {
         &self.0.clock
     }
 
-    /// Returns the current time for clients: the node's clock, or the newest time in a log if that is later.
+    /// Returns the current time for clients: the node's clock, or the newest time in one of its replicas.
     pub fn present(&self) -> Timestamp {
         let watermarks = self.0.partitions.iter().map(|partition| partition.feed().watermark());
         watermarks.fold(self.0.clock.wall(), Timestamp::max)
@@ -249,9 +249,8 @@ impl Node {
         self.0.partitions[0].keyring()
     }
 
-    /// Returns whether a business of the namespace uses this topic, so that callers may not schedule work on it.
-    pub(crate) fn is_reserved_topic(&self, namespace: &str, topic: &str) -> bool {
-        self.0.reserved_topics.contains(self.partitions(), namespace, topic)
+    pub(crate) fn reserved_topics(&self) -> &ReservedTopics {
+        &self.0.reserved_topics
     }
 
     pub fn quotas(&self) -> &Quotas {
@@ -388,12 +387,12 @@ impl Node {
         self.0.clocks.verdict(self.0.raft.id(), &self.0.raft.members(), self.0.clock.mono())
     }
 
-    /// Returns whether every partition is open on this node and has a leader.
+    /// Returns whether every partition has a leader, and the replicas of this node are open.
     pub fn is_ready(&self) -> bool {
-        self.partitions().iter().all(|partition| partition.group().store().is_some() && partition.has_leader())
+        self.partitions().iter().all(Partition::is_served)
     }
 
-    /// Waits until every partition is open on this node and has a leader.
+    /// Waits until every partition has a leader, and the replicas of this node are open.
     pub async fn ready(&self) {
         for partition in self.partitions() {
             partition.led().await;

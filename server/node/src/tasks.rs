@@ -6,7 +6,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 
-use crate::cluster::{feature_levels, quota};
+use crate::cluster::{feature_levels, quota, reserved_topics};
 use crate::config::Config;
 use crate::health::warnings;
 use crate::node::Node;
@@ -28,6 +28,9 @@ pub fn open(
 ) -> BoxFuture<'static, anyhow::Result<Node>> {
     Box::pin(async {
         let node = Node::open(config, me, listener, clock).await?;
+        node.serve::<quota::PendingQuery>();
+        node.serve::<reserved_topics::BusinessesQuery>();
+        node.serve::<settings_sync::VersionsQuery>();
         let responder = peers::Responder { node: node.downgrade(), runtime: tokio::runtime::Handle::current() };
         node.raft().set_call_handler(std::sync::Arc::new(responder));
         Ok(node)
@@ -39,6 +42,7 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     // Export these counters as 0, so that Prometheus sees the first burst as an increase.
     node.partitions().iter().for_each(|partition| crate::metrics::targets(partition.number(), (0, 0)));
     let mut tasks: Vec<_> = node.partitions().iter().map(|partition| partition.clone().run().boxed()).collect();
+    tasks.extend(node.partitions().iter().map(|partition| partition.clone().forget_removed().boxed()));
     tasks.extend([
         peers::ask(node.clone()).boxed(),
         node.pins().clone().run(node.raft().clone()).boxed(),

@@ -35,7 +35,7 @@ impl Gateway {
     /// Returns a gateway for `calls` and the calls of the audit log. Panics if a declared call is missing, because no
     /// [`handler!`](crate::handler) names its service.
     pub fn new(node: Node, customers: Arc<dyn Customers>, mut calls: Vec<Arc<Served>>) -> Arc<Gateway> {
-        let audit = AuditLog { node: node.clone(), customers: customers.clone() };
+        let audit = AuditLog::new(node.clone(), customers.clone());
         calls.extend(audit.calls());
         for declared in proto::calls::CALLS {
             assert!(calls.iter().any(|served| served.call.path == declared.path), "{} has no handler", declared.path);

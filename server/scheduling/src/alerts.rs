@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use node::alerts::{raise, raised};
 use node::call::Call;
+use node::cluster::at::Query;
 use node::error::Error;
 use node::health::alarms;
+use node::partition::Replica;
 use node::{Node, wire};
 use proto::admin::v1::{TestAlertRequest, TestAlertResponse};
 use proto::v1;
 use rpc::calls::{Anywhere, Lead};
 use scheduler::record::ALERT_TOPIC;
+use scheduler::time::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::triggers::TriggerHandler;
@@ -35,6 +38,11 @@ const TRIES: usize = 8;
 /// With the default backoff, the delivery of an alert is retried for an hour and a half.
 const ATTEMPTS: u32 = 100;
 
+/// Lets the other nodes send the queries of this module.
+pub(crate) fn serve(node: &Node) {
+    node.serve::<WatermarkQuery>();
+}
+
 /// Runs for as long as the node does, if `alerts.namespace` is set.
 pub(crate) async fn run(handler: AlertHandler) {
     let Some(namespace) = &handler.node.config().alerts_namespace else { return };
@@ -52,7 +60,7 @@ pub(crate) async fn run(handler: AlertHandler) {
 
 async fn schedule(handler: &AlertHandler, namespace: &str, text: &str) {
     loop {
-        let request = request(&handler.node, namespace, text);
+        let request = request(&handler.node, namespace, text).await;
         for _ in 0..TRIES {
             if let Ok(Ok(_)) =
                 timeout(CALL_WITHIN, handler.triggers.ask(request.clone(), Call::within(CALL_WITHIN))).await
@@ -84,15 +92,29 @@ async fn watch_alarms(node: &Node) {
     }
 }
 
-fn request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleRequest {
+/// Asks for the time of a partition's newest entry, in milliseconds.
+#[derive(prost::Message)]
+struct WatermarkQuery {}
+
+impl Query for WatermarkQuery {
+    const NAME: &'static str = "alerts.watermark";
+    type Response = u64;
+
+    async fn run(&self, replica: &Replica) -> Result<u64, Error> {
+        Ok(replica.feed().watermark().as_millis())
+    }
+}
+
+async fn request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleRequest {
     let text = format!("{}, node {}: {text}", node.config().cluster, node.config().node);
+    let id = format!("alert-{}", uuid::Uuid::now_v7());
     // A due time in the past fires at once, even while the clock is held after a jump.
-    let at = v1::when::When::At(wire::moment(
-        node.partitions().iter().map(|it| it.feed().watermark()).min().unwrap_or_default(),
-    ));
+    let watermark = node.at(node.partition_of(namespace, &id), &WatermarkQuery {}, Call::within(LOOK_EVERY)).await;
+    let due = watermark.map_or_else(|_| node.present(), Timestamp::from_millis);
+    let at = v1::when::When::At(wire::moment(due));
     v1::ScheduleRequest {
         namespace: namespace.to_owned(),
-        id: format!("alert-{}", uuid::Uuid::now_v7()),
+        id,
         topic: ALERT_TOPIC.to_owned(),
         when: Some(v1::When { when: Some(at) }),
         payload: serde_json::json!({ "text": text }).to_string().into(),
@@ -105,7 +127,7 @@ impl Anywhere<TestAlertRequest> for AlertHandler {
     async fn anywhere(&self, _: &str, _: TestAlertRequest, call: Call) -> Result<TestAlertResponse, Error> {
         let namespace =
             self.node.config().alerts_namespace.clone().ok_or(Error::NotConfigured { what: "alerts.namespace" })?;
-        let scheduled = self.triggers.ask(request(&self.node, &namespace, "this is a test alert"), call).await?;
+        let scheduled = self.triggers.ask(request(&self.node, &namespace, "this is a test alert").await, call).await?;
         Ok(TestAlertResponse { namespace, id: scheduled.id })
     }
 }

@@ -62,6 +62,10 @@ pub struct Scheduling {
 
 impl Scheduling {
     pub fn new(node: &Node) -> Scheduling {
+        alerts::serve(node);
+        series::serve(node);
+        topics::serve(node);
+        triggers::serve(node);
         let triggers = TriggerHandler { node: node.clone() };
         Scheduling {
             executors: ExecutorHandler::new(node.clone(), triggers.clone()),

@@ -162,7 +162,7 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
             partitions,
             warnings: [
                 node::health::warnings::of_survey(&survey),
-                node::health::warnings::of(&self.node, scheduling::series::warnings(&self.node)),
+                node::health::warnings::of(&self.node, scheduling::series::warnings(&self.node).await),
             ]
             .concat(),
             alarms: alarms::of_cluster(&self.node, &survey),

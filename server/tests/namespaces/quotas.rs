@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use node::call::Call;
+use node::cluster::quota::PendingQuery;
 use node::config::{Config, Origin, Values};
 use node::time::clock::Clock;
 use proto::admin::v1 as admin;
@@ -59,8 +61,9 @@ async fn quota_to_the_last() {
     let mut namespaces = NamespaceServiceClient::new(one.channel.clone());
     namespaces.pause_namespace(v1::PauseNamespaceRequest::default()).await.unwrap();
     let one = One::open(one.stop().await, Clock::real(), four_quiet_partitions).await;
-    until(async || (node::cluster::quota::pending(one.server.node().partitions(), "default") == 100).then_some(()))
-        .await;
+    let (node, query) = (one.server.node(), PendingQuery { namespace: "default".into() });
+    let counts = async || node.at_all(&query, Call::within(HOUR)).await.unwrap();
+    until(async || (counts().await.into_iter().sum::<u64>() == 100).then_some(())).await;
     for number in 0..8 {
         let refused = schedule(&one, after(&format!("anywhere-{number}"), "t", HOUR)).await;
         assert_eq!(exceeded(refused), "pending_max: 100 of 100");

@@ -127,7 +127,7 @@ impl Queries {
         debug_assert!(lock(&self.served).contains_key(Q::NAME), "Node::serve was not called for {}", Q::NAME);
         let (deadline, mut give_up) = (Instant::now() + within, None);
         loop {
-            let here = partition.local().filter(|it| if Q::LEADER_ONLY { it.leads() } else { it.is_complete() });
+            let here = if Q::LEADER_ONLY { partition.led_here() } else { partition.complete() };
             let answer = match here {
                 Some(replica) if Q::LEADER_ONLY => run_as_leader(query, &replica).await,
                 Some(replica) => query.run(&replica).await,
@@ -171,6 +171,7 @@ impl Queries {
             let request = Request { name: name.into(), partition: number, query }.encode_to_vec().into();
             let replaced = leadership.wait_for(|now| now.leader.as_ref().is_some_and(|now| now.node != leader));
             let answer = tokio::select! {
+                biased;
                 answer = self.raft.query(leader, request) => answer,
                 () = replaced.map(drop) => return Err(failed("its leader has changed".into())),
                 () = tokio::time::sleep_until(deadline) => {

@@ -53,7 +53,7 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
         let members: Vec<u64> = node.members().into_iter().map(|member| member.node).filter(|it| *it != me).collect();
         // A removed member may return with a different build.
         lock(&levels.0).retain(|known, _| members.contains(known));
-        let asked = members.into_iter().map(|member| {
+        let asked = members.iter().copied().map(|member| {
             let (node, levels) = (&node, &levels);
             async move {
                 let answer = node.call(member, Bytes::from_static(&[protocol::ASK_LEVEL]), ANSWER_WITHIN).await;
@@ -72,10 +72,11 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
         futures::future::join_all(asked).await;
         for partition in &partitions {
             let status = partition.group().status();
-            let members: Vec<u64> = status.replicas.iter().map(|replica| replica.node).collect();
-            // Only a leader is sure to know the members. A follower, or a replica that is opening, may list none.
-            if status.leadership.we_lead && members.contains(&me) {
-                let others = members.into_iter().filter(|other| *other != me);
+            let replicas: Vec<u64> = status.replicas.iter().map(|replica| replica.node).collect();
+            // Only a leader is sure to know the replicas. A follower, or a replica that is opening, may list none.
+            if status.leadership.we_lead && replicas.contains(&me) {
+                // Nodes without a replica count too, because the partition can move to any of them.
+                let others = replicas.into_iter().filter(|other| *other != me).chain(members.iter().copied());
                 partition.set_common_level(status.leadership.term, levels.common(others));
             }
         }

@@ -19,7 +19,7 @@ pub struct LeaderClock {
 #[derive(Debug)]
 struct Inner {
     rules: TimeRules,
-    /// The ids of the voters. Only their clocks count.
+    /// The ids of the nodes whose clocks count.
     voters: Vec<u64>,
     alarm: Option<String>,
     /// The reason why time is held, if it is.
@@ -56,7 +56,7 @@ impl LeaderClock {
         stamp.time
     }
 
-    /// Records a sample of another node's clock, if that node is a voter.
+    /// Records a sample of another node's clock, if that clock counts.
     pub fn sample(&self, node: u64, sample: Sample) {
         let mut inner = self.lock();
         if inner.voters.contains(&node) {
@@ -64,7 +64,7 @@ impl LeaderClock {
         }
     }
 
-    /// Sets the voters, including this node.
+    /// Sets the nodes whose clocks count, including this node.
     pub fn set_voters(&self, voters: Vec<u64>) {
         let mut inner = self.lock();
         if !self.clock.is_virtual() {
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn learners_have_no_say_about_the_time() {
+    fn only_the_listed_clocks_count() {
         let clock = Clock::real();
         let an_hour_ago = Timestamp::from_millis(clock.wall().as_millis() - 3_600_000);
         let leader = LeaderClock::new(0, clock.clone(), an_hour_ago, vec![1, 2, 3]);
@@ -129,7 +129,7 @@ mod tests {
         };
         leader.sample(4, agrees());
         leader.now();
-        assert!(leader.hold().is_some(), "one voter and a learner");
+        assert!(leader.hold().is_some(), "one listed clock and another");
         leader.sample(2, agrees());
         leader.now();
         assert_eq!(leader.hold(), None, "two of three voters");

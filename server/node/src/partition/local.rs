@@ -36,16 +36,43 @@ impl Partition {
     pub fn replica(&self) -> Result<Replica, Error> {
         self.led_here().or_else(|| self.local()).ok_or_else(|| self.not_leader())
     }
+
+    /// Returns the replica on this node, if it is open and [complete](Replica::is_complete).
+    pub fn complete(&self) -> Option<Replica> {
+        self.local().filter(Replica::is_complete)
+    }
+
+    /// Returns a namespace's pending triggers in the replica on this node, which may have halted. `None` without one.
+    pub(crate) fn pending(&self, namespace: &str) -> Option<u64> {
+        self.0.feed.namespaces().pending(namespace)
+    }
+
+    /// Frees the memory of a replica whenever it is removed from this node, until dropped.
+    pub async fn forget_removed(self) {
+        let (mut machines, mut leadership) = (self.0.feed.machines(), self.0.group.leadership());
+        loop {
+            // A halted replica keeps its last state, for `cluster status`.
+            if self.0.group.is_vacant() {
+                self.0.feed.clear();
+            }
+            tokio::select! {
+                Ok(()) = machines.changed() => {}
+                Ok(()) = leadership.changed() => {}
+                else => return,
+            }
+        }
+    }
 }
 
 impl Replica {
+    /// Fails if the replica has been closed since this handle was made. A task that waits for changes calls this after
+    /// each notification, because the removal of a replica sends a last one.
+    pub fn check_open(&self) -> Result<(), Error> {
+        self.group().store().map(drop).ok_or_else(|| self.not_open())
+    }
+
     /// Returns false while a new replica is being filled, and after it has been removed from its group.
     pub fn is_complete(&self) -> bool {
-        match self.group().role() {
-            Some(raft::Role::Voter) => true,
-            // Only partition 0 has permanent learners.
-            Some(raft::Role::Learner) => self.number() == 0,
-            None => false,
-        }
+        self.group().is_local()
     }
 }

@@ -60,6 +60,8 @@ struct Shared {
     late: LateTriggers,
     /// The latest sample of each other node's clock.
     samples: Mutex<BTreeMap<u64, Sample>>,
+    /// The members of the cluster that respond, including this node. Empty until it has joined.
+    responding: Mutex<Vec<u64>>,
     /// The feature level that all members have reported to support.
     common_level: CommonLevel,
 }
@@ -98,6 +100,7 @@ impl Partition {
             zones,
             leader_clock: Mutex::new(None),
             samples: Mutex::default(),
+            responding: Mutex::default(),
             common_level: CommonLevel::default(),
         }))
     }
@@ -165,21 +168,21 @@ impl Partition {
         is_led(self.0.node, &self.0.leadership.borrow()) && self.0.group.is_led()
     }
 
-    /// Waits until the partition is open on this node and has a leader. Returns false if the node stops first.
+    /// Returns whether this node can serve the partition: it has a leader, and partition 0 has a complete replica here.
+    /// A replica that has halted knows no leader.
+    pub fn is_served(&self) -> bool {
+        self.has_leader() && (self.0.number != 0 || self.complete().is_some())
+    }
+
+    /// Waits until [`is_served`](Self::is_served). Returns false if the node stops first.
     pub async fn led(&self) -> bool {
         let mut leadership = self.0.leadership.subscribe();
         if leadership.wait_for(|now| is_led(self.0.node, now)).await.is_err() {
             return false;
         }
         // After a restart the node remembers the previous leader, so wait for actual contact with one.
-        while !self.has_leader() {
+        while !self.is_served() {
             tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        let mut progress = self.0.feed.progress();
-        while self.0.group.store().is_none() {
-            if progress.changed().await.is_err() {
-                return false;
-            }
         }
         true
     }
@@ -227,7 +230,8 @@ impl Partition {
     /// the leader's latest report. `None` if canaries are off, or if this node gets no reports.
     pub fn canary_age(&self) -> Option<Duration> {
         // Nodes on a virtual clock ignore clock responses, which also carry the canary ages.
-        let told = !self.0.clock.is_virtual() && self.0.group.store().is_some();
+        let is_elsewhere = || self.0.group.is_vacant() && !lock(&self.0.responding).is_empty();
+        let told = !self.0.clock.is_virtual() && (self.0.group.store().is_some() || is_elsewhere());
         if told || self.leads() { self.0.canary.age() } else { None }
     }
 
@@ -258,12 +262,29 @@ impl Partition {
         self.leader_clock().map(|clock| clock.accept()).ok_or_else(|| self.not_leader())
     }
 
-    /// Records a sample of another node's clock, and refreshes the list of voters.
+    /// Records which members of the cluster respond.
+    pub fn set_responding(&self, nodes: &[u64]) {
+        nodes.clone_into(&mut lock(&self.0.responding));
+    }
+
+    /// Returns the nodes whose clocks count: the voters of the partition, and all other members that respond. So two
+    /// wrong clocks in a large cluster cannot move the time of a partition with three voters, and a partition that has
+    /// a majority keeps its time however many other nodes are down.
+    fn clock_voters(&self) -> Vec<u64> {
+        let replicas = self.0.group.status().replicas;
+        let mut nodes = lock(&self.0.responding).clone();
+        nodes.extend(replicas.iter().filter(|replica| replica.voter).map(|replica| replica.node));
+        nodes.sort_unstable();
+        nodes.dedup();
+        nodes
+    }
+
+    /// Records a sample of another node's clock, and refreshes the list of the clocks that count.
     pub fn sample(&self, node: u64, sample: Sample) {
         // Keep it for the next term too, which checks its clock against the latest samples when it starts.
         lock(&self.0.samples).insert(node, sample);
         if let Some(clock) = self.leader_clock() {
-            clock.set_voters(voters(&self.0.group));
+            clock.set_voters(self.clock_voters());
             clock.sample(node, sample);
             clock.now();
             self.0.proposer.set_hold(clock.hold());
@@ -306,8 +327,4 @@ impl Partition {
 
 fn is_led(node: u64, leadership: &raft::Leadership) -> bool {
     leadership.we_lead || leadership.leader.as_ref().is_some_and(|leader| leader.node != node)
-}
-
-fn voters(group: &raft::Group<Adapter>) -> Vec<u64> {
-    group.status().replicas.iter().filter(|replica| replica.voter).map(|replica| replica.node).collect()
 }

@@ -90,7 +90,7 @@ impl Partition {
         }
     }
 
-    fn not_open(&self) -> Error {
+    pub(super) fn not_open(&self) -> Error {
         Error::NoQuorum { partition: self.0.number, reason: "it is not open on this node".into() }
     }
 }

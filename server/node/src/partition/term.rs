@@ -7,7 +7,7 @@ use scheduler::machine::FEATURE_LEVEL;
 use scheduler::read;
 use scheduler::time::Timestamp;
 
-use super::{Partition, is_led, voters};
+use super::{Partition, is_led};
 use crate::leadership::leader_clock::LeaderClock;
 use crate::leadership::proposer::Term;
 use crate::leadership::{canary, dispatch, internal_executor};
@@ -95,7 +95,7 @@ impl Partition {
                 return self.give_up(term).await;
             }
         };
-        let voters = voters(&self.0.group);
+        let voters = self.clock_voters();
         let clock = Arc::new(LeaderClock::new(self.0.number, self.0.clock.clone(), status.watermark(), voters));
         for (node, sample) in lock(&self.0.samples).iter() {
             clock.sample(*node, *sample);
@@ -103,7 +103,8 @@ impl Partition {
         *lock(&self.0.leader_clock) = Some(clock.clone());
         self.agree(&clock).await;
         let replicas = self.0.group.status().replicas;
-        if !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node) {
+        let is_alone = lock(&self.0.responding).len() <= 1;
+        if is_alone && !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node) {
             // This node is the only member, so its own level is the common one.
             self.0.common_level.set(term, FEATURE_LEVEL);
         }

@@ -94,7 +94,10 @@ pub async fn ask(node: Node) {
         let fresh = started.elapsed() < FRESH_FOR;
         tokio::time::sleep(if fresh { ASK_EVERY / 16 } else { ASK_EVERY }).await;
         node.raft().set_unhealthy(node.clock_verdict().wrong.contains(&me));
-        for member in node.raft().members().into_iter().filter(|member| member.node != me) {
+        let (members, silent) = (node.raft().members(), node.unreachable());
+        let responding: Vec<u64> = members.iter().map(|member| member.node).filter(|id| !silent.contains(id)).collect();
+        node.partitions().iter().for_each(|partition| partition.set_responding(&responding));
+        for member in members.into_iter().filter(|member| member.node != me) {
             let node = node.clone();
             tokio::spawn(async move {
                 let (clock, partitions, drained) = (node.clock(), node.partitions(), node.drained());

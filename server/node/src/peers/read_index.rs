@@ -1,8 +1,9 @@
 //! Lets a follower read every acknowledged write: it asks each leader for its applied index, and waits until its own
 //! replica has reached it.
 //!
-//! Lists read all partitions on the node that receives the call, and followers learn of commits up to 20 ms late.
-//! Without this wait, a caller could miss a record that it has just written.
+//! Lists read the replicas of the node that receives the call, and followers learn of commits up to 20 ms late. Without
+//! this wait, a caller could miss a record that it has just written. Other partitions are read on their leaders, which
+//! need no wait.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use futures::future::join_all;
 use crate::call::Call;
 use crate::cluster::protocol::ASK_APPLIED;
 use crate::node::Node;
-use crate::partition::Partition;
+use crate::partition::{Partition, Replica};
 
 /// The longest total time that a read waits for leaders and replicas.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -23,23 +24,22 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// If a leader does not respond in time or runs the first release, its partitions are read in their local state. So
 /// lists work without a majority.
 pub async fn catch_up(node: &Node, call: Call) {
-    let leaders = node
-        .partitions()
-        .iter()
-        .filter_map(|partition| partition.group().leadership().borrow().leader.as_ref().map(|leader| leader.node));
-    let others: BTreeSet<u64> = leaders.filter(|leader| *leader != node.raft().id()).collect();
-    let followed = join_all(others.into_iter().map(|leader| catch_up_with(node, leader)));
+    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete).collect();
+    let leader_of = |replica: &Replica| replica.group().leadership().borrow().leader.as_ref().map(|leader| leader.node);
+    let others: BTreeSet<u64> =
+        replicas.iter().filter_map(leader_of).filter(|leader| *leader != node.raft().id()).collect();
+    let followed = join_all(others.into_iter().map(|leader| catch_up_with(node, leader, &replicas)));
     // A new leader may not have applied the end of the last term yet.
     let led = join_all(node.partitions().iter().map(Partition::catch_up));
     // A caller with a short deadline still gets its answer.
     let _ = tokio::time::timeout(WAIT_MAX.min(call.left() / 2), async { tokio::join!(followed, led) }).await;
 }
 
-async fn catch_up_with(node: &Node, leader: u64) {
+async fn catch_up_with(node: &Node, leader: u64, replicas: &[Replica]) {
     let Ok(answer) = node.raft().call(leader, Bytes::from_static(&[ASK_APPLIED]), WAIT_MAX).await else { return };
-    for (partition, index) in node.partitions().iter().zip(answer.as_chunks::<8>().0) {
-        if partition.group().store().is_some() {
-            let _ = partition.group().applied().wait_for(|applied| *applied >= u64::from_be_bytes(*index)).await;
+    for replica in replicas {
+        if let Some(index) = answer.as_chunks::<8>().0.get(replica.number() as usize) {
+            let _ = replica.group().applied().wait_for(|applied| *applied >= u64::from_be_bytes(*index)).await;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Copies the settings of topics and namespaces from partition 0, which owns them, to all other partitions.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use scheduler::command::{Kind, SetNamespace, SetTopic};
@@ -7,15 +8,20 @@ use scheduler::read;
 use scheduler::record::Namespace;
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
+use crate::call::Call;
+use crate::cluster::at::Query;
 use crate::cluster::protocol;
 use crate::error::Error;
 use crate::leadership::proposer::Awaited;
 use crate::node::Node;
-use crate::partition::Partition;
 use crate::partition::commands::require_level;
+use crate::partition::{Partition, Replica};
 
 /// How often a change is offered again to a partition that has not applied it.
 const OFFER_EVERY: Duration = Duration::from_millis(100);
+/// How often the leader of a partition without a replica here is asked whether it has applied a change.
+const ASK_EVERY: Duration = Duration::from_millis(10);
+const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 /// How often the leader of partition 0 looks for partitions that missed a change.
 const RECONCILE_EVERY: Duration = Duration::from_secs(2);
 
@@ -56,13 +62,23 @@ impl Change {
         futures::future::join_all(node.partitions().iter().skip(1).map(|partition| self.bring(node, partition))).await;
     }
 
-    /// Offers the change to a partition until this node's replica has applied it.
+    /// Offers the change to a partition until it is applied: by this node's replica, or else by the leader.
     pub async fn bring(&self, node: &Node, partition: &Partition) {
-        let mut progress = partition.feed().progress();
-        while !self.is_applied(partition) {
+        while !self.is_applied(node, partition).await {
             self.offer(node, partition).await;
-            let applied = async { while !self.is_applied(partition) && progress.changed().await.is_ok() {} };
-            let _ = tokio::time::timeout(OFFER_EVERY, applied).await;
+            let _ = tokio::time::timeout(OFFER_EVERY, self.applied(node, partition)).await;
+        }
+    }
+
+    /// Waits until a partition has applied the change.
+    async fn applied(&self, node: &Node, partition: &Partition) {
+        let mut progress = partition.complete().map(|replica| replica.feed().progress());
+        while !self.is_applied(node, partition).await {
+            match &mut progress {
+                // The feed lives as long as the partition.
+                Some(progress) => drop(progress.changed().await),
+                None => tokio::time::sleep(ASK_EVERY).await,
+            }
         }
     }
 
@@ -88,25 +104,89 @@ impl Change {
         }
     }
 
-    fn is_applied(&self, partition: &Partition) -> bool {
+    async fn is_applied(&self, node: &Node, partition: &Partition) -> bool {
+        let query = VersionsQuery { namespace: Some(self.namespace().to_owned()) };
+        node.at(partition, &query, Call::within(ANSWER_WITHIN)).await.is_ok_and(|versions| self.is_in(&versions))
+    }
+
+    fn is_in(&self, versions: &Versions) -> bool {
+        let found = match self {
+            Change::Topic(command) => versions.topics.get(&topic_key(&command.namespace, &command.topic)),
+            Change::Namespace(command) => versions.namespaces.get(&command.namespace),
+        };
+        found.copied().unwrap_or(0) >= self.version()
+    }
+
+    fn namespace(&self) -> &str {
         match self {
-            Change::Topic(command) => partition.feed().topics().iter().any(|topic| {
-                topic.namespace == command.namespace && topic.name == command.topic && topic.version >= command.version
-            }),
-            Change::Namespace(command) => partition
-                .find_local(|rows| read::namespace(rows, &command.namespace))
-                .is_ok_and(|stored| stored.version >= command.version),
+            Change::Topic(command) => &command.namespace,
+            Change::Namespace(command) => &command.namespace,
         }
     }
+
+    fn version(&self) -> u64 {
+        match self {
+            Change::Topic(command) => command.version,
+            Change::Namespace(command) => command.version,
+        }
+    }
+}
+
+/// Asks for the versions of the settings in a partition.
+#[derive(prost::Message)]
+pub(crate) struct VersionsQuery {
+    /// Unset for all namespaces.
+    #[prost(string, optional, tag = "1")]
+    namespace: Option<String>,
+}
+
+#[derive(prost::Message)]
+pub(crate) struct Versions {
+    /// By [`topic_key`].
+    #[prost(btree_map = "string, uint64", tag = "1")]
+    topics: BTreeMap<String, u64>,
+    #[prost(btree_map = "string, uint64", tag = "2")]
+    namespaces: BTreeMap<String, u64>,
+}
+
+impl Query for VersionsQuery {
+    const NAME: &'static str = "settings.versions";
+    type Response = Versions;
+
+    async fn run(&self, replica: &Replica) -> Result<Versions, Error> {
+        let mut versions = Versions::default();
+        for topic in replica.feed().topics().iter().filter(|topic| topic.version > 0) {
+            if self.namespace.as_ref().is_none_or(|name| *name == topic.namespace) {
+                versions.topics.insert(topic_key(&topic.namespace, &topic.name), topic.version);
+            }
+        }
+        match &self.namespace {
+            Some(name) => {
+                let stored = replica.find_local(|rows| read::namespace(rows, name))?;
+                versions.namespaces.insert(name.clone(), stored.version);
+            }
+            None => {
+                let all = replica.read_local(read::namespaces)?;
+                versions.namespaces = all.into_iter().map(|stored| (stored.namespace, stored.version)).collect();
+            }
+        }
+        Ok(versions)
+    }
+}
+
+fn topic_key(namespace: &str, topic: &str) -> String {
+    format!("{namespace}/{topic}")
 }
 
 /// Updates partitions that have outdated settings, whenever this node leads partition 0.
 pub(crate) async fn reconcile(node: Node) {
     let mut turn = tokio::time::interval(RECONCILE_EVERY);
     turn.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    // The sum of all versions when each partition was last found to be up to date. Every change increases it.
+    let mut settled = vec![0; node.partitions().len()];
     loop {
         turn.tick().await;
-        let Some(meta) = node.partitions().first().filter(|meta| meta.leads()) else { continue };
+        let Some(meta) = node.partitions().first().and_then(Partition::led_here) else { continue };
         let mut changes = Vec::new();
         for stored in meta.feed().topics().iter().filter(|topic| topic.version > 0).cloned() {
             let (namespace, topic, settings) = (stored.namespace, stored.name, Some(stored.settings));
@@ -118,12 +198,30 @@ pub(crate) async fn reconcile(node: Node) {
             Change::Topic(command) => !command.settings.as_ref().is_some_and(|settings| settings.paused),
             Change::Namespace(command) => command.pause.is_none(),
         });
-        for change in changes {
-            for partition in node.partitions().iter().skip(1) {
-                if !change.is_applied(partition) {
-                    change.offer(&node, partition).await;
+        let sum: u64 = changes.iter().map(Change::version).sum();
+        let mut updates = Vec::new();
+        for (partition, settled) in node.partitions().iter().zip(&mut settled).skip(1) {
+            let (node, changes) = (&node, &changes);
+            updates.push(async move {
+                if *settled != sum && update(node, partition, changes).await {
+                    *settled = sum;
                 }
-            }
+            });
+        }
+        futures::future::join_all(updates).await;
+    }
+}
+
+/// Offers a partition the changes that it lacks, in order. Returns whether it had all of them.
+async fn update(node: &Node, partition: &Partition, changes: &[Change]) -> bool {
+    let query = VersionsQuery { namespace: None };
+    let Ok(versions) = node.at(partition, &query, Call::within(ANSWER_WITHIN)).await else { return false };
+    let mut had_all = true;
+    for change in changes {
+        if !change.is_in(&versions) {
+            had_all = false;
+            change.offer(node, partition).await;
         }
     }
+    had_all
 }

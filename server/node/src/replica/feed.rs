@@ -39,6 +39,8 @@ pub struct Feed {
     records: Records,
     namespaces: Namespaces,
     recounter: Recounter,
+    /// The number of state machines that publish here. While a replica is rebuilt there may be two.
+    machines: watch::Sender<usize>,
 }
 
 struct Inner {
@@ -66,6 +68,7 @@ impl Feed {
             records: Records::default(),
             namespaces: Namespaces::default(),
             recounter,
+            machines: watch::Sender::default(),
         })
     }
 
@@ -168,6 +171,38 @@ impl Feed {
         self.begin_splits(&mut inner, store);
         self.progress.send_replace(progress);
         Ok(())
+    }
+
+    /// Counts a state machine that publishes here, until [`detach`](Self::detach).
+    pub(super) fn attach(&self) {
+        self.machines.send_modify(|count| *count += 1);
+    }
+
+    pub(super) fn detach(&self) {
+        self.machines.send_modify(|count| *count -= 1);
+    }
+
+    /// Watches the number of state machines that publish here.
+    pub(crate) fn machines(&self) -> watch::Receiver<usize> {
+        self.machines.subscribe()
+    }
+
+    /// Forgets a replica that was removed, and wakes all watchers so that they notice. Does nothing while a state
+    /// machine is attached, which may already be that of the next replica.
+    pub(crate) fn clear(&self) {
+        // The closure runs under the lock of `machines`, so none can attach meanwhile.
+        self.machines.send_if_modified(|count| {
+            if *count == 0 {
+                self.namespaces.clear();
+                let mut inner = self.lock();
+                inner.dues.clear();
+                inner.changes.restart(u64::MAX);
+                (inner.applying, inner.dispatcher, inner.topics) = (false, None, Arc::default());
+                self.progress.send_replace(Progress::default());
+                self.records.wake_all();
+            }
+            false
+        });
     }
 
     /// Subscribes the leader's dispatcher to every entry that is published after the returned position.

@@ -40,12 +40,19 @@ pub struct Adapter {
 impl Adapter {
     /// Creates a state machine that publishes its applied entries to `feed`.
     pub fn new(feed: Arc<Feed>) -> Adapter {
+        feed.attach();
         Adapter {
             machine: Machine::new(Domains),
             feed,
             marks: Arc::new(RwLock::new(Marks::default())),
             unpublished: Vec::new(),
         }
+    }
+}
+
+impl Drop for Adapter {
+    fn drop(&mut self) {
+        self.feed.detach();
     }
 }
 

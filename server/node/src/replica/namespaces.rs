@@ -25,6 +25,8 @@ pub struct Namespaces {
 
 #[derive(Default)]
 struct Counts {
+    /// False before a replica has been opened, and after it has been removed.
+    is_loaded: bool,
     topics: Arc<Vec<Topic>>,
     /// Indexed by topic id. An id is reused only while its count is 0.
     by_topic: Vec<u64>,
@@ -43,16 +45,25 @@ impl Namespaces {
         lock(&self.settings).clone()
     }
 
-    /// Returns the number of a namespace's triggers that have not ended, without dead letters.
-    pub fn pending(&self, namespace: &str) -> u64 {
+    /// Returns the number of a namespace's triggers that have not ended, without dead letters. Returns `None` if this
+    /// node has no replica.
+    pub fn pending(&self, namespace: &str) -> Option<u64> {
         let mut counts = lock(&self.counts);
+        if !counts.is_loaded {
+            return None;
+        }
         if let Some(sum) = counts.by_namespace.get(namespace) {
-            return *sum;
+            return Some(*sum);
         }
         let own = counts.topics.iter().zip(&counts.by_topic).filter(|(topic, _)| topic.namespace == namespace);
         let sum = own.map(|(_, count)| count).sum();
         counts.by_namespace.insert(namespace.to_owned(), sum);
-        sum
+        Some(sum)
+    }
+
+    pub(super) fn clear(&self) {
+        lock(&self.settings).clear();
+        *lock(&self.counts) = Counts::default();
     }
 
     /// Reloads the settings and counts from the rows.
@@ -65,7 +76,8 @@ impl Namespaces {
         }
         let stored = read::namespaces(rows)?.into_iter();
         *lock(&self.settings) = stored.filter_map(|row| Some((row.namespace, Arc::new(row.settings?)))).collect();
-        *lock(&self.counts) = Counts { topics: topics.clone(), by_topic, by_namespace: BTreeMap::new() };
+        *lock(&self.counts) =
+            Counts { is_loaded: true, topics: topics.clone(), by_topic, by_namespace: BTreeMap::new() };
         Ok(())
     }
 

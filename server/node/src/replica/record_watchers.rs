@@ -39,6 +39,11 @@ impl Records {
             told.send_replace(index);
         }
     }
+
+    /// Notifies the watchers of every record.
+    pub(super) fn wake_all(&self) {
+        lock(&self.0).values().for_each(|watchers| watchers.send_modify(|_| {}));
+    }
 }
 
 impl Waiting {

@@ -58,6 +58,11 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
 }
 
 impl AuditLog {
+    pub(crate) fn new(node: Node, customers: Arc<dyn Customers>) -> AuditLog {
+        node.serve::<voucher::VoucherQuery>();
+        AuditLog { node, customers }
+    }
+
     /// Writes the entry, runs a declared call, and writes its outcome.
     pub(crate) async fn audited(
         &self,

@@ -1,13 +1,21 @@
 //! Identifies the voucher of an audited call by its sale, order and number, because an entry must not hold its code.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use domain::sale;
 use node::call::Call;
+use node::cluster::at::Query;
+use node::error::Error;
+use node::partition::Replica;
 use node::security::api_keys::or_default;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::DynamicMessage;
 
 use super::AuditLog;
+
+/// The timeout of the search. Without a result, the entry is written without the voucher.
+const FIND_WITHIN: Duration = Duration::from_secs(1);
 
 impl AuditLog {
     /// Adds the voucher that a request names by its code to the entry's subject. `kind` is the request's full name.
@@ -17,18 +25,40 @@ impl AuditLog {
             return;
         };
         let partition = self.node.partition_of_slot(read.slot);
-        let find = || partition.find_local(|rows| sale::voucher(rows, &namespace, &hash)).ok().flatten();
-        let mut found = find();
-        if found.is_none() {
-            // This replica may not have a new voucher yet.
+        let query = VoucherQuery { namespace, hash };
+        let find = || self.node.at(partition, &query, Call::within(FIND_WITHIN.min(call.left() / 4)));
+        let mut found = find().await;
+        if found.as_ref().is_ok_and(String::is_empty) {
+            // A replica on this node may not have a new voucher yet.
             node::peers::read_index::catch_up(&self.node, call).await;
-            found = find();
+            found = find().await;
         }
-        if let Some(sale::FoundVoucher { order, place, .. }) = found {
-            let subject =
-                format!("{} sale_id={} order_id={} voucher={}", entry.subject, order.sale, order.id, place + 1);
+        if let Some(name) = found.ok().filter(|name| !name.is_empty()) {
+            let subject = format!("{} {name}", entry.subject);
             subject.trim_start().clone_into(&mut entry.subject);
         }
+    }
+}
+
+/// Asks for the words that identify a voucher. They are empty if there is no such voucher.
+#[derive(prost::Message)]
+pub(super) struct VoucherQuery {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    /// The hash of its code.
+    #[prost(bytes = "bytes", tag = "2")]
+    hash: Bytes,
+}
+
+impl Query for VoucherQuery {
+    const NAME: &'static str = "audit.voucher";
+    type Response = String;
+
+    async fn run(&self, replica: &Replica) -> Result<String, Error> {
+        let found = replica.find_local(|rows| sale::voucher(rows, &self.namespace, &self.hash))?;
+        Ok(found.map_or_else(String::new, |sale::FoundVoucher { order, place, .. }| {
+            format!("sale_id={} order_id={} voucher={}", order.sale, order.id, place + 1)
+        }))
     }
 }
 

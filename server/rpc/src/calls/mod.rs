@@ -73,7 +73,7 @@ pub trait Lead<R: Request>: Handler {
     }
 }
 
-/// Answers a call that has no partition of its own, from this node's replicas or by calling other nodes.
+/// Answers a call that has no partition of its own, with queries (`Node::at`) or by forwarding it.
 pub trait Anywhere<R: Request>: Handler {
     /// Handles the request on this node. `namespace` has been validated.
     fn anywhere(

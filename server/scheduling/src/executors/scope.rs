@@ -84,9 +84,10 @@ impl ExecutorHandler {
         if scope.topics.is_empty() || !scope.has_namespace(namespace) {
             return Ok(scope.has_namespace(namespace));
         }
-        let here = self.node.partition_of(namespace, id).find_local(|rows| scheduler::read::get(rows, namespace, id));
+        let replica = self.node.partition_of(namespace, id).local();
+        let here = replica.map(|replica| replica.find_local(|rows| scheduler::read::get(rows, namespace, id)));
         // A replica that is behind may have an earlier trigger with this id.
-        if let Ok(Some(trigger)) = here
+        if let Some(Ok(Some(trigger))) = here
             && trigger.generation.number() >= generation
         {
             return Ok(scope.has_topic(&trigger.topic));

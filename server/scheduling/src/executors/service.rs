@@ -119,7 +119,7 @@ impl Drop for Session {
 impl ExecutorHandler {
     /// Returns the cluster epoch; `None` while no replica of this node is open and has applied anything.
     fn epoch(&self) -> Option<u64> {
-        let mut stored = self.node.partitions().iter().filter_map(|partition| partition.find_local(read::status).ok());
+        let mut stored = self.node.partitions().iter().filter_map(|it| it.local()?.find_local(read::status).ok());
         stored.find(|status| status.applied > 0).map(|status| status.epoch)
     }
 

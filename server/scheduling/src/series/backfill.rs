@@ -27,7 +27,7 @@ impl Lead<v1::BackfillRequest> for SeriesHandler {
         let calendar = self.calendar(at.partition, at.namespace, &series.settings.rule)?;
         let dates = dates(&calendar, &message, at.partition.present().as_millis())?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
-        intake.check_topic("series.trigger.topic", &series.settings.template.topic)?;
+        intake.check_topic("series.trigger.topic", &series.settings.template.topic).await?;
         // The series may have been stored before encryption was turned on for its namespace.
         if !is_sealed(&series.settings.template.payload) {
             intake.seal(&series.id, &mut series.settings.template.payload)?;

@@ -1,8 +1,8 @@
 //! Converts series between the protocol and their stored form.
 
 use domain::series::{self, LABEL, Missed, Overlap, Rule, Series, Settings, Template};
-use node::Node;
 use node::error::{Error, invalid};
+use node::partition::Partition;
 use node::partition::triggers::{priority, retry_policy};
 use node::time::zones::Zones;
 use node::validate::{LABELS_MAX, Violations};
@@ -167,8 +167,14 @@ fn template(given: v1::Template) -> Result<Template, Error> {
 }
 
 /// Converts a series to its message. Putting that message again changes nothing.
-pub(super) fn shown(series: Series, snapshot: Snapshot, node: &Node, namespace: &str, now: u64) -> v1::Series {
-    let calendar = Calendar::of(&series.settings.rule, node.zones()).ok().map(|calendar| calendar.with(snapshot));
+pub(super) fn shown(
+    series: Series,
+    snapshot: Snapshot,
+    partition: &Partition,
+    namespace: &str,
+    now: u64,
+) -> v1::Series {
+    let calendar = Calendar::of(&series.settings.rule, partition.zones()).ok().map(|calendar| calendar.with(snapshot));
     let status = status(&series, calendar.as_ref(), now);
     let missed = match series.settings.missed() {
         Missed::Latest => v1::Missed::Latest,
@@ -194,7 +200,7 @@ pub(super) fn shown(series: Series, snapshot: Snapshot, node: &Node, namespace: 
         clock_change: rule.clock_change,
         missed: missed.into(),
         overlap: overlap.into(),
-        trigger: Some(shown_template(template, node, namespace)),
+        trigger: Some(shown_template(template, partition, namespace)),
         status: Some(status),
         cron_dialect: rule.dialect,
         day_off: rule.days_off.as_ref().map_or(0, |off| off.policy),
@@ -203,8 +209,8 @@ pub(super) fn shown(series: Series, snapshot: Snapshot, node: &Node, namespace: 
     }
 }
 
-fn shown_template(template: Template, node: &Node, namespace: &str) -> v1::Template {
-    let payload = node.keyring().open(namespace, template.payload);
+fn shown_template(template: Template, partition: &Partition, namespace: &str) -> v1::Template {
+    let payload = partition.keyring().open(namespace, template.payload);
     let retry = template.retry.map(|retry| {
         let shown = retry_policy(retry);
         // In a request, 0 would mean "not set".

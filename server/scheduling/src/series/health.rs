@@ -1,11 +1,15 @@
 //! Metrics and warnings about series.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use domain::series::{self, TIMER_TOPIC, Why};
 use node::Node;
+use node::call::Call;
+use node::cluster::at::Query;
+use node::error::Error;
 use node::metrics::gauges::Page;
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 
 /// Occurrences that did not run, by `namespace`, `partition` and `reason`.
 const NOT_RUN: &str = "bosingak_series_not_run_total";
@@ -13,6 +17,7 @@ const NOT_RUN: &str = "bosingak_series_not_run_total";
 const SKIPPING: &str = "bosingak_series_skipping";
 /// The maximum number of series that the cluster status lists by name.
 const WARNINGS_MAX: usize = 5;
+const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
 pub fn write_metrics(page: &mut Page, led: &[&Partition]) {
@@ -45,26 +50,54 @@ pub fn write_metrics(page: &mut Page, led: &[&Partition]) {
     }
 }
 
-/// Returns the warnings about series that keep skipping, from this node's replicas.
-pub fn warnings(node: &Node) -> Vec<String> {
-    let (mut warnings, mut more) = (Vec::new(), 0);
-    for partition in node.partitions() {
-        let warn = |namespace: &str, series: series::Series| {
-            if warnings.len() == WARNINGS_MAX {
-                more += 1;
-                return;
-            }
-            warnings.push(format!(
-                "series {namespace}/{} has skipped {} occurrences in a row, because trigger {} has not ended: abort \
-                 it, or give topic {} a maximum run time",
-                series.id, series.skipped_in_a_row, series.work, series.settings.template.topic
-            ));
-        };
-        // A replica that is not open has an alarm of its own.
-        let _ = partition.read_local(|rows| series::for_each_skipping(rows, warn));
+/// Returns the warnings about series that keep skipping. An unavailable partition is left out, because it has an alarm
+/// of its own.
+pub async fn warnings(node: &Node) -> Vec<String> {
+    let available = node.partitions().iter().filter(|it| it.has_leader() || it.complete().is_some());
+    let asked: Vec<_> = available.map(|it| node.at(it, &SkippingQuery {}, Call::within(ANSWER_WITHIN))).collect();
+    let (mut warnings, mut count) = (Vec::new(), 0);
+    for part in futures::future::join_all(asked).await.into_iter().flatten() {
+        warnings.extend(part.warnings);
+        count += part.count;
     }
+    warnings.truncate(WARNINGS_MAX);
+    let more = count - warnings.len() as u64;
     warnings.extend((more > 0).then(|| format!("{more} more series keep skipping occurrences")));
     warnings
+}
+
+/// Asks for the series of a partition that keep skipping.
+#[derive(prost::Message)]
+pub(super) struct SkippingQuery {}
+
+#[derive(prost::Message)]
+pub(super) struct Skipping {
+    /// The warnings about the first of them.
+    #[prost(string, repeated, tag = "1")]
+    warnings: Vec<String>,
+    #[prost(uint64, tag = "2")]
+    count: u64,
+}
+
+impl Query for SkippingQuery {
+    const NAME: &'static str = "series.skipping";
+    type Response = Skipping;
+
+    async fn run(&self, replica: &Replica) -> Result<Skipping, Error> {
+        let mut found = Skipping::default();
+        let warn = |namespace: &str, series: series::Series| {
+            found.count += 1;
+            if found.warnings.len() < WARNINGS_MAX {
+                found.warnings.push(format!(
+                    "series {namespace}/{} has skipped {} occurrences in a row, because trigger {} has not ended: \
+                     abort it, or give topic {} a maximum run time",
+                    series.id, series.skipped_in_a_row, series.work, series.settings.template.topic
+                ));
+            }
+        };
+        replica.read_local(|rows| series::for_each_skipping(rows, warn))?;
+        Ok(found)
+    }
 }
 
 /// Returns the namespaces that have had a series in this partition.

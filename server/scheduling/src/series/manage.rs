@@ -9,7 +9,8 @@ use node::partition::Partition;
 use node::partition::commands::require_level;
 use proto::series::v1;
 use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination;
+use rpc::pagination::{self, List, Rows, Source};
+use scheduler::store::StoreError;
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 use super::calendar::Calendar;
@@ -33,7 +34,7 @@ impl Lead<v1::PutSeriesRequest> for SeriesHandler {
         let calendar = self.calendar(at.partition, at.namespace, &settings.rule)?;
         calendar.check_calendars_exist()?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
-        intake.check_topic("series.trigger.topic", &settings.template.topic)?;
+        intake.check_topic("series.trigger.topic", &settings.template.topic).await?;
         intake.seal(&id, &mut settings.template.payload)?;
         // The quota counts the timer, and a series that has ended has none.
         let is_new = |found: Option<Series>| found.is_none_or(|series| series.state() == series::State::Ended);
@@ -63,18 +64,35 @@ impl Anywhere<v1::ListSeriesRequest> for SeriesHandler {
         message: v1::ListSeriesRequest,
         call: Call,
     ) -> Result<v1::ListSeriesResponse, Error> {
-        let now = self.node.present().as_millis();
+        let list = SeriesList { namespace: namespace.to_owned(), now_ms: self.node.present().as_millis() };
         let (series, next_page_token) =
-            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
-                let mut page = Vec::new();
-                for series in series::list(rows, namespace, after, most)? {
-                    let snapshot = Snapshot::read(rows, namespace, &series.settings.rule)?;
-                    page.push((series.id.clone(), convert::shown(series, snapshot, &self.node, namespace, now)));
-                }
-                Ok(page)
-            })
-            .await?;
+            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListSeriesResponse { series, next_page_token })
+    }
+}
+
+/// The series of a namespace.
+#[derive(Clone, prost::Message)]
+pub(super) struct SeriesList {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    /// The time after which upcoming occurrences are shown.
+    #[prost(uint64, tag = "2")]
+    now_ms: u64,
+}
+
+impl List for SeriesList {
+    const NAME: &'static str = "series.list";
+    type Item = v1::Series;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Series>, StoreError> {
+        let mut page = Vec::new();
+        for series in series::list(from.rows, &self.namespace, after, most)? {
+            let (id, snapshot) =
+                (series.id.clone(), Snapshot::read(from.rows, &self.namespace, &series.settings.rule)?);
+            page.push((id, Some(convert::shown(series, snapshot, from.replica, &self.namespace, self.now_ms))));
+        }
+        Ok(page)
     }
 }
 
@@ -131,7 +149,7 @@ impl SeriesHandler {
 
     fn shown(&self, at: At<'_>, series: Series) -> Result<v1::Series, Error> {
         let snapshot = at.partition.find_local(|rows| Snapshot::read(rows, at.namespace, &series.settings.rule))?;
-        Ok(convert::shown(series, snapshot, &self.node, at.namespace, at.partition.present().as_millis()))
+        Ok(convert::shown(series, snapshot, at.partition, at.namespace, at.partition.present().as_millis()))
     }
 }
 

@@ -32,6 +32,14 @@ pub use health::{warnings, write_metrics};
 pub use timers::recalculate;
 pub(crate) use timers::run;
 
+/// Lets the other nodes send the queries of this module.
+pub(crate) fn serve(node: &Node) {
+    node.serve::<health::SkippingQuery>();
+    node.serve::<named_calendars::CopiedQuery>();
+    node.serve::<named_calendars::UsersQuery>();
+    rpc::pagination::serve::<manage::SeriesList>(node);
+}
+
 /// Answers the calls about series and calendars.
 #[derive(Clone)]
 pub(crate) struct SeriesHandler {

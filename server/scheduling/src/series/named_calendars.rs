@@ -6,8 +6,10 @@ use std::time::Duration;
 use domain::calendar::{self, Calendar, Calendars, Command, DAYS_MAX, KOREAN, Kind, Put, Update, WATCHED};
 use domain::series::{self, State};
 use jiff::civil::Date;
+use node::cluster::at::Query;
 use node::cluster::wrong_state;
 use node::error::{Error, not_found};
+use node::partition::Replica;
 use node::validate::{Violations, shown};
 use proto::series::v1;
 use rpc::calls::{At, Lead};
@@ -110,34 +112,79 @@ impl SeriesHandler {
         Violations::check(|v| days_off::check_id(v, "id", &id))?;
         let answered = at.partition.commit_as::<Calendars>(at.namespace, Command { id, kind: Some(kind) }).await?;
         let changed = answered.answer;
-        for partition in self.node.partitions() {
-            let mut copies = partition.feed().records().wait_for(WATCHED.0, WATCHED.1);
-            while partition.find_local(|rows| calendar::row(rows, at.namespace, &changed.id))?.version < changed.version
-            {
-                let _ = tokio::time::timeout(LOOK_EVERY, copies.changed()).await;
-            }
-        }
+        let copied =
+            CopiedQuery { namespace: at.namespace.to_owned(), id: changed.id.clone(), version: changed.version };
+        self.node.at_all(&copied, at.call).await.map_err(|error| Error::OutcomeUnknown {
+            reason: format!("the calendar is stored, but not yet in every partition: {error}"),
+        })?;
         Ok((changed, answered.replayed))
     }
 
     /// Returns the ids of the first series that use a calendar and have not ended.
     async fn users_of(&self, at: At<'_>, id: &str) -> Result<Vec<String>, Error> {
         node::peers::read_index::catch_up(&self.node, at.call).await;
-        let mut users = Vec::new();
-        for partition in self.node.partitions() {
-            let mut after = String::new();
-            while users.len() < USERS_SHOWN {
-                let page = partition.read_local(|rows| series::list(rows, at.namespace, &after, SERIES_PAGE_ROWS))?;
-                let Some(last) = page.last() else { break };
-                after.clone_from(&last.id);
-                let found = page.into_iter().filter(|series| {
-                    series.state() != State::Ended && series.settings.rule.calendars().iter().any(|used| used == id)
-                });
-                users.extend(found.map(|series| series.id));
-            }
+        let query = UsersQuery { namespace: at.namespace.to_owned(), id: id.to_owned() };
+        let found = self.node.at_all(&query, at.call).await?;
+        Ok(found.into_iter().flat_map(|users| users.series).take(USERS_SHOWN).collect())
+    }
+}
+
+/// Waits until a partition has this version of a calendar.
+#[derive(prost::Message)]
+pub(super) struct CopiedQuery {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    id: String,
+    #[prost(uint64, tag = "3")]
+    version: u64,
+}
+
+impl Query for CopiedQuery {
+    const NAME: &'static str = "calendars.copied";
+    type Response = ();
+
+    async fn run(&self, replica: &Replica) -> Result<(), Error> {
+        let mut copies = replica.feed().records().wait_for(WATCHED.0, WATCHED.1);
+        while replica.find_local(|rows| calendar::row(rows, &self.namespace, &self.id))?.version < self.version {
+            let _ = tokio::time::timeout(LOOK_EVERY, copies.changed()).await;
+        }
+        Ok(())
+    }
+}
+
+/// Asks for the first series that use a calendar and have not ended.
+#[derive(prost::Message)]
+pub(super) struct UsersQuery {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    id: String,
+}
+
+#[derive(prost::Message)]
+pub(super) struct Users {
+    #[prost(string, repeated, tag = "1")]
+    series: Vec<String>,
+}
+
+impl Query for UsersQuery {
+    const NAME: &'static str = "calendars.users";
+    type Response = Users;
+
+    async fn run(&self, replica: &Replica) -> Result<Users, Error> {
+        let (mut users, mut after) = (Vec::new(), String::new());
+        while users.len() < USERS_SHOWN {
+            let page = replica.read_local(|rows| series::list(rows, &self.namespace, &after, SERIES_PAGE_ROWS))?;
+            let Some(last) = page.last() else { break };
+            after.clone_from(&last.id);
+            let found = page
+                .into_iter()
+                .filter(|series| series.state() != State::Ended && series.settings.rule.calendars().contains(&self.id));
+            users.extend(found.map(|series| series.id));
         }
         users.truncate(USERS_SHOWN);
-        Ok(users)
+        Ok(Users { series: users })
     }
 }
 

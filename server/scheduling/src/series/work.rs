@@ -27,7 +27,7 @@ impl Lead<v1::RunSeriesNowRequest> for SeriesHandler {
         let is_new = |series: &series::Series| series.manual_runs.iter().all(|run| run.request != request);
         let found = at.partition.find_local(|rows| series::get(rows, at.namespace, &message.id))?;
         if let Some(series) = found.filter(is_new) {
-            intake.check_topic("series.trigger.topic", &series.settings.template.topic)?;
+            intake.check_topic("series.trigger.topic", &series.settings.template.topic).await?;
         }
         let _admission = intake
             .admit(|rows| Ok(series::get(rows, at.namespace, &message.id)?.as_ref().is_some_and(is_new).into()))

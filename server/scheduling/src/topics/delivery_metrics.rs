@@ -1,6 +1,7 @@
 //! Metrics of delivery, by partition. The leader reports the values and followers report zero.
 //!
-//! A node reports nothing for a partition that has no leader, or whose dispatcher on this node does not answer.
+//! A node reports nothing for a partition that has no leader or no replica here, or whose dispatcher on this node does
+//! not answer.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -79,7 +80,7 @@ pub async fn delivery_metrics(page: &mut Page, node: &Node) {
 }
 
 async fn known(partition: &Partition, now: Timestamp) -> Option<(u32, Delivery)> {
-    if !partition.has_leader() {
+    if !partition.has_leader() || partition.local().is_none() {
         return None;
     }
     let delivery = match partition.leads() {

@@ -1,4 +1,4 @@
-//! Metrics of topics and pauses. Every node reports every partition, so that no time series moves when a leader
+//! Metrics of topics and pauses. Every replica reports its partition, so that no time series moves when a leader
 //! changes.
 
 use std::cmp::Reverse;
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use node::Node;
 use node::metrics::gauges::Page;
+use node::partition::{Partition, Replica};
 use scheduler::record::Topic;
 
 use super::counts::{self, Counts};
@@ -22,11 +23,12 @@ const WITHIN: Duration = Duration::from_secs(1);
 type Name<'a> = (&'a str, &'a str);
 
 pub async fn write_metrics(page: &mut Page, node: &Node) {
-    let count = |partition| tokio::time::timeout(WITHIN, counts::of(partition, |_| true));
-    let answers = futures::future::join_all(node.partitions().iter().map(count)).await;
+    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete).collect();
+    let asked: Vec<_> =
+        replicas.iter().map(|replica| tokio::time::timeout(WITHIN, counts::of(replica, |_| true))).collect();
     let mut all = Vec::new();
-    for (partition, answer) in answers.into_iter().enumerate() {
-        all.extend(answer.into_iter().flatten().flatten().map(|(topic, counts)| (partition, topic, counts)));
+    for (answer, replica) in futures::future::join_all(asked).await.into_iter().zip(&replicas) {
+        all.extend(answer.into_iter().flatten().flatten().map(|(topic, counts)| (replica, topic, counts)));
     }
     let named = largest(&all);
     let name = |topic: &Topic| match named.contains(&(&*topic.namespace, &*topic.name)) {
@@ -35,9 +37,9 @@ pub async fn write_metrics(page: &mut Page, node: &Node) {
     };
     let write = |page: &mut Page, state: Option<&str>, value: fn(&Topic, &Counts) -> u64| {
         let mut sums = BTreeMap::new();
-        for (partition, topic, counts) in &all {
+        for (replica, topic, counts) in &all {
             let mut labels = name(topic);
-            labels.push(("partition", partition.to_string()));
+            labels.push(("partition", replica.number().to_string()));
             labels.extend(state.map(|state| ("state", state.to_owned())));
             *sums.entry(labels).or_insert(0) += value(topic, counts);
         }
@@ -62,26 +64,25 @@ pub async fn write_metrics(page: &mut Page, node: &Node) {
     write(page, None, |_, it| it.completed);
 
     let mut ages = BTreeMap::new();
-    for (partition, topic, _) in all.iter().filter(|(_, topic, _)| topic.is_paused()) {
+    for (replica, topic, _) in all.iter().filter(|(_, topic, _)| topic.is_paused()) {
         let age = ages.entry(name(topic)).or_insert(0);
-        *age = paused_seconds(node, *partition, topic).max(*age);
+        *age = paused_seconds(node, replica, topic).max(*age);
     }
     page.gauge("bosingak_paused_seconds", "Time for which a topic has been paused. Labels: namespace, topic.");
     ages.into_iter().for_each(|(labels, age)| page.value(&labels, age as f64));
 }
 
-fn paused_seconds(node: &Node, partition: usize, topic: &Topic) -> i64 {
+fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
     /// A pause stored by the first release has no start time. Its age counts from when this process first saw one.
     static FIRST_SEEN: OnceLock<i64> = OnceLock::new();
     let now = node::wire::moment(node.present()).seconds;
-    let pause = node.partitions()[partition]
-        .find_local(|rows| pause::of_topic(rows, &topic.namespace, &topic.name, &topic.settings));
+    let pause = replica.find_local(|rows| pause::of_topic(rows, &topic.namespace, &topic.name, &topic.settings));
     let Ok(Some(pause)) = pause else { return 0 };
     now - pause.since.map_or_else(|| *FIRST_SEEN.get_or_init(|| now), |since| since.seconds)
 }
 
 /// Returns the topics with the most triggers. Completed triggers count too, so that the selection rarely changes.
-fn largest(all: &[(usize, Topic, Counts)]) -> BTreeSet<Name<'_>> {
+fn largest<'a>(all: &'a [(&Replica, Topic, Counts)]) -> BTreeSet<Name<'a>> {
     let mut sizes = BTreeMap::new();
     for (_, topic, it) in all {
         *sizes.entry((&*topic.namespace, &*topic.name)).or_insert(0) +=

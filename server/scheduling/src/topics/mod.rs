@@ -13,6 +13,12 @@ use std::sync::Arc;
 
 use node::Node;
 
+/// Lets the other nodes send the queries of this module.
+pub(crate) fn serve(node: &Node) {
+    node.serve::<namespaces::UsageQuery>();
+    node.serve::<settings::CountsQuery>();
+}
+
 /// Answers the calls about topics and namespaces.
 #[derive(Clone)]
 pub(crate) struct TopicHandler {

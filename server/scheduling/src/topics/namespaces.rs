@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use node::cluster::quota;
+use node::cluster::at::Query;
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 use node::peers::settings_sync::Change;
 use node::validate::{RESERVED_NAMESPACE, Violations};
 use proto::v1;
@@ -60,7 +60,11 @@ impl Lead<v1::PauseNamespaceRequest> for TopicHandler {
         };
         let change = self.change_namespace(at, paused).await?;
         let (outstanding, unconfirmed) = self.confirm_pause(at, "", &change).await;
-        Ok(v1::PauseNamespaceResponse { namespace: Some(self.namespace(at).await?), outstanding, unconfirmed })
+        // The response lists the unavailable partitions, so the counts may lack them.
+        let parts = self.node.at_each(&UsageQuery::of(at.namespace), at.call).await;
+        let stored = at.partition.read(read::namespaces).await?;
+        let namespace = Some(self.shown_namespace(at.namespace, &stored, &total(parts.into_iter().flatten())));
+        Ok(v1::PauseNamespaceResponse { namespace, outstanding, unconfirmed })
     }
 }
 
@@ -75,17 +79,75 @@ impl Lead<v1::ResumeNamespaceRequest> for TopicHandler {
 impl Lead<v1::ListNamespacesRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, _: v1::ListNamespacesRequest) -> Result<v1::ListNamespacesResponse, Error> {
         let stored = at.partition.read(read::namespaces).await?;
-        let topics = self.topic_names();
+        let usage = total(self.node.at_all(&UsageQuery::of(EVERY_NAMESPACE), at.call).await?);
         let set = stored.iter().filter(|one| one.pause.is_some() || one.settings.is_some()).map(|one| &one.namespace);
-        let names: BTreeSet<_> = topics.keys().chain(set).collect();
+        let names: BTreeSet<_> = usage.keys().chain(set).collect();
         Ok(v1::ListNamespacesResponse {
-            namespaces: names.into_iter().map(|name| self.shown_namespace(name, &stored, &topics)).collect(),
+            namespaces: names.into_iter().map(|name| self.shown_namespace(name, &stored, &usage)).collect(),
         })
     }
 }
 
-/// Names of topics, by namespace.
-type TopicNames = BTreeMap<String, BTreeSet<String>>;
+/// Asks for the topics and the pending triggers of a namespace, or of all for [`EVERY_NAMESPACE`].
+#[derive(prost::Message)]
+pub(super) struct UsageQuery {
+    #[prost(string, tag = "1")]
+    namespace: String,
+}
+
+#[derive(prost::Message)]
+pub(super) struct Usages {
+    #[prost(btree_map = "string, message", tag = "1")]
+    namespaces: BTreeMap<String, Usage>,
+}
+
+#[derive(PartialEq, prost::Message)]
+struct Usage {
+    /// Each name occurs once.
+    #[prost(string, repeated, tag = "1")]
+    topics: Vec<String>,
+    #[prost(uint64, tag = "2")]
+    pending: u64,
+}
+
+impl UsageQuery {
+    fn of(namespace: &str) -> UsageQuery {
+        UsageQuery { namespace: namespace.to_owned() }
+    }
+}
+
+impl Query for UsageQuery {
+    const NAME: &'static str = "namespaces.usage";
+    type Response = Usages;
+
+    async fn run(&self, replica: &Replica) -> Result<Usages, Error> {
+        let mut namespaces = BTreeMap::<String, Usage>::new();
+        for topic in replica.feed().topics().iter().filter(|topic| topic.namespace != RESERVED_NAMESPACE) {
+            if self.namespace == EVERY_NAMESPACE || self.namespace == topic.namespace {
+                namespaces.entry(topic.namespace.clone()).or_default().topics.push(topic.name.clone());
+            }
+        }
+        for (name, usage) in &mut namespaces {
+            usage.pending = replica.feed().namespaces().pending(name).unwrap_or(0);
+        }
+        // The feed of a replica that was removed meanwhile is empty.
+        replica.check_open()?;
+        Ok(Usages { namespaces })
+    }
+}
+
+/// Adds up the usage of partitions, by namespace.
+fn total(parts: impl IntoIterator<Item = Usages>) -> BTreeMap<String, Usage> {
+    let mut all = BTreeMap::<String, Usage>::new();
+    for (name, part) in parts.into_iter().flat_map(|part| part.namespaces) {
+        let sum = all.entry(name).or_default();
+        sum.pending += part.pending;
+        sum.topics.extend(part.topics);
+        sum.topics.sort();
+        sum.topics.dedup();
+    }
+    all
+}
 
 impl TopicHandler {
     /// Changes the row of a namespace in partition 0.
@@ -131,29 +193,20 @@ impl TopicHandler {
     }
 
     async fn namespace(&self, at: At<'_>) -> Result<v1::Namespace, Error> {
-        Ok(self.shown_namespace(at.namespace, &at.partition.read(read::namespaces).await?, &self.topic_names()))
+        let usage = total(self.node.at_all(&UsageQuery::of(at.namespace), at.call).await?);
+        Ok(self.shown_namespace(at.namespace, &at.partition.read(read::namespaces).await?, &usage))
     }
 
-    fn topic_names(&self) -> TopicNames {
-        let mut names = TopicNames::new();
-        for partition in self.node.partitions() {
-            for topic in partition.feed().topics().iter().filter(|topic| topic.namespace != RESERVED_NAMESPACE) {
-                names.entry(topic.namespace.clone()).or_default().insert(topic.name.clone());
-            }
-        }
-        names
-    }
-
-    fn shown_namespace(&self, name: &str, stored: &[Namespace], topics: &TopicNames) -> v1::Namespace {
+    fn shown_namespace(&self, name: &str, stored: &[Namespace], usage: &BTreeMap<String, Usage>) -> v1::Namespace {
         let row = |name: &str| stored.iter().find(|one| one.namespace == name).cloned();
         let pause_of = |name: &str| pause::of_namespace(row(name)?);
-        let own = topics.iter().filter(|(namespace, _)| name == EVERY_NAMESPACE || *namespace == name);
+        let own = usage.iter().filter(|(namespace, _)| name == EVERY_NAMESPACE || *namespace == name);
         let settings = row(name).and_then(|row| row.settings).unwrap_or_default();
         v1::Namespace {
             name: name.to_owned(),
             pause: pause_of(name).or_else(|| pause_of(EVERY_NAMESPACE)),
-            topics: own.clone().map(|(_, names)| names.len() as u32).sum(),
-            pending: own.map(|(namespace, _)| quota::pending(self.node.partitions(), namespace)).sum(),
+            topics: own.clone().map(|(_, usage)| usage.topics.len() as u32).sum(),
+            pending: own.map(|(_, usage)| usage.pending).sum(),
             pending_max: settings.pending_max,
             schedules_per_second: settings.schedules_per_second,
             schedules_per_second_used: self.node.quotas().schedules_per_second(name),

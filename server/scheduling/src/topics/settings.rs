@@ -5,8 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use node::cluster::at::Query;
 use node::error::Error;
 use node::leadership::targets;
+use node::partition::Replica;
 use node::peers::settings_sync::Change;
 use node::validate::Violations;
 use node::wire;
@@ -28,7 +30,7 @@ impl Lead<v1::GetTopicRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetTopicRequest) -> Result<v1::GetTopicResponse, Error> {
         check(at.namespace, &message.name)?;
         node::peers::read_index::catch_up(&self.node, at.call).await;
-        Ok(v1::GetTopicResponse { topic: Some(self.topic(at.namespace, &message.name).await?) })
+        Ok(v1::GetTopicResponse { topic: Some(self.topic(at, &message.name).await?) })
     }
 }
 
@@ -41,12 +43,14 @@ impl Lead<v1::ListTopicsRequest> for TopicHandler {
             }
         }
         node::peers::read_index::catch_up(&self.node, at.call).await;
-        for partition in self.node.partitions() {
-            for topic in partition.feed().topics().iter().filter(|topic| topic.namespace == at.namespace) {
-                found.entry(topic.name.clone()).or_insert(None);
-            }
+        let counts = self.counts(at, "").await;
+        for name in counts.topics.keys() {
+            found.entry(name.clone()).or_insert(None);
         }
-        let topics = found.into_iter().map(|(name, stored)| self.shown(at.namespace, &name, stored));
+        if let Some(error) = counts.failure.clone().filter(|_| found.is_empty()) {
+            return Err(error);
+        }
+        let topics = found.into_iter().map(|(name, stored)| self.shown(at, &name, stored, &counts));
         Ok(v1::ListTopicsResponse { topics: topics.collect::<Result<_, _>>()? })
     }
 }
@@ -71,7 +75,7 @@ impl Lead<v1::PauseTopicRequest> for TopicHandler {
         // This response cannot list unconfirmed partitions, so wait for all of them.
         change.spread(&self.node).await;
         self.confirm_pause(at, &request.name, &change).await;
-        Ok(v1::PauseTopicResponse { topic: Some(self.topic(at.namespace, &request.name).await?) })
+        Ok(v1::PauseTopicResponse { topic: Some(self.topic(at, &request.name).await?) })
     }
 }
 
@@ -79,7 +83,7 @@ impl Lead<v1::PauseDeliveryRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::PauseDeliveryRequest) -> Result<v1::PauseDeliveryResponse, Error> {
         let change = self.pause(at, &message).await?;
         let (outstanding, unconfirmed) = self.confirm_pause(at, &message.name, &change).await;
-        let topic = Some(self.topic(at.namespace, &message.name).await?);
+        let topic = Some(self.topic(at, &message.name).await?);
         Ok(v1::PauseDeliveryResponse { topic, outstanding, unconfirmed })
     }
 }
@@ -108,8 +112,9 @@ impl TopicHandler {
         self.node.partition(0)?.read(|rows| read::find_topic(rows, namespace, name)).await
     }
 
-    async fn topic(&self, namespace: &str, name: &str) -> Result<v1::Topic, Error> {
-        self.shown(namespace, name, self.stored(namespace, name).await?)
+    async fn topic(&self, at: At<'_>, name: &str) -> Result<v1::Topic, Error> {
+        let stored = self.stored(at.namespace, name).await?;
+        self.shown(at, name, stored, &self.counts(at, name).await)
     }
 
     /// Pauses a topic in partition 0.
@@ -132,7 +137,7 @@ impl TopicHandler {
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
     ) -> Result<v1::Topic, Error> {
         self.decide_change(at, name, expected_version, change).await?.spread(&self.node).await;
-        self.topic(at.namespace, name).await
+        self.topic(at, name).await
     }
 
     /// Changes a topic in partition 0.
@@ -183,41 +188,98 @@ impl TopicHandler {
         }
     }
 
-    /// Returns a topic with its counts over all partitions, from this node's replicas.
-    fn shown(&self, namespace: &str, name: &str, stored: Option<Topic>) -> Result<v1::Topic, Error> {
-        let mut counts = v1::TopicCounts::default();
-        let mut exists = stored.is_some();
-        for partition in self.node.partitions() {
-            let found = partition.read_local(|rows| {
-                let Some(topic) = read::find_topic(rows, namespace, name)? else { return Ok(None) };
-                read::topic_counts(rows, topic.id).map(Some)
+    /// Counts the triggers of a topic in all partitions. An empty `name` means every topic of the namespace.
+    async fn counts(&self, at: At<'_>, name: &str) -> Totals {
+        let query = CountsQuery { namespace: at.namespace.to_owned(), topic: name.to_owned() };
+        let mut totals = Totals::default();
+        for part in self.node.at_each(&query, at.call).await {
+            let part = part.unwrap_or_else(|error| {
+                totals.failure = Some(error);
+                PartCounts::default()
             });
-            // A replica that is not open here must not hide that a pause has worked elsewhere.
-            if found.is_err() && stored.as_ref().is_some_and(Topic::is_paused) {
-                continue;
+            for (name, found) in part.topics {
+                let counts = totals.topics.entry(name).or_default();
+                counts.scheduled += found.scheduled;
+                counts.fired += found.fired;
+                counts.retrying += found.retrying;
+                counts.dead_lettered += found.dead_lettered;
+                counts.completed_total += found.completed_total;
             }
-            let Some(found) = found? else { continue };
-            exists = true;
-            counts.scheduled += found.scheduled;
-            counts.fired += found.fired;
-            counts.retrying += found.retrying;
-            counts.dead_lettered += found.dead_lettered;
-            counts.completed_total += found.completed_total;
         }
-        if !exists {
+        totals
+    }
+
+    /// Returns a topic with its counts over all partitions.
+    fn shown(&self, at: At<'_>, name: &str, stored: Option<Topic>, totals: &Totals) -> Result<v1::Topic, Error> {
+        // An unavailable partition must not hide that a pause has worked elsewhere.
+        if let Some(error) = totals.failure.clone().filter(|_| !stored.as_ref().is_some_and(Topic::is_paused)) {
+            return Err(error);
+        }
+        let (namespace, counts) = (at.namespace, totals.topics.get(name).copied());
+        if stored.is_none() && counts.is_none() {
             return Err(Error::NoSuchTopic { namespace: namespace.into(), topic: name.into() });
         }
         let (settings, version) =
             stored.map_or_else(|| (record::default_settings(), 0), |topic| (topic.settings, topic.version));
         let partitions = self.node.config().partitions;
         let mut topic = convert::topic(namespace.into(), name.into(), &settings, version, partitions);
-        if self.node.partition(0)?.writes_at() >= LEVEL_CONTROL {
+        if at.partition.writes_at() >= LEVEL_CONTROL {
             topic.max_concurrency_in_force = settings.concurrency_total;
         }
-        topic.counts = Some(counts);
-        topic.pause = self.node.partition(0)?.read_local(|rows| pause::of_topic(rows, namespace, name, &settings))?;
+        topic.counts = Some(counts.unwrap_or_default());
+        topic.pause = at.partition.read_local(|rows| pause::of_topic(rows, namespace, name, &settings))?;
         topic.target = Some(wire::delay(targets::of(name, &settings, self.node.config().late_bound)));
         Ok(topic)
+    }
+}
+
+/// The counts of topics over all partitions.
+#[derive(Default)]
+struct Totals {
+    topics: BTreeMap<String, v1::TopicCounts>,
+    /// The error of a partition that the counts lack.
+    failure: Option<Error>,
+}
+
+/// Asks for the counts of a topic, or of all topics of the namespace if `topic` is empty.
+#[derive(prost::Message)]
+pub(super) struct CountsQuery {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    topic: String,
+}
+
+#[derive(prost::Message)]
+pub(super) struct PartCounts {
+    #[prost(btree_map = "string, message", tag = "1")]
+    topics: BTreeMap<String, v1::TopicCounts>,
+}
+
+impl Query for CountsQuery {
+    const NAME: &'static str = "topics.counts";
+    type Response = PartCounts;
+
+    async fn run(&self, replica: &Replica) -> Result<PartCounts, Error> {
+        replica.read_local(|rows| {
+            let found = match self.topic.as_str() {
+                "" => read::topics(rows)?,
+                name => Vec::from_iter(read::find_topic(rows, &self.namespace, name)?),
+            };
+            let mut topics = BTreeMap::new();
+            for topic in found.into_iter().filter(|topic| topic.namespace == self.namespace) {
+                let counts = read::topic_counts(rows, topic.id)?;
+                let counts = v1::TopicCounts {
+                    scheduled: counts.scheduled,
+                    fired: counts.fired,
+                    retrying: counts.retrying,
+                    dead_lettered: counts.dead_lettered,
+                    completed_total: counts.completed_total,
+                };
+                topics.insert(topic.name, counts);
+            }
+            Ok(PartCounts { topics })
+        })
     }
 }
 

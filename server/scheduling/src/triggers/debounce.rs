@@ -23,7 +23,7 @@ impl Lead<v1::DebounceRequest> for TriggerHandler {
         let mut call = convert::debounce(message, self.node.zones())?;
         at.partition.proposer().check_clock()?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
-        intake.check_topic("topic", &call.trigger.topic)?;
+        intake.check_topic("topic", &call.trigger.topic).await?;
         intake.seal(&id, &mut call.trigger.payload)?;
         let _admission = intake
             .admit(|rows| debounce::starts_round(rows, at.namespace, &id, &call, at.partition.present()).map(u64::from))

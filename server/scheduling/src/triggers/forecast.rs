@@ -1,9 +1,13 @@
-//! Forecast: counts triggers by due time, from the timing wheels. Any node answers from its own replicas.
+//! Forecast: counts triggers by due time, from the timing wheels. Any node answers, by adding up all partitions.
+
+use std::collections::BTreeMap;
 
 use leader::dues::NextEntry;
 use node::call::Call;
+use node::cluster::at::Query;
 use node::error::Error;
 use node::leadership::canary;
+use node::partition::Replica;
 use node::validate::Violations;
 use node::wire::{self, Range};
 use proto::v1;
@@ -30,45 +34,101 @@ impl Anywhere<v1::ForecastRequest> for TriggerHandler {
         node::peers::read_index::catch_up(&self.node, call).await;
         // Start now, or at the oldest trigger that is due and has not fired yet. The watermark is no use here, because
         // it does not advance in an idle partition.
-        let partitions = self.node.partitions().iter();
-        let waiting = partitions.filter_map(|partition| match partition.feed().next_entry() {
-            NextEntry::At(at) => Some(at),
-            NextEntry::Owed | NextEntry::Never => None,
-        });
-        let from = waiting.fold(self.node.clock().wall(), Timestamp::min);
-        let grid = v.include(Grid::new(from, step, span).map_err(|error| match error {
+        let waiting = self.node.at_all(&NextDueQuery {}, call).await?;
+        let from = Timestamp::from_millis(waiting.into_iter().fold(self.node.clock().wall().as_millis(), u64::min));
+        v.include(Grid::new(from, step, span).map_err(|error| match error {
             scheduler::forecast::Error::Step { .. } => Error::invalid("step", error.to_string()),
             scheduler::forecast::Error::Span { .. } => Error::invalid("span", error.to_string()),
         }))?;
-        let grid = v.finish(grid)?.ok_or_else(|| Error::Internal("a forecast was rejected without a reason".into()))?;
+        v.finish(())?;
+        let (from_ms, step_ms, span_ms) = (from.as_millis(), step.as_millis(), span.as_millis());
+        let query = CellsQuery { from_ms, step_ms, span_ms, topic: message.topic };
+        Ok(sum(self.node.at_all(&query, call).await?))
+    }
+}
 
+/// Adds up forecasts that have the same grid.
+fn sum(parts: Vec<v1::ForecastResponse>) -> v1::ForecastResponse {
+    let order = |at: &prost_types::Timestamp| (at.seconds, at.nanos);
+    let as_of = parts.iter().filter_map(|part| part.as_of).min_by_key(order);
+    let beyond = parts.iter().map(|part| part.beyond).sum();
+    let mut cells = BTreeMap::new();
+    for v1::ForecastCell { start, width, count, topics } in parts.into_iter().flat_map(|part| part.cells) {
+        let empty = || (v1::ForecastCell { start, width, ..Default::default() }, BTreeMap::<String, u64>::new());
+        let (cell, by_topic) = cells.entry(start.as_ref().map(order)).or_insert_with(empty);
+        cell.count += count;
+        topics.into_iter().for_each(|part| *by_topic.entry(part.topic).or_default() += part.count);
+    }
+    let cells = cells.into_values().map(|(cell, by_topic)| v1::ForecastCell {
+        topics: by_topic.into_iter().map(|(topic, count)| v1::ForecastTopicCount { topic, count }).collect(),
+        ..cell
+    });
+    v1::ForecastResponse { cells: cells.collect(), beyond, as_of }
+}
+
+/// Asks for the earliest time at which a waiting trigger may be due, in milliseconds. It is `u64::MAX` without one.
+#[derive(prost::Message)]
+pub(super) struct NextDueQuery {}
+
+impl Query for NextDueQuery {
+    const NAME: &'static str = "forecast.next_due";
+    type Response = u64;
+
+    async fn run(&self, replica: &Replica) -> Result<u64, Error> {
+        Ok(match replica.feed().next_entry() {
+            NextEntry::At(at) => at.as_millis(),
+            NextEntry::Owed | NextEntry::Never => u64::MAX,
+        })
+    }
+}
+
+/// Asks for the forecast of one partition.
+#[derive(prost::Message)]
+pub(super) struct CellsQuery {
+    #[prost(uint64, tag = "1")]
+    from_ms: u64,
+    #[prost(uint64, tag = "2")]
+    step_ms: u64,
+    #[prost(uint64, tag = "3")]
+    span_ms: u64,
+    /// Empty for all topics.
+    #[prost(string, tag = "4")]
+    topic: String,
+}
+
+impl Query for CellsQuery {
+    const NAME: &'static str = "forecast.cells";
+    type Response = v1::ForecastResponse;
+
+    async fn run(&self, replica: &Replica) -> Result<v1::ForecastResponse, Error> {
+        let (step, span) = (Delay::from_millis(self.step_ms), Delay::from_millis(self.span_ms));
+        let grid = Grid::new(Timestamp::from_millis(self.from_ms), step, span)
+            .map_err(|error| Error::Internal(error.to_string()))?;
         let mut forecast = Forecast::new(grid);
-        for partition in self.node.partitions() {
-            let topics = partition.feed().topics();
-            let wanted: Vec<_> = match message.topic.is_empty() {
-                true => vec![None],
-                // Topics in several namespaces can have this name.
-                false => {
-                    topics.iter().filter(|topic| topic.name == message.topic).map(|topic| Some(topic.id)).collect()
-                }
-            };
-            for topic in wanted {
-                let (mut part, topics, snapshot) = partition.forecast(grid, topic).await?;
-                for gap in part.gaps().to_vec() {
-                    let rows = node::replica::machine::Rows(&snapshot);
-                    let counts = read::count_dues(&rows, gap.from, gap.to)
-                        .map_err(|error| Error::Internal(error.to_string()))?;
-                    part.recounted(gap, counts.into_iter().map(|(due, lane, count)| (lane, due, count)));
-                }
-                let own = topics.iter().find(|topic| canary::is_own(topic));
-                if let Some(own) = own.filter(|_| topic.is_none()) {
-                    part.leave_out(own.id);
-                }
-                forecast.add(&part, |id| {
-                    topics.iter().find(|topic| topic.id == id).map_or_else(String::new, |topic| topic.name.clone())
-                });
+        let topics = replica.feed().topics();
+        let wanted: Vec<_> = match self.topic.is_empty() {
+            true => vec![None],
+            // Topics in several namespaces can have this name.
+            false => topics.iter().filter(|topic| topic.name == self.topic).map(|topic| Some(topic.id)).collect(),
+        };
+        for topic in wanted {
+            let (mut part, topics, snapshot) = replica.forecast(grid, topic).await?;
+            for gap in part.gaps().to_vec() {
+                let rows = node::replica::machine::Rows(&snapshot);
+                let counts =
+                    read::count_dues(&rows, gap.from, gap.to).map_err(|error| Error::Internal(error.to_string()))?;
+                part.recounted(gap, counts.into_iter().map(|(due, lane, count)| (lane, due, count)));
             }
+            let own = topics.iter().find(|topic| canary::is_own(topic));
+            if let Some(own) = own.filter(|_| topic.is_none()) {
+                part.leave_out(own.id);
+            }
+            forecast.add(&part, |id| {
+                topics.iter().find(|topic| topic.id == id).map_or_else(String::new, |topic| topic.name.clone())
+            });
         }
+        // The wheel of a replica that was removed meanwhile is empty.
+        replica.check_open()?;
         Ok(v1::ForecastResponse {
             cells: forecast
                 .cells()

@@ -80,7 +80,7 @@ async fn watch(
     let permit = api.watch_permit()?;
     let prepared = api.handler.prepare_watch(message).map_err(|error| Problem::from(error).with_fields(of_query))?;
     // Do not reject an old cursor: an EventSource never reconnects after a status other than 200.
-    let prepared = prepared.without_stale_cursor();
+    let prepared = prepared.without_stale_cursor().await;
     let path = format!("/v1/namespaces/{}/watch", prepared.namespace());
     Ok(api.events(path, None, permit.hold(prepared.stream()), to_event))
 }

@@ -13,8 +13,19 @@ mod schedule_stream;
 mod service;
 mod transact;
 pub mod watch;
+mod watch_reads;
 
 use node::Node;
+
+/// Lets the other nodes send the queries of this module.
+pub(crate) fn serve(node: &Node) {
+    node.serve::<forecast::NextDueQuery>();
+    node.serve::<forecast::CellsQuery>();
+    node.serve::<watch_reads::KeepQuery>();
+    node.serve::<watch_reads::ListPageQuery>();
+    node.serve::<watch_reads::ChangesQuery>();
+    node.serve::<watch_reads::GetQuery>();
+}
 
 /// Answers the calls about triggers.
 #[derive(Clone)]

@@ -72,7 +72,7 @@ impl TriggerHandler {
         let mut scheduled = convert::schedule(message, self.node.zones(), prefix)?;
         let namespace = scheduled.command.namespace.clone();
         let intake = Intake::of(&self.node, partition, &namespace).await?;
-        intake.check_schedule(prefix, &scheduled.command)?;
+        intake.check_schedule(prefix, &scheduled.command).await?;
         intake.seal_schedule(&mut scheduled.command)?;
         let _admission = intake.admit_schedules(&[&scheduled.command]).await?;
         propose::one(partition, scheduled).await

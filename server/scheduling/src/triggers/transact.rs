@@ -25,7 +25,7 @@ impl Lead<v1::TransactRequest> for TriggerHandler {
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {
             if let Some(Change::Schedule(schedule)) = &mut operation.change {
-                intake.check_schedule(&format!("operations[{index}].schedule."), schedule)?;
+                intake.check_schedule(&format!("operations[{index}].schedule."), schedule).await?;
                 intake.seal_operation(schedule)?;
                 schedules.push(&*schedule);
             }

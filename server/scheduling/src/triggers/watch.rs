@@ -1,56 +1,45 @@
 //! Watches triggers: lists the current matches, then sends every change.
 //!
-//! Any node serves a watch from its own replicas. They apply only committed entries, so no event can be undone, but a
-//! replica may lag slightly. `node::replica::change_buffer` keeps the changes of commands for a while, which makes a
-//! watch resumable. Triggers that fire only because time passes are found by reading the rows between two watermarks.
+//! Any node serves a watch, with the queries of `watch_reads`. Replicas apply only committed entries, so no event can
+//! be undone, but a replica may lag slightly.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use futures::future::{join_all, try_join_all};
 use node::Node;
+use node::call::Call;
+use node::cluster::at::Query;
 use node::error::Error;
 use node::partition::Partition;
-use node::replica::change_buffer::{Changed, Hold};
+use node::replica::change_buffer::Hold;
 use node::validate::Violations;
 use proto::v1;
 use rpc::calls::Answers;
-use scheduler::lane::{Class, LaneId, Position};
-use scheduler::read::{self, ListQuery, TriggerView};
-use scheduler::store::StoreError;
-use scheduler::time::Timestamp;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::TriggerHandler;
 use super::list::query_of;
+use super::watch_reads::{Changes, ChangesQuery, GetQuery, KEPT_FOR, KeepQuery, ListPageQuery, Subject};
+
+pub use super::watch_reads::Place;
 
 /// The number of events that are buffered for a slow connection.
 const EVENTS_AHEAD: usize = 64;
-/// The number of rows in one read.
-const ROWS_AT_ONCE: usize = 1_000;
+/// The number of changed triggers that are read at once.
+const IDS_AT_ONCE: usize = 64;
+/// The timeout of a read. It is longer than the longest wait for changes.
+const READ_WITHIN: Duration = Duration::from_secs(60);
+/// The timeout of a request to keep changes.
+const KEEP_WITHIN: Duration = Duration::from_secs(2);
+/// The delay before a partition without a leader is read again.
+const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 type Events = mpsc::Sender<Result<v1::WatchResponse, Status>>;
-
-/// The position of a watch in one partition.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
-    /// Changes up to this log index have been sent.
-    index: u64,
-    /// Triggers that fired up to this time have been sent.
-    watermark: Timestamp,
-}
-
-/// A running watch.
-struct Watch {
-    namespace: String,
-    /// The id of one trigger, or `None` for all that match.
-    id: Option<String>,
-    query: ListQuery,
-    partitions: Vec<Partition>,
-    places: BTreeMap<u32, Place>,
-    holds: BTreeMap<u32, Hold>,
-    events: Events,
-}
 
 impl TriggerHandler {
     /// Validates a watch request.
@@ -60,9 +49,8 @@ impl TriggerHandler {
         if !message.id.is_empty() {
             v.id("id", &message.id);
         }
-        let mut query = query_of(&mut v, namespace, message.filter.unwrap_or_default());
-        query.limit = ROWS_AT_ONCE;
-        let namespace = query.namespace.clone();
+        let filter = message.filter.unwrap_or_default();
+        let namespace = query_of(&mut v, namespace, filter.clone()).namespace;
         let places = parse_cursor(&message.cursor);
         v.require(places.is_some(), "cursor", || "expected the cursor of an earlier event".into());
         v.finish(())?;
@@ -73,10 +61,11 @@ impl TriggerHandler {
             None => self.node.partitions().to_vec(),
         };
         let mut places = places.unwrap_or_default();
-        let is_stale = |(number, place): (&u32, &Place)| {
-            self.node.partition(*number).is_ok_and(|partition| !partition.feed().is_kept(place.index))
+        let may_be_stale = |(number, place): (&u32, &Place)| {
+            let is_kept = |partition: &Partition| partition.complete().is_some_and(|it| it.feed().is_kept(place.index));
+            self.node.partition(*number).is_ok_and(|partition| !is_kept(partition))
         };
-        if places.iter().any(is_stale) {
+        if places.iter().any(may_be_stale) {
             // A cursor from before `restore --partitions` lacks the new partitions. It is stale in them too.
             for partition in &partitions {
                 places.entry(partition.number()).or_default();
@@ -85,16 +74,15 @@ impl TriggerHandler {
         if resumed && partitions.iter().any(|partition| !places.contains_key(&partition.number())) {
             return Err(Error::invalid("cursor", "expected the cursor of a watch with the same id and filter"));
         }
-        Ok(PreparedWatch { node: self.node.clone(), namespace, id, query, partitions, places, resumed })
+        let subject = Subject { namespace, id, filter };
+        Ok(PreparedWatch { node: self.node.clone(), subject, partitions, places, resumed })
     }
 }
 
 /// A validated watch that has not started yet.
 pub(crate) struct PreparedWatch {
     node: Node,
-    namespace: String,
-    id: Option<String>,
-    query: ListQuery,
+    subject: Subject,
     partitions: Vec<Partition>,
     places: BTreeMap<u32, Place>,
     resumed: bool,
@@ -102,15 +90,19 @@ pub(crate) struct PreparedWatch {
 
 impl PreparedWatch {
     pub fn namespace(&self) -> &str {
-        &self.namespace
+        &self.subject.namespace
     }
 
     /// Discards a cursor that is too old, so that the watch lists again instead of failing with STALE_CURSOR.
-    pub(crate) fn without_stale_cursor(self) -> PreparedWatch {
-        let is_kept = |partition: &Partition| {
-            self.places.get(&partition.number()).is_none_or(|place| partition.feed().is_kept(place.index))
-        };
-        if self.partitions.iter().all(is_kept) {
+    pub(crate) async fn without_stale_cursor(self) -> PreparedWatch {
+        let (node, mut asked) = (&self.node, Vec::new());
+        for partition in &self.partitions {
+            let Some(place) = self.places.get(&partition.number()) else { continue };
+            let query = KeepQuery { index: Some(place.index), keep: false };
+            asked.push(async move { node.at(partition, &query, Call::within(KEEP_WITHIN)).await });
+        }
+        let answers = join_all(asked).await;
+        if answers.into_iter().flatten().all(|kept| kept.is_kept) {
             self
         } else {
             PreparedWatch { resumed: false, places: BTreeMap::new(), ..self }
@@ -119,191 +111,177 @@ impl PreparedWatch {
 
     /// Starts the watch, and returns its events.
     pub fn stream(self) -> Answers<v1::WatchResponse> {
-        let PreparedWatch { node, namespace, id, query, partitions, places, resumed } = self;
+        let PreparedWatch { node, subject, partitions, places, resumed } = self;
         let (events, stream) = mpsc::channel(EVENTS_AHEAD);
-        let watch = Watch { namespace, id, query, partitions, places, holds: BTreeMap::new(), events: events.clone() };
+        let progress = Mutex::new(Progress { places, holds: BTreeMap::new() });
+        let watch = Watch { node, subject, partitions, progress, events };
         tokio::spawn(async move {
             let result = tokio::select! {
                 result = watch.run(resumed) => result,
-                () = events.closed() => Ok(()),
-                () = node.stopping() => Err(Error::ShuttingDown),
+                () = watch.keep_elsewhere(), if watch.subject.id.is_none() => Ok(()),
+                () = watch.events.closed() => Ok(()),
+                () = watch.node.stopping() => Err(Error::ShuttingDown),
             };
+            watch.progress().holds.clear();
             if let Err(error) = result {
                 // The client may have disconnected already.
-                let _ = events.send(Err(error.into())).await;
+                let _ = watch.events.send(Err(error.into())).await;
             }
         });
         Box::pin(ReceiverStream::new(stream))
     }
 }
 
+/// A running watch.
+struct Watch {
+    node: Node,
+    subject: Subject,
+    partitions: Vec<Partition>,
+    progress: Mutex<Progress>,
+    events: Events,
+}
+
+/// The positions of a watch, by partition.
+struct Progress {
+    places: BTreeMap<u32, Place>,
+    /// They keep the later changes in the replicas on this node.
+    holds: BTreeMap<u32, Hold>,
+}
+
 impl Watch {
-    async fn run(mut self, resumed: bool) -> Result<(), Error> {
-        if resumed {
-            for partition in self.partitions.clone() {
-                self.reach(&partition, self.places[&partition.number()]);
-            }
-        } else {
-            for at in 0..self.partitions.len() {
-                self.list(at).await?;
+    async fn run(&self, resumed: bool) -> Result<(), Error> {
+        // Take the positions before reading the rows, so that a concurrent change is sent twice and not missed.
+        let started: Vec<_> = self.partitions.iter().map(|partition| self.start(partition)).collect();
+        let places = try_join_all(started).await?;
+        if !resumed {
+            for partition in &self.partitions {
+                self.list(partition).await?;
             }
             self.send(v1::WatchEventKind::Synced, None).await;
         }
-        let mut progress: Vec<_> = self.partitions.iter().map(|partition| partition.feed().progress()).collect();
-        loop {
-            for (at, progress) in progress.iter_mut().enumerate() {
-                progress.mark_unchanged();
-                self.send_changes(at).await?;
-            }
-            let changed = progress.iter_mut().map(|progress| Box::pin(progress.changed()));
-            let (result, _, _) = futures::future::select_all(changed).await;
-            if result.is_err() {
-                return Err(Error::ShuttingDown);
-            }
+        // These are tasks, so that they take their responses off the connection between nodes while the client is slow.
+        let mut waiting = JoinSet::new();
+        for (partition, place) in self.partitions.iter().zip(places) {
+            waiting.spawn(next_changes(self.node.clone(), partition.clone(), self.subject.clone(), place));
         }
+        while let Some(joined) = waiting.join_next().await {
+            let (partition, changes) = joined.map_err(|error| Error::Internal(error.to_string()))??;
+            // Events carry the old position, so that a client can resume after any of them. A duplicate is harmless,
+            // and a gap is not.
+            for ids in changes.ids.chunks(IDS_AT_ONCE) {
+                self.send_found(&partition, ids.to_vec(), v1::WatchEventKind::Changed).await?;
+            }
+            self.reach(&partition, changes.place);
+            waiting.spawn(next_changes(self.node.clone(), partition, self.subject.clone(), changes.place));
+        }
+        Ok(())
     }
 
-    /// Sends the current matches, and records the position from which to continue.
-    async fn list(&mut self, at: usize) -> Result<(), Error> {
-        let partition = self.partitions[at].clone();
-        // Take the position before reading the rows, so that a concurrent change is sent twice and not missed.
-        let progress = *partition.feed().progress().borrow();
-        let place = Place { index: progress.index, watermark: progress.watermark };
-        self.reach(&partition, place);
-        self.query.present = partition.log_time();
-        if let Some(id) = self.id.clone() {
-            let found = self.get(&partition, &id)?;
-            if let Some(view) = found.filter(|view| self.matches(view)) {
-                self.send(v1::WatchEventKind::Listed, Some((&partition, view))).await;
+    /// Returns the position at which the watch starts in a partition: that of its cursor, or else the current one.
+    async fn start(&self, partition: &Partition) -> Result<Place, Error> {
+        let known = self.progress().places.get(&partition.number()).copied();
+        let place = match known {
+            Some(place) => place,
+            None => {
+                let query =
+                    KeepQuery { index: None, keep: self.subject.id.is_none() && partition.complete().is_none() };
+                self.node.at(partition, &query, Call::within(READ_WITHIN)).await?.place
             }
-            return Ok(());
+        };
+        self.reach(partition, place);
+        Ok(place)
+    }
+
+    /// Sends the current matches of a partition.
+    async fn list(&self, partition: &Partition) -> Result<(), Error> {
+        if let Some(id) = &self.subject.id {
+            return self.send_found(partition, vec![id.clone()], v1::WatchEventKind::Listed).await;
         }
-        let mut after = None;
+        let mut query = ListPageQuery { subject: self.subject.clone(), after: Vec::new() };
         loop {
-            let page = partition.read_local(|rows| read::list(rows, &self.query, after))?;
-            for view in page.items {
-                self.send(v1::WatchEventKind::Listed, Some((&partition, view))).await;
+            let page = read(&self.node, partition, &query).await?;
+            for trigger in page.triggers {
+                self.send(v1::WatchEventKind::Listed, Some(trigger)).await;
             }
-            after = page.next;
-            if after.is_none() {
+            if page.next.is_empty() {
                 return Ok(());
             }
+            query.after = page.next;
         }
     }
 
-    /// Sends the changes since the last call.
-    async fn send_changes(&mut self, at: usize) -> Result<(), Error> {
-        let partition = self.partitions[at].clone();
-        let number = partition.number();
-        let place = self.places.get(&number).copied().unwrap_or_default();
-        let now = *partition.feed().progress().borrow();
-        if now.index < place.index {
-            // The cursor comes from a node that was ahead of this one.
-            return Ok(());
+    /// Sends the triggers with these ids that match.
+    async fn send_found(&self, partition: &Partition, ids: Vec<String>, kind: v1::WatchEventKind) -> Result<(), Error> {
+        let query = GetQuery { subject: self.subject.clone(), ids };
+        for trigger in read(&self.node, partition, &query).await?.triggers {
+            self.send(kind, Some(trigger)).await;
         }
-        let ids = match &self.id {
-            Some(id) => self.has_changed(&partition, id, place, now.index)?.then(|| id.clone()).into_iter().collect(),
-            None => self.changed_ids(&partition, place, now.watermark)?,
-        };
-        // Events carry the old position, so that a client can resume after any of them. A duplicate is harmless, and a
-        // gap is not.
-        for id in ids {
-            if let Some(view) = self.get(&partition, &id)?.filter(|view| self.matches(view)) {
-                self.send(v1::WatchEventKind::Changed, Some((&partition, view))).await;
-            }
-        }
-        self.reach(&partition, Place { index: now.index, watermark: now.watermark });
         Ok(())
     }
 
     /// Records that everything up to `place` has been sent, or is about to be listed. For a watch of many triggers,
-    /// also keeps later changes in the buffer, however slow the client is.
-    fn reach(&mut self, partition: &Partition, place: Place) {
-        self.places.insert(partition.number(), place);
-        if self.id.is_none() {
-            self.holds
-                .entry(partition.number())
-                .or_insert_with(|| partition.feed().hold(place.index))
-                .advance(place.index);
+    /// also keeps later changes in the buffer of a replica on this node, however slow the client is.
+    fn reach(&self, partition: &Partition, place: Place) {
+        let mut progress = self.progress();
+        progress.places.insert(partition.number(), place);
+        if let Some(replica) = partition.local().filter(|_| self.subject.id.is_none()) {
+            let hold = progress.holds.entry(partition.number()).or_insert_with(|| replica.feed().hold(place.index));
+            hold.advance(place.index);
+        } else {
+            progress.holds.remove(&partition.number());
         }
     }
 
-    fn get(&self, partition: &Partition, id: &str) -> Result<Option<TriggerView>, Error> {
-        let now = partition.log_time();
-        partition.find_local(|rows| read::get_at(rows, &self.namespace, id, now))
-    }
-
-    /// Returns whether a trigger changed between a position and an index. Its receipt has the index of its last change,
-    /// so no other trigger is read.
-    fn has_changed(&self, partition: &Partition, id: &str, place: Place, index: u64) -> Result<bool, Error> {
-        Ok(self.get(partition, id)?.is_some_and(|view| (place.index + 1..=index).contains(&view.receipt.log_index)))
-    }
-
-    /// Returns the triggers that a command changed since `place`, or that fired up to `watermark`.
-    fn changed_ids(
-        &self,
-        partition: &Partition,
-        place: Place,
-        watermark: Timestamp,
-    ) -> Result<BTreeSet<String>, Error> {
-        let is_ours =
-            |what: &Changed| !matches!(what, Changed::Trigger { namespace, .. } if *namespace != self.namespace);
-        let (mut ids, mut released) = (BTreeSet::new(), BTreeMap::new());
-        for change in partition.feed().changes_after(place.index, is_ours).ok_or(Error::StaleCursor)? {
-            match change.what {
-                Changed::Trigger { id, .. } => drop(ids.insert(id)),
-                // Of several releases in a lane, the first has the earliest position.
-                Changed::Released { lane, after } => drop(released.entry(lane).or_insert(after)),
+    /// Makes the leaders on other nodes keep the changes that the watch has not sent yet, until dropped.
+    async fn keep_elsewhere(&self) {
+        loop {
+            let mut asked = Vec::new();
+            for partition in self.partitions.iter().filter(|partition| partition.complete().is_none()) {
+                let Some(index) = self.progress().places.get(&partition.number()).map(|it| it.index) else { continue };
+                let query = KeepQuery { index: Some(index), keep: true };
+                asked.push(async move { self.node.at(partition, &query, Call::within(KEEP_WITHIN)).await });
             }
+            // A failure matters only if the client is also slow, and then the watch ends with STALE_CURSOR.
+            join_all(asked).await;
+            tokio::time::sleep(KEPT_FOR / 3).await;
         }
-        if watermark > place.watermark || !released.is_empty() {
-            ids.extend(partition.read_local(|rows| self.fired_since(rows, place.watermark, watermark, &released))?);
-        }
-        Ok(ids)
     }
 
-    /// Returns the triggers that fired between two watermarks, because they became due or their lane released them.
-    fn fired_since(
-        &self,
-        rows: &dyn scheduler::store::Read,
-        from: Timestamp,
-        to: Timestamp,
-        released: &BTreeMap<LaneId, Position>,
-    ) -> Result<Vec<String>, StoreError> {
-        let mut ids = Vec::new();
-        for topic in read::topics(rows)? {
-            let wanted =
-                topic.namespace == self.namespace && self.query.topic.as_ref().is_none_or(|name| *name == topic.name);
-            if !wanted {
-                continue;
-            }
-            for class in [Class::High, Class::Normal, Class::Low] {
-                let lane = topic.lane(class);
-                let due = Position::end_of(from);
-                let mut after = Some(released.get(&lane).map_or(due, |released| due.min(*released)));
-                while let Some(at) = after {
-                    let found = read::due_rows(rows, lane, at, Position::end_of(to), ROWS_AT_ONCE, usize::MAX)?;
-                    ids.extend(found.rows.into_iter().map(|row| row.id));
-                    after = found.next;
-                }
-            }
-        }
-        Ok(ids)
-    }
-
-    fn matches(&self, view: &TriggerView) -> bool {
-        self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.query.matches(view)
-    }
-
-    async fn send(&self, kind: v1::WatchEventKind, found: Option<(&Partition, TriggerView)>) {
-        let event = v1::WatchResponse {
-            kind: kind as i32,
-            trigger: found.map(|(partition, view)| node::partition::triggers::trigger(partition, view)),
-            // A listing cannot be resumed: the next watch lists again.
-            cursor: if kind == v1::WatchEventKind::Listed { String::new() } else { cursor_text(&self.places) },
-        };
+    async fn send(&self, kind: v1::WatchEventKind, trigger: Option<v1::Trigger>) {
+        // A listing cannot be resumed: the next watch lists again.
+        let cursor =
+            if kind == v1::WatchEventKind::Listed { String::new() } else { cursor_text(&self.progress().places) };
         // If the client has disconnected, the task ends through `events.closed()`.
-        let _ = self.events.send(Ok(event)).await;
+        let _ = self.events.send(Ok(v1::WatchResponse { kind: kind as i32, trigger, cursor })).await;
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Waits for the changes of a partition after a position.
+async fn next_changes(
+    node: Node,
+    partition: Partition,
+    subject: Subject,
+    after: Place,
+) -> Result<(Partition, Changes), Error> {
+    let query = ChangesQuery { subject, after, is_remote: partition.complete().is_none() };
+    let changes = read(&node, &partition, &query).await?;
+    Ok((partition, changes))
+}
+
+/// Runs a query of a watch that has started. It waits for a partition that has no leader, because nothing changes there
+/// meanwhile. It fails if a replica here has halted, or if this node has left the cluster.
+async fn read<Q: Query>(node: &Node, partition: &Partition, query: &Q) -> Result<Q::Response, Error> {
+    let is_closed = || partition.local().is_none() && !partition.group().is_vacant();
+    loop {
+        match node.at(partition, query, Call::within(READ_WITHIN)).await {
+            Err(Error::NoQuorum { .. }) if !is_closed() && node.settings_replica().is_ok() => {}
+            answer => return answer,
+        }
+        tokio::time::sleep(RETRY_AFTER).await;
     }
 }
 
@@ -311,7 +289,7 @@ pub fn cursor_text(places: &BTreeMap<u32, Place>) -> String {
     let bytes: Vec<u8> = places
         .iter()
         .flat_map(|(partition, place)| {
-            let watermark = place.watermark.as_millis();
+            let watermark = place.watermark_ms;
             [&partition.to_be_bytes()[..], &place.index.to_be_bytes(), &watermark.to_be_bytes()].concat()
         })
         .collect();
@@ -325,7 +303,7 @@ pub fn parse_cursor(text: &str) -> Option<BTreeMap<u32, Place>> {
         let (partition, rest) = record.split_first_chunk::<4>()?;
         let (index, watermark) = rest.split_first_chunk::<8>()?;
         let watermark = u64::from_be_bytes(watermark.try_into().ok()?);
-        let place = Place { index: u64::from_be_bytes(*index), watermark: Timestamp::from_millis(watermark) };
+        let place = Place { index: u64::from_be_bytes(*index), watermark_ms: watermark };
         Some((u32::from_be_bytes(*partition), place))
     });
     if rest.is_empty() { places.collect() } else { None }
@@ -339,11 +317,8 @@ mod tests {
 
     #[test]
     fn cursors_come_back() {
-        let places: BTreeMap<u32, Place> = [
-            (0, Place { index: 7, watermark: Timestamp::from_millis(1_000) }),
-            (3, Place { index: u64::MAX, watermark: Timestamp::MIN }),
-        ]
-        .into();
+        let places: BTreeMap<u32, Place> =
+            [(0, Place { index: 7, watermark_ms: 1_000 }), (3, Place { index: u64::MAX, watermark_ms: 0 })].into();
         assert_eq!(parse_cursor(&cursor_text(&places)), Some(places));
         assert_eq!(parse_cursor(""), Some(BTreeMap::new()));
         assert_eq!(parse_cursor("00"), None);

@@ -1,9 +1,10 @@
 //! Quotas of namespaces: how many triggers may be pending, and how many may be scheduled per second.
 //!
-//! A leader checks both before it proposes. It counts pending triggers in this node's replicas of all partitions. For
-//! the rate, every node keeps a token bucket for the whole cluster and reports its use to the other nodes.
+//! A leader checks both before it proposes. `pending` counts the pending triggers of all partitions. For the rate,
+//! every node keeps a token bucket for the whole cluster and reports its use to the other nodes.
 
 mod meter;
+mod pending;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,6 +17,7 @@ use scheduler::store::{Read, StoreError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
+use super::at::Queries;
 use super::protocol::TELL_SCHEDULED;
 use crate::error::{Error, Exceeded};
 use crate::partition::Partition;
@@ -23,6 +25,9 @@ use crate::replica::machine::Adapter;
 use crate::sync::lock;
 use crate::time::clock::Clock;
 use meter::{Meter, REPORT_EVERY};
+use pending::Counts;
+
+pub use pending::PendingQuery;
 
 /// How long a call at the limit waits to learn whether the calls before it leave room.
 const DECIDED_WITHIN: Duration = Duration::from_secs(2);
@@ -39,6 +44,8 @@ struct Usage {
     answered: Notify,
     /// Queues the calls that wait for `answered`, so that a notification wakes only the first.
     line: tokio::sync::Mutex<()>,
+    /// Locked while the partitions are asked, so that the calls that wait share the next round.
+    counts: tokio::sync::Mutex<Option<Arc<Counts>>>,
 }
 
 /// The quota reserved for one call's triggers, until they count as pending or turn out not to be new.
@@ -47,8 +54,9 @@ struct Usage {
 pub struct Admission(Option<(Arc<Usage>, u64)>);
 
 /// The inputs of a quota check.
-pub struct Asked<'a> {
+pub(crate) struct Asked<'a> {
     pub quotas: &'a Quotas,
+    pub queries: &'a Queries,
     pub clock: &'a Clock,
     pub partitions: &'a [Partition],
     pub partition: &'a Partition,
@@ -107,11 +115,6 @@ impl Quotas {
     }
 }
 
-/// Returns the number of a namespace's triggers that have not ended, without dead letters, in this node's replicas.
-pub fn pending(partitions: &[Partition], namespace: &str) -> u64 {
-    partitions.iter().map(|partition| partition.feed().namespaces().pending(namespace)).sum()
-}
-
 impl Asked<'_> {
     /// Reserves quota for the number of new triggers that `count_new` returns.
     pub async fn admit(
@@ -122,11 +125,15 @@ impl Asked<'_> {
             return Ok(Admission::default());
         }
         let usage = self.quotas.usage(self.namespace);
-        let deadline = Instant::now() + DECIDED_WITHIN;
         let (mut count, mut place_in_line) = (self.partition.find_local(count_new)?, None);
+        let counts =
+            if count > 0 && self.settings.pending_max > 0 { Some(self.counts(&usage, count).await?) } else { None };
+        let deadline = Instant::now() + DECIDED_WITHIN;
         while count > 0 {
             let answered = usage.answered.notified();
-            let Err(exceeded) = self.take(&usage, count) else { return Ok(Admission(Some((usage.clone(), count)))) };
+            let Err(exceeded) = self.take(&usage, counts.as_deref(), count) else {
+                return Ok(Admission(Some((usage.clone(), count))));
+            };
             let may_wait = matches!(exceeded, Exceeded::Undecided { .. }) && Instant::now() < deadline;
             // Count again after a rejection: this may be a retry, and its first attempt may have filled the quota.
             let new = match may_wait {
@@ -146,11 +153,25 @@ impl Asked<'_> {
         Ok(Admission::default())
     }
 
-    fn take(&self, usage: &Usage, count: u64) -> Result<(), Exceeded> {
+    /// Returns counts that are recent enough to decide about `count` new triggers.
+    async fn counts(&self, usage: &Usage, count: u64) -> Result<Arc<Counts>, Error> {
+        let arrived = Instant::now();
+        let mut latest = usage.counts.lock().await;
+        if let Some(counts) = &*latest {
+            let used = counts.total(self.partitions, self.namespace) + count;
+            if counts.suffice(arrived, self.settings.pending_max.saturating_sub(used)) {
+                return Ok(counts.clone());
+            }
+        }
+        let counts = Counts::ask(self.queries, self.partitions, self.namespace, latest.as_deref()).await?;
+        Ok(latest.insert(Arc::new(counts)).clone())
+    }
+
+    fn take(&self, usage: &Usage, counts: Option<&Counts>, count: u64) -> Result<(), Exceeded> {
         // Count under the lock. A trigger becomes pending before its admission ends, so at least one of the two numbers
         // includes it.
         let mut meter = lock(&usage.meter);
-        let pending = if self.settings.pending_max == 0 { 0 } else { pending(self.partitions, self.namespace) };
+        let pending = counts.map_or(0, |counts| counts.total(self.partitions, self.namespace));
         meter.take(self.settings, pending, count, self.clock.mono())
     }
 }

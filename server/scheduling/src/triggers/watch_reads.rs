@@ -1,0 +1,285 @@
+//! The reads of a watch in one partition. They keep no state, so a watch continues when a leader or a replica moves.
+//!
+//! `node::replica::change_buffer` keeps the changes of commands for a while, which makes a watch resumable. Triggers
+//! that fire only because time passes are found by reading the rows between two watermarks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use node::cluster::at::{Query, RESPONSE_BYTES_MAX};
+use node::error::Error;
+use node::partition::Replica;
+use node::partition::triggers::trigger;
+use node::replica::change_buffer::Changed;
+use node::replica::feed::Progress;
+use node::validate::Violations;
+use prost::Message;
+use proto::v1;
+use scheduler::lane::{Class, LaneId, Position};
+use scheduler::read::{self, Cursor, ListQuery, TriggerView};
+use scheduler::store::StoreError;
+use scheduler::time::Timestamp;
+use tokio::time::Instant;
+
+use super::list::query_of;
+
+/// The number of rows in one read.
+const ROWS_AT_ONCE: usize = 1_000;
+/// How long a replica keeps changes for a watch on another node, unless that renews its request.
+pub(super) const KEPT_FOR: Duration = Duration::from_secs(10);
+/// How long a replica collects entries that do not concern a watch on another node before it reports its position.
+const QUIET_FOR: Duration = Duration::from_millis(500);
+/// The longest wait for an entry.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The position of a watch in one partition.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Place {
+    /// Changes up to this log index have been sent.
+    #[prost(uint64, tag = "1")]
+    pub(super) index: u64,
+    /// Triggers that fired up to this time have been sent.
+    #[prost(uint64, tag = "2")]
+    pub(super) watermark_ms: u64,
+}
+
+impl From<Progress> for Place {
+    fn from(progress: Progress) -> Place {
+        Place { index: progress.index, watermark_ms: progress.watermark.as_millis() }
+    }
+}
+
+/// The triggers that a watch covers. The fields have been validated.
+#[derive(Clone, Message)]
+pub(super) struct Subject {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    /// The id of one trigger, or unset for all that match.
+    #[prost(string, optional, tag = "2")]
+    pub id: Option<String>,
+    #[prost(message, required, tag = "3")]
+    pub filter: v1::TriggerFilter,
+}
+
+/// Asks for a replica's position, and whether it has all changes after an index.
+#[derive(Message)]
+pub(super) struct KeepQuery {
+    /// Unset for the replica's position.
+    #[prost(uint64, optional, tag = "1")]
+    pub index: Option<u64>,
+    /// Whether to keep these changes for [`KEPT_FOR`].
+    #[prost(bool, tag = "2")]
+    pub keep: bool,
+}
+
+#[derive(Message)]
+pub(super) struct Kept {
+    #[prost(message, required, tag = "1")]
+    pub place: Place,
+    #[prost(bool, tag = "2")]
+    pub is_kept: bool,
+}
+
+impl Query for KeepQuery {
+    const NAME: &'static str = "watch.keep";
+    type Response = Kept;
+
+    async fn run(&self, replica: &Replica) -> Result<Kept, Error> {
+        let place = Place::from(*replica.feed().progress().borrow());
+        let index = self.index.unwrap_or(place.index);
+        if self.keep {
+            let hold = replica.feed().hold(index);
+            tokio::spawn(async move {
+                tokio::time::sleep(KEPT_FOR).await;
+                drop(hold);
+            });
+        }
+        let is_kept = replica.feed().is_kept(index);
+        replica.check_open()?;
+        Ok(Kept { place, is_kept })
+    }
+}
+
+/// Asks for a page of the current matches.
+#[derive(Message)]
+pub(super) struct ListPageQuery {
+    #[prost(message, required, tag = "1")]
+    pub subject: Subject,
+    /// Empty for the first page.
+    #[prost(bytes = "vec", tag = "2")]
+    pub after: Vec<u8>,
+}
+
+#[derive(Message)]
+pub(super) struct Triggers {
+    #[prost(message, repeated, tag = "1")]
+    pub triggers: Vec<v1::Trigger>,
+    /// The start of the next page of a list. Empty after the last.
+    #[prost(bytes = "vec", tag = "2")]
+    pub next: Vec<u8>,
+}
+
+impl Query for ListPageQuery {
+    const NAME: &'static str = "watch.list";
+    type Response = Triggers;
+
+    async fn run(&self, replica: &Replica) -> Result<Triggers, Error> {
+        let query = ListQuery { present: replica.log_time(), ..Reader::new(replica, &self.subject).query };
+        let page = replica.read_local(|rows| read::list(rows, &query, Cursor::from_bytes(&self.after)))?;
+        Ok(Triggers {
+            triggers: page.items.into_iter().map(|view| trigger(replica, view)).collect(),
+            next: page.next.map(|cursor| cursor.to_bytes().to_vec()).unwrap_or_default(),
+        })
+    }
+}
+
+/// Asks for the triggers with these ids that match.
+#[derive(Message)]
+pub(super) struct GetQuery {
+    #[prost(message, required, tag = "1")]
+    pub subject: Subject,
+    #[prost(string, repeated, tag = "2")]
+    pub ids: Vec<String>,
+}
+
+impl Query for GetQuery {
+    const NAME: &'static str = "watch.get";
+    type Response = Triggers;
+
+    async fn run(&self, replica: &Replica) -> Result<Triggers, Error> {
+        let (reader, mut found) = (Reader::new(replica, &self.subject), Triggers::default());
+        for id in &self.ids {
+            let view = reader.get(id)?.filter(|view| reader.matches(view));
+            found.triggers.extend(view.map(|view| trigger(replica, view)));
+        }
+        Ok(found)
+    }
+}
+
+/// Waits for entries after a position, and asks for the ids of the triggers that they may have changed.
+#[derive(Message)]
+pub(super) struct ChangesQuery {
+    #[prost(message, required, tag = "1")]
+    pub subject: Subject,
+    #[prost(message, required, tag = "2")]
+    pub after: Place,
+    /// Whether the watch runs on another node.
+    #[prost(bool, tag = "3")]
+    pub is_remote: bool,
+}
+
+#[derive(Message)]
+pub(super) struct Changes {
+    #[prost(string, repeated, tag = "1")]
+    pub ids: Vec<String>,
+    #[prost(message, required, tag = "2")]
+    pub place: Place,
+}
+
+impl Query for ChangesQuery {
+    const NAME: &'static str = "watch.changes";
+    type Response = Changes;
+
+    async fn run(&self, replica: &Replica) -> Result<Changes, Error> {
+        let (reader, mut progress) = (Reader::new(replica, &self.subject), replica.feed().progress());
+        let (begun, mut place) = (Instant::now(), self.after);
+        loop {
+            let now = Place::from(*progress.borrow_and_update());
+            // A cursor may come from a replica that was ahead of this one.
+            if now.index > place.index {
+                let ids = reader.changed_ids(place, now);
+                // The feed of a replica that was removed meanwhile has lost its changes, but the cursor is not stale.
+                replica.check_open()?;
+                let changes = Changes { ids: ids?, place: now };
+                if self.is_remote && changes.encoded_len() > RESPONSE_BYTES_MAX {
+                    return Err(Error::StaleCursor);
+                }
+                if !changes.ids.is_empty() || !self.is_remote {
+                    return Ok(changes);
+                }
+                place = now;
+            }
+            replica.check_open()?;
+            let until = begun + if place == self.after { WAIT_MAX } else { QUIET_FOR };
+            if Instant::now() >= until || tokio::time::timeout_at(until, progress.changed()).await.is_err() {
+                return Ok(Changes { ids: Vec::new(), place });
+            }
+        }
+    }
+}
+
+/// Reads the triggers of a subject from a replica.
+struct Reader<'a> {
+    replica: &'a Replica,
+    id: Option<&'a str>,
+    query: ListQuery,
+}
+
+impl<'a> Reader<'a> {
+    fn new(replica: &'a Replica, subject: &'a Subject) -> Reader<'a> {
+        let query = query_of(&mut Violations::new(), subject.namespace.clone(), subject.filter.clone());
+        Reader { replica, id: subject.id.as_deref(), query: ListQuery { limit: ROWS_AT_ONCE, ..query } }
+    }
+
+    fn get(&self, id: &str) -> Result<Option<TriggerView>, Error> {
+        let now = self.replica.log_time();
+        self.replica.find_local(|rows| read::get_at(rows, &self.query.namespace, id, now))
+    }
+
+    /// Returns the triggers that a command changed between two positions, or that fired between them.
+    fn changed_ids(&self, from: Place, to: Place) -> Result<Vec<String>, Error> {
+        if let Some(id) = self.id {
+            // The receipt has the index of the trigger's last change, so no other trigger is read.
+            let is_changed = |view: &TriggerView| (from.index + 1..=to.index).contains(&view.receipt.log_index);
+            return Ok(Vec::from_iter(self.get(id)?.filter(is_changed).map(|view| view.id)));
+        }
+        let is_ours =
+            |what: &Changed| !matches!(what, Changed::Trigger { namespace, .. } if *namespace != self.query.namespace);
+        let (mut ids, mut released) = (BTreeSet::new(), BTreeMap::new());
+        for change in self.replica.feed().changes_after(from.index, is_ours).ok_or(Error::StaleCursor)? {
+            match change.what {
+                Changed::Trigger { id, .. } => drop(ids.insert(id)),
+                // Of several releases in a lane, the first has the earliest position.
+                Changed::Released { lane, after } => drop(released.entry(lane).or_insert(after)),
+            }
+        }
+        if to.watermark_ms > from.watermark_ms || !released.is_empty() {
+            let [from, to] = [from, to].map(|place| Timestamp::from_millis(place.watermark_ms));
+            ids.extend(self.replica.read_local(|rows| self.fired_since(rows, from, to, &released))?);
+        }
+        Ok(ids.into_iter().collect())
+    }
+
+    /// Returns the triggers that fired between two watermarks, because they became due or their lane released them.
+    fn fired_since(
+        &self,
+        rows: &dyn scheduler::store::Read,
+        from: Timestamp,
+        to: Timestamp,
+        released: &BTreeMap<LaneId, Position>,
+    ) -> Result<Vec<String>, StoreError> {
+        let mut ids = Vec::new();
+        for topic in read::topics(rows)? {
+            let wanted = topic.namespace == self.query.namespace
+                && self.query.topic.as_ref().is_none_or(|name| *name == topic.name);
+            if !wanted {
+                continue;
+            }
+            for class in [Class::High, Class::Normal, Class::Low] {
+                let lane = topic.lane(class);
+                let due = Position::end_of(from);
+                let mut after = Some(released.get(&lane).map_or(due, |released| due.min(*released)));
+                while let Some(at) = after {
+                    let found = read::due_rows(rows, lane, at, Position::end_of(to), ROWS_AT_ONCE, usize::MAX)?;
+                    ids.extend(found.rows.into_iter().map(|row| row.id));
+                    after = found.next;
+                }
+            }
+        }
+        Ok(ids)
+    }
+
+    fn matches(&self, view: &TriggerView) -> bool {
+        self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.query.matches(view)
+    }
+}
