@@ -8,6 +8,7 @@
 //! The tests:
 //!
 //! - `grpc`, `http`: the two APIs, and compatibility with earlier releases.
+//! - `remote_reads`: reads through a node that lacks the partitions.
 //! - `series`, `zone_moves`: recurring schedules, and updates of time zone data.
 //! - `gift`, `sale`: the business domains.
 //! - `access`, `secure`, `namespaces`: API keys and users, TLS, quotas and encrypted payloads.
@@ -20,6 +21,7 @@ mod grpc;
 mod http;
 mod namespaces;
 mod reference;
+mod remote_reads;
 mod retention_on_disk;
 mod sale;
 mod secure;

@@ -21,6 +21,8 @@ pub struct One {
     pub server: Server,
     pub channel: Channel,
     pub dir: tempfile::TempDir,
+    /// The node that has all partitions except 0, in a cluster that [`One::placed`] started.
+    pub holder: Option<Server>,
 }
 
 impl One {
@@ -33,6 +35,10 @@ impl One {
     }
 
     pub async fn open(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
+        // With this variable, a test reaches its data through a node that has only partition 0.
+        if std::env::var_os("BOSINGAK_TEST_PLACED").is_some() && !dir.path().join("data").exists() {
+            return Self::placed(dir, clock, change).await;
+        }
         let one = Self::opening(dir, clock, change).await;
         within(one.server.node().ready()).await;
         one
@@ -46,7 +52,34 @@ impl One {
         let listeners = Listeners::bind(&config).await.expect("free ports");
         let server = Server::start(config, listeners, clock).await.expect("starts");
         let channel = channel(&server.addresses().client.to_string());
-        One { server, channel, dir }
+        One { server, channel, dir, holder: None }
+    }
+
+    /// Starts a node that has and leads only partition 0, and a second node for all other partitions.
+    pub async fn placed(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
+        let mut config = Config::for_tests(dir.path().join("data"));
+        config.partitions = 2;
+        change(&mut config);
+        let start = async |config: Config| {
+            let listeners = Listeners::bind(&config).await.expect("free ports");
+            Server::start(config, listeners, clock.clone()).await.expect("starts")
+        };
+        let holder = start(Config { node: config.node + 1, data: dir.path().join("holder"), ..config.clone() }).await;
+        within(holder.node().ready()).await;
+        let server = start(Config { join: true, ..config }).await;
+        let (id, addresses) = (server.node().raft().id(), server.addresses());
+        let (endpoint, peer_endpoint) = (addresses.client.to_string(), addresses.peers.to_string());
+        let channel = channel(&endpoint);
+        let raft = holder.node().raft();
+        within(raft.join(raft::Member { node: id, endpoint, peer_endpoint })).await.expect("joins");
+        within(raft.place(0, &[id])).await.expect("moves");
+        let nodes = [server.node().clone(), holder.node().clone()];
+        node::Node::introduce(&nodes);
+        until(async || nodes[0].partitions()[0].dispatcher()).await;
+        until(async || nodes.iter().all(node::Node::is_ready).then_some(())).await;
+        let is_current = |replica: &node::partition::Replica| replica.writes_at() == scheduler::machine::FEATURE_LEVEL;
+        until(async || nodes.iter().flat_map(node::Node::led).all(|it| is_current(&it)).then_some(())).await;
+        One { server, channel, dir, holder: Some(holder) }
     }
 
     pub fn scheduler(&self) -> SchedulerServiceClient<Channel> {
@@ -72,6 +105,9 @@ impl One {
 
     pub async fn stop(self) -> tempfile::TempDir {
         within(self.server.stop()).await;
+        if let Some(holder) = self.holder {
+            within(holder.stop()).await;
+        }
         self.dir
     }
 }
