@@ -298,16 +298,16 @@ ROCKSDB = [
     graph(
         "Write buffer",
         "bytes",
-        """Data that RocksDB has not yet flushed to files. Normal is a sawtooth below storage.write_buffer (128 MiB by
-        default). At that limit, writes wait.""",
+        """Data that RocksDB has not yet flushed to files. Normal is a sawtooth below storage.write_buffer. At that limit,
+        writes wait.""",
         query(f"sum by (node) (bosingak_raft_store_write_buffer_bytes{{{NODES}}})", "node {{node}}"),
         width=6,
     ),
     graph(
         "Block cache",
         "bytes",
-        """Memory in RocksDB's read cache. Normal is any value up to storage.cache (128 MiB by default). If it is full
-        and reads are slow, raise that option.""",
+        """Memory in RocksDB's read cache. Normal is any value up to storage.cache. If it is full and reads are slow,
+        raise that option.""",
         query(f"sum by (node) (bosingak_rocksdb_block_cache_bytes{{{NODES}}})", "node {{node}}"),
         width=6,
     ),

@@ -70,6 +70,12 @@ impl Cluster {
                 certify(folder, node.into(), &mut values)?;
             }
             let mut config = Config::check(&values)?;
+            if values.is_default("storage.cache") && values.is_default("storage.write_buffer") {
+                // The nodes share one machine.
+                let share = |bytes: u64| (bytes / u64::from(options.nodes)).max(128 << 20);
+                (config.cache_bytes, config.write_buffer_bytes) =
+                    (share(config.cache_bytes), share(config.write_buffer_bytes));
+            }
             config.trial_page = true;
             config.loopback_hosts_only = true;
             config.wallet_enabled |= values.is_default("wallet.enabled");

@@ -88,6 +88,8 @@ impl Node {
     pub async fn open(config: Config, me: raft::Member, listener: TcpListener, clock: Clock) -> anyhow::Result<Node> {
         let (tls, reports) = (Tls::open(&config)?, Reports::default());
         let ports = Ports::new(&config)?;
+        let (cache_mib, write_buffer_mib) = (config.cache_bytes >> 20, config.write_buffer_bytes >> 20);
+        tracing::info!(cache_mib, write_buffer_mib, threads = config.storage_threads, "opening the stores");
         let transport = PeerTransport { tls: tls.clone(), port: ports.peers.clone() };
         let zones = Arc::new(Zones::open(config.time_zone_database.as_deref())?);
         let (quotas, keyring) = (Quotas::default(), Keyring::of(config.payload_key_directory.as_deref())?);
@@ -447,7 +449,7 @@ fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport) 
         store: raft::StoreConfig {
             memory_bytes: usize::try_from(config.cache_bytes + config.write_buffer_bytes).unwrap_or(usize::MAX),
             write_buffer_bytes: usize::try_from(config.write_buffer_bytes).unwrap_or(usize::MAX),
-            ..Default::default()
+            background_threads: config.storage_threads,
         },
         ..raft::Config::new(config.cluster.clone(), member, config.data.clone())
     }

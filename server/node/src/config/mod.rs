@@ -5,6 +5,7 @@ pub mod networks;
 mod options;
 mod ports;
 mod source;
+mod storage;
 pub(crate) mod suggest;
 mod tls;
 pub mod units;
@@ -91,6 +92,8 @@ pub struct Config {
     pub cache_bytes: u64,
     /// `storage.write_buffer`.
     pub write_buffer_bytes: u64,
+    /// `storage.threads`.
+    pub storage_threads: u32,
     /// `storage.checkpoint_log`.
     pub checkpoint_log_bytes: u64,
     /// `storage.checkpoint_age`.
@@ -240,6 +243,7 @@ impl Config {
             let expected = format!("at least eight times proposer.entry_bytes_max, {least}");
             return Err(values.refuse("storage.log_segment", expected));
         }
+        let storage = storage::Storage::check(values, storage::Machine::this())?;
         let canary_interval = values.duration("canary.interval")?;
         if !canary_interval.is_zero() && canary_interval < Duration::from_secs(1) {
             return Err(values.refuse("canary.interval", "\"0ms\" for never, or from 1s to 10m".into()));
@@ -263,8 +267,9 @@ impl Config {
             election_min,
             election_max,
             sync_delay: values.duration("raft.sync_delay")?,
-            cache_bytes: values.size("storage.cache")?,
-            write_buffer_bytes: values.size("storage.write_buffer")?,
+            cache_bytes: storage.cache_bytes,
+            write_buffer_bytes: storage.write_buffer_bytes,
+            storage_threads: storage.threads,
             checkpoint_log_bytes,
             checkpoint_age: values.duration("storage.checkpoint_age")?,
             log_max_bytes,
@@ -316,6 +321,7 @@ impl Config {
             values.set(key, "127.0.0.1:0".into(), Origin::Flag);
         }
         values.set("storage.free_space_min", "0B".into(), Origin::Flag);
+        values.set("storage.cache", "128MiB".into(), Origin::Flag);
         let mut config = Config::check(&values).expect("defaults are allowed");
         config.data = data;
         config

@@ -206,15 +206,24 @@ pub const OPTIONS: &[Opt] = &[
     },
     Opt {
         key: "storage.cache",
-        meaning: "Size of the block cache, which all partitions share.",
-        kind: Kind::Size(MIB, 1024 * GIB),
-        default: "128MiB",
+        meaning: "Size of the block cache, which all partitions share. 0B means an eighth of the memory of the \
+                  machine or container, and at least 128 MiB.",
+        kind: Kind::Size(0, 1024 * GIB),
+        default: "0B",
     },
     Opt {
         key: "storage.write_buffer",
-        meaning: "Memory for rows that are not yet flushed to files, which all partitions share.",
-        kind: Kind::Size(MIB, 64 * GIB),
-        default: "128MiB",
+        meaning: "Memory for rows that are not yet flushed to files, which all partitions share. It cannot exceed \
+                  `storage.cache`. 0B means 1/32 of the memory, from 128 MiB to 4 GiB.",
+        kind: Kind::Size(0, 64 * GIB),
+        default: "0B",
+    },
+    Opt {
+        key: "storage.threads",
+        meaning: "Number of threads that compact files. Half as many more threads flush rows. 0 means half of the \
+                  cores, from 2 to 32.",
+        kind: Kind::Integer(0, 64),
+        default: "0",
     },
     Opt {
         key: "storage.checkpoint_log",

@@ -1,0 +1,126 @@
+//! The memory and the threads of the stores. Options that are not set follow the machine.
+
+use std::path::Path;
+
+use super::{Error, Values, units};
+
+const MIB: u64 = 1 << 20;
+/// The least default for the cache, and for the write buffers.
+const DEFAULT_MIN: u64 = 128 * MIB;
+/// Larger write buffers would not be used, because a partition flushes at each checkpoint.
+const WRITE_BUFFER_DEFAULT_MAX: u64 = 4096 * MIB;
+
+/// The resources of a machine, or of a container.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Machine {
+    memory_bytes: u64,
+    cores: u64,
+}
+
+impl Machine {
+    /// Measures this machine. If its memory is unknown, it counts as a small one.
+    pub fn this() -> Machine {
+        let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
+        Machine { memory_bytes: memory_bytes(Path::new("/")).unwrap_or(0), cores }
+    }
+}
+
+/// `storage.cache`, `storage.write_buffer` and `storage.threads`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Storage {
+    pub cache_bytes: u64,
+    pub write_buffer_bytes: u64,
+    pub threads: u32,
+}
+
+impl Storage {
+    pub fn check(values: &Values, machine: Machine) -> Result<Storage, Error> {
+        let given = |key| match values.size(key)? {
+            0 => Ok(None),
+            1..MIB => Err(values.refuse(key, "at least 1MiB, or 0B to follow the machine".into())),
+            bytes => Ok(Some(bytes)),
+        };
+        let (cache, write_buffer) = (given("storage.cache")?, given("storage.write_buffer")?);
+        let share = |divisor: u64| (machine.memory_bytes / divisor / MIB * MIB).max(DEFAULT_MIN);
+        let cache_bytes = cache.unwrap_or(share(8).max(write_buffer.unwrap_or(0)));
+        let write_buffer_bytes = write_buffer.unwrap_or(share(32).min(WRITE_BUFFER_DEFAULT_MAX).min(cache_bytes));
+        if write_buffer_bytes > cache_bytes {
+            let expected = format!("at most storage.cache, {}", units::format_size(cache_bytes));
+            return Err(values.refuse("storage.write_buffer", expected));
+        }
+        let threads = match values.integer("storage.threads")? {
+            0 => (machine.cores / 2).clamp(2, 32),
+            threads => threads,
+        };
+        Ok(Storage { cache_bytes, write_buffer_bytes, threads: threads as u32 })
+    }
+}
+
+/// Returns the machine's memory, or the lowest limit of this process's control groups.
+fn memory_bytes(root: &Path) -> Option<u64> {
+    let read = |path: &Path| std::fs::read_to_string(root.join(path)).ok();
+    let meminfo = read(Path::new("proc/meminfo"))?;
+    let kibibytes = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB"))?;
+    let mut least = kibibytes.parse::<u64>().ok()?.saturating_mul(1024);
+    for line in read(Path::new("proc/self/cgroup")).unwrap_or_default().lines() {
+        let (folder, file, group) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+            [_, "", group] => ("sys/fs/cgroup", "memory.max", group),
+            [_, "memory", group] => ("sys/fs/cgroup/memory", "memory.limit_in_bytes", group),
+            _ => continue,
+        };
+        for group in Path::new(group.trim_start_matches('/')).ancestors() {
+            let limit = read(&Path::new(folder).join(group).join(file)).and_then(|text| text.trim().parse().ok());
+            least = least.min(limit.unwrap_or(u64::MAX));
+        }
+    }
+    Some(least)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sized(gibibytes: u64, cores: u64, flags: &[&str]) -> Result<(u64, u64, u32), String> {
+        let mut values = Values::defaults();
+        flags.iter().for_each(|flag| values.read_flag(flag).expect("an option"));
+        let storage = Storage::check(&values, Machine { memory_bytes: gibibytes << 30, cores });
+        storage.map(|it| (it.cache_bytes / MIB, it.write_buffer_bytes / MIB, it.threads)).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn defaults_follow_the_machine() {
+        assert_eq!(sized(0, 1, &[]), Ok((128, 128, 2)));
+        assert_eq!(sized(16, 8, &[]), Ok((2048, 512, 4)));
+        assert_eq!(sized(512, 128, &[]), Ok((65_536, 4096, 32)));
+    }
+
+    #[test]
+    fn a_default_never_conflicts_with_a_given_value() {
+        assert_eq!(sized(16, 8, &["storage.cache=128MiB", "storage.threads=1"]), Ok((128, 128, 1)));
+        assert_eq!(sized(1, 2, &["storage.write_buffer=1GiB"]), Ok((1024, 1024, 2)));
+        let conflict = sized(16, 8, &["storage.cache=64MiB", "storage.write_buffer=65MiB"]).expect_err("a conflict");
+        assert!(conflict.contains("at most storage.cache, 64MiB"), "{conflict}");
+        assert!(sized(16, 8, &["storage.cache=128KiB"]).expect_err("too small").contains("at least 1MiB"));
+    }
+
+    #[test]
+    fn the_lowest_limit_of_a_control_group_counts() {
+        let root = tempfile::tempdir().expect("a folder");
+        let write = |path: &str, text: &str| {
+            let path = root.path().join(path);
+            std::fs::create_dir_all(path.parent().expect("a parent")).expect("a folder");
+            std::fs::write(path, text).expect("a file");
+        };
+        assert_eq!(memory_bytes(root.path()), None);
+        write("proc/meminfo", "MemTotal:        8000 kB\nMemFree: 1 kB\n");
+        write("proc/self/cgroup", "0::/pods/one\n");
+        write("sys/fs/cgroup/pods/one/memory.max", "max\n");
+        assert_eq!(memory_bytes(root.path()), Some(8_192_000));
+        write("sys/fs/cgroup/pods/memory.max", "5000\n");
+        assert_eq!(memory_bytes(root.path()), Some(5000));
+        // With version 1, a container sees its own group at the root, under the path that it has on the host.
+        write("proc/self/cgroup", "4:cpu:/docker/one\n3:memory:/docker/one\n");
+        write("sys/fs/cgroup/memory/memory.limit_in_bytes", "3000\n");
+        assert_eq!(memory_bytes(root.path()), Some(3000));
+    }
+}
