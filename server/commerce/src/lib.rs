@@ -5,6 +5,8 @@
 //!
 //! - A handler validates and normalizes input, and generates codes and links. Every state change is decided in apply.
 //! - Codes and links are stored encrypted, are found by keyed hashes, and are never logged.
+//! - A node may lack the replica of a partition. Only a leader's handlers read rows directly. Other handlers use a query
+//!   (`node::cluster::at`), or ask the leader if `replicas::complete` finds no replica.
 //!
 //! # Modules, in reading order
 //!
@@ -15,16 +17,19 @@
 //! - [`sale`]: sales, orders, vouchers and waiting lines.
 //! - `users`: accounts, sessions, and the rights of a signed-in user.
 //! - [`steps`]: cross-partition steps, which are requests from one partition to another.
-//! - `watch`, `collisions`: the streams of changes and the retries with new codes that gifts and sales share.
+//! - `watch`, `subscription`, `collisions`: the streams of changes and the retries with new codes that gifts and sales
+//!   share.
 
 mod collisions;
 mod gift;
 mod notification;
 mod payment;
 mod product;
+mod replicas;
 pub mod sale;
 mod shop;
 pub mod steps;
+mod subscription;
 mod users;
 mod wallet;
 mod watch;
@@ -43,7 +48,7 @@ use rpc::auth::customers::Customers;
 use rpc::calls::{Handler, Served};
 use rpc::gzip::SMALL_BYTES_MAX;
 use rpc::http::Api;
-use rpc::with_gzip;
+use rpc::{pagination, with_gzip};
 use tonic::service::RoutesBuilder;
 use utoipa::openapi::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
@@ -76,6 +81,12 @@ impl Commerce {
         let directory = Directory::open(directory)?;
         let sales = SaleHandler { node: node.clone(), memory: Arc::default() };
         let memory = Arc::new(users::Memory::new(node.partitions().len()));
+        gift::serve(node);
+        payment::serve(node);
+        sale::serve(node);
+        pagination::serve::<product::Products>(node);
+        pagination::serve::<shop::Shops>(node);
+        node.serve::<subscription::NextChange>();
         Ok(Commerce {
             node: node.clone(),
             gifts: GiftHandler { node: node.clone(), directory, products: ProductHandler { node: node.clone() } },

@@ -1,12 +1,18 @@
 //! Streams a record: its current state, and then each change until the state is final.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::Stream;
 use node::call::Call;
 use node::error::Error;
-use node::replica::record_watchers::Waiting;
 use rpc::calls::Handler;
+
+use crate::subscription::Subscription;
+
+/// A stream that reads from another node survives a change of the leader, but ends after an outage of this length.
+const OUTAGE_MAX: Duration = Duration::from_secs(15);
+/// The interval between reads during an outage.
+const RETRY_EVERY: Duration = Duration::from_millis(500);
 
 /// A record whose changes can be streamed.
 pub(crate) trait Watched: Clone + Send + Sync + 'static {
@@ -22,27 +28,36 @@ pub(crate) trait Watched: Clone + Send + Sync + 'static {
 /// the call timeout, the stream ends with the error of `timed_out`.
 pub(crate) fn changes<H: Handler, T: Watched, F: Future<Output = Result<T, Error>>>(
     handler: H,
-    waiting: Waiting,
+    subscription: Subscription,
     timed_out: impl Fn() -> Error + Copy,
     look: impl Fn(H, Call, Option<T>) -> F,
 ) -> impl Stream<Item = Result<T, Error>> {
-    let start = (handler, waiting, look, None::<T>);
-    futures::stream::try_unfold(start, move |(handler, mut waiting, look, told)| async move {
+    let start = (handler, subscription, look, None::<T>);
+    futures::stream::try_unfold(start, move |(handler, mut subscription, look, told)| async move {
+        let mut outage: Option<Instant> = None;
         loop {
             match &told {
                 Some(told) if told.is_last() => return Ok(None),
                 Some(told) => tokio::select! {
-                    () = waiting.changed() => {}
-                    () = tokio::time::sleep(told.pause()) => {}
+                    () = subscription.changed() => {}
+                    () = tokio::time::sleep(if outage.is_some() { RETRY_EVERY } else { told.pause() }) => {}
                     () = handler.node().stopping() => return Err(Error::ShuttingDown),
                 },
                 None => {}
             }
             let call = Call::within(handler.node().config().call_timeout);
             let found = tokio::time::timeout(call.left(), look(handler.clone(), call, told.clone())).await;
-            let found = found.map_err(|_| timed_out())??;
-            if told.as_ref().is_none_or(|told| found.follows(told)) {
-                return Ok(Some((found.clone(), (handler, waiting, look, Some(found)))));
+            match found.unwrap_or_else(|_| Err(timed_out())) {
+                Ok(found) if told.as_ref().is_none_or(|told| found.follows(told)) => {
+                    return Ok(Some((found.clone(), (handler, subscription, look, Some(found)))));
+                }
+                Ok(_) => outage = None,
+                Err(error) => {
+                    let is_brief = outage.get_or_insert_with(Instant::now).elapsed() < OUTAGE_MAX;
+                    if told.is_none() || !is_brief || !error.may_retry() || subscription.is_local() {
+                        return Err(error);
+                    }
+                }
             }
         }
     })

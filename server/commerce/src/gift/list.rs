@@ -1,4 +1,4 @@
-//! Lists gifts by sender, shop or period.
+//! Lists gifts by sender, shop or period, and the gifts that need manual review.
 
 use domain::gift::{self, Gift};
 use node::call::Call;
@@ -7,7 +7,8 @@ use node::validate::Violations;
 use node::wire::moment_of;
 use proto::gift::v1;
 use rpc::calls::Anywhere;
-use rpc::pagination;
+use rpc::pagination::{self, List, Rows, Source};
+use scheduler::store::StoreError;
 
 use super::{GiftHandler, convert};
 
@@ -43,28 +44,74 @@ impl Anywhere<v1::SearchGiftsRequest> for GiftHandler {
             v.id("sender_id", sender);
         }
         v.finish(())?;
-        let period = from.unwrap_or(0)..to.unwrap_or(u64::MAX);
-        let matches =
-            |gift: &Gift| period.contains(&gift.send_at) && (shop.is_empty() || input::text::line(&gift.shop) == shop);
-        let (gifts, next_page_token) = pagination::filtered_page(
-            &self.node,
-            None,
-            call,
-            message.page_size,
-            &message.page_token,
-            |rows, after, most| {
-                let found = match sender.as_str() {
-                    "" => gift::list(rows, namespace, after, most)?,
-                    sender => gift::list_of_sender(rows, namespace, sender, after.parse().unwrap_or_default(), most)?,
-                };
-                let place = |gift: &Gift| if sender.is_empty() { gift.id.clone() } else { gift.made.to_string() };
-                Ok(found
-                    .into_iter()
-                    .map(|gift| (place(&gift), Some(gift).filter(matches).map(convert::shown)))
-                    .collect())
-            },
-        )
-        .await?;
+        let (from_ms, to_ms) = (from.unwrap_or(0), to.unwrap_or(u64::MAX));
+        let list = Search { namespace: namespace.to_owned(), sender: sender.clone(), shop, from_ms, to_ms };
+        let (gifts, next_page_token) =
+            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::SearchGiftsResponse { gifts, next_page_token })
+    }
+}
+
+/// The gifts that are sent in a period. An empty sender or shop matches all.
+#[derive(Clone, prost::Message)]
+pub(super) struct Search {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    sender: String,
+    #[prost(string, tag = "3")]
+    shop: String,
+    #[prost(uint64, tag = "4")]
+    from_ms: u64,
+    #[prost(uint64, tag = "5")]
+    to_ms: u64,
+}
+
+impl List for Search {
+    const NAME: &'static str = "gifts.search";
+    type Item = v1::Gift;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Gift>, StoreError> {
+        let Search { namespace, sender, shop, from_ms, to_ms } = self;
+        let found = match sender.as_str() {
+            "" => gift::list(from.rows, namespace, after, most)?,
+            sender => gift::list_of_sender(from.rows, namespace, sender, after.parse().unwrap_or_default(), most)?,
+        };
+        let matches = |gift: &Gift| {
+            (*from_ms..*to_ms).contains(&gift.send_at) && (shop.is_empty() || input::text::line(&gift.shop) == *shop)
+        };
+        let place = |gift: &Gift| if sender.is_empty() { gift.id.clone() } else { gift.made.to_string() };
+        Ok(found.into_iter().map(|gift| (place(&gift), Some(gift).filter(matches).map(convert::shown))).collect())
+    }
+}
+
+impl Anywhere<v1::ListAttentionRequest> for GiftHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ListAttentionRequest,
+        call: Call,
+    ) -> Result<v1::ListAttentionResponse, Error> {
+        let list = Attention { namespace: namespace.to_owned() };
+        let (gifts, next_page_token) =
+            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+        Ok(v1::ListAttentionResponse { gifts, next_page_token })
+    }
+}
+
+/// The gifts that need manual review.
+#[derive(Clone, prost::Message)]
+pub(super) struct Attention {
+    #[prost(string, tag = "1")]
+    namespace: String,
+}
+
+impl List for Attention {
+    const NAME: &'static str = "gifts.attention";
+    type Item = v1::Gift;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Gift>, StoreError> {
+        let found = gift::list_attention(from.rows, &self.namespace, after, most)?.into_iter();
+        Ok(found.map(|gift| (gift.id.clone(), Some(convert::shown(gift)))).collect())
     }
 }

@@ -2,7 +2,6 @@
 
 use domain::gift::{self, Found, Gift};
 use domain::{Kind, Reason};
-use node::call::Call;
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::security::vault::Vault;
@@ -10,8 +9,7 @@ use node::validate::Violations;
 use node::wire::local_time;
 use prost::Message;
 use proto::gift::v1;
-use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination;
+use rpc::calls::{At, Lead};
 
 use super::receive::drawn;
 use super::reserve::gift_id;
@@ -113,23 +111,6 @@ impl Lead<v1::CancelGiftRequest> for GiftHandler {
             replayed: reply.replayed,
             gift: reply.gift.map(convert::shown),
         })
-    }
-}
-
-impl Anywhere<v1::ListAttentionRequest> for GiftHandler {
-    async fn anywhere(
-        &self,
-        namespace: &str,
-        message: v1::ListAttentionRequest,
-        call: Call,
-    ) -> Result<v1::ListAttentionResponse, Error> {
-        let (gifts, next_page_token) =
-            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
-                let found = gift::list_attention(rows, namespace, after, most)?.into_iter();
-                Ok(found.map(|gift| (gift.id.clone(), convert::shown(gift))).collect())
-            })
-            .await?;
-        Ok(v1::ListAttentionResponse { gifts, next_page_token })
     }
 }
 

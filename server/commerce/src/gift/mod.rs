@@ -56,6 +56,13 @@ rpc::handler! {
     }
 }
 
+/// Lets the other nodes send the queries of this module.
+pub(crate) fn serve(node: &Node) {
+    rpc::pagination::serve::<list::Search>(node);
+    rpc::pagination::serve::<list::Attention>(node);
+    node.serve::<summary::Count>();
+}
+
 #[tonic::async_trait]
 impl GiftService for GiftHandler {
     async fn watch_gift(

@@ -67,7 +67,7 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
         let receipt = convert::receipt(partition.number(), &reply);
         let look = || read(partition, namespace, &message.gift_id);
         let is_unpaid = |gift: &Option<Gift>| gift.as_ref().is_some_and(|gift| gift.state() == State::PendingPayment);
-        let (Some(gift), payment) = settled(call, waiting, look, is_unpaid).await? else {
+        let (Some(gift), payment) = settled(partition, call, waiting, look, is_unpaid).await? else {
             return Err(Error::PaymentNotReached { partition: partition.number() });
         };
         Ok(v1::ReserveResponse {

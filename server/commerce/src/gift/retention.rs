@@ -56,7 +56,7 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
         if !may_work(&partition) {
             continue;
         }
-        let settings = handler.node.partition(0).and_then(|first| first.read_local(gift::retentions));
+        let settings = handler.node.settings_replica().and_then(|first| first.read_local(gift::retentions));
         let mut has_failed = false;
         for (namespace, keep_days) in settings.unwrap_or_default() {
             let wanted = (Day::of(partition.present()), keep_days);

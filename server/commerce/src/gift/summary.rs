@@ -4,8 +4,10 @@ use domain::gift::{self, Gift, State};
 use domain::triggers::GIFT_SEND;
 use node::Node;
 use node::call::Call;
+use node::cluster::at::Query;
 use node::error::Error;
 use node::metrics::gauges;
+use node::partition::Replica;
 use node::validate::Violations;
 use node::wire::moment_of;
 use proto::gift::v1;
@@ -14,9 +16,11 @@ use rpc::pagination::{Page, next_page};
 use scheduler::time::Timestamp;
 
 use super::GiftHandler;
+use crate::replicas;
 
 /// The number of gifts per read.
 const CHUNK: usize = 1_000;
+
 impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
     async fn anywhere(
         &self,
@@ -36,16 +40,56 @@ impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
                 summary.next_page_token = next_page(&at);
                 break;
             }
-            let now = partition.log_time();
-            let gifts = partition.read_local(|rows| gift::list(rows, namespace, &at.after, CHUNK))?;
-            gifts
-                .iter()
-                .filter(|gift| (from..to).contains(&gift.send_at))
-                .for_each(|gift| count(&mut summary, gift, now));
-            match gifts.get(CHUNK - 1) {
-                Some(last) => at.after.clone_from(&last.id),
-                None => at = Page { partition: at.partition + 1, after: String::new() },
-            }
+            let query = Count { namespace: namespace.to_owned(), after: at.after, from_ms: from, to_ms: to };
+            let part = self.node.at(partition, &query, call).await?;
+            let v1::SummarizeGiftsResponse {
+                due,
+                waiting,
+                sent,
+                unknown,
+                failed,
+                cancelled,
+                pending_payment,
+                next_page_token: after,
+            } = part;
+            summary.due += due;
+            summary.waiting += waiting;
+            summary.sent += sent;
+            summary.unknown += unknown;
+            summary.failed += failed;
+            summary.cancelled += cancelled;
+            summary.pending_payment += pending_payment;
+            at = Page { partition: at.partition + u32::from(after.is_empty()), after };
+        }
+        Ok(summary)
+    }
+}
+
+/// Counts the next `CHUNK` gifts of a partition. The `next_page_token` of the response is the `after` of the next query,
+/// or empty at the end of the partition.
+#[derive(prost::Message)]
+pub(super) struct Count {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    after: String,
+    #[prost(uint64, tag = "3")]
+    from_ms: u64,
+    #[prost(uint64, tag = "4")]
+    to_ms: u64,
+}
+
+impl Query for Count {
+    const NAME: &'static str = "gifts.count";
+    type Response = v1::SummarizeGiftsResponse;
+
+    async fn run(&self, replica: &Replica) -> Result<v1::SummarizeGiftsResponse, Error> {
+        let now = replica.log_time();
+        let gifts = replica.read_local(|rows| gift::list(rows, &self.namespace, &self.after, CHUNK))?;
+        let next_page_token = gifts.get(CHUNK - 1).map(|last| last.id.clone()).unwrap_or_default();
+        let mut summary = v1::SummarizeGiftsResponse { next_page_token, ..Default::default() };
+        for gift in gifts.iter().filter(|gift| (self.from_ms..self.to_ms).contains(&gift.send_at)) {
+            count(&mut summary, gift, now);
         }
         Ok(summary)
     }
@@ -74,7 +118,7 @@ pub fn figures(page: &mut gauges::Page, node: &Node) {
         "bosingak_gifts_total",
         "Gifts by the final state of their sending, on every replica. Labels: namespace, partition, state.",
     );
-    for partition in node.partitions() {
+    for partition in node.partitions().iter().filter_map(replicas::complete) {
         for topic in partition.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {
             for (state, count) in
                 partition.find_local(|rows| gift::send_outcomes(rows, &topic.namespace)).unwrap_or_default()

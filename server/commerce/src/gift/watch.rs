@@ -1,12 +1,12 @@
 //! Streams a gift: its current state, and then each change until it has ended.
 //!
-//! Any node serves the stream from its own replica, which may lag. Such a replica cannot know that a gift does not
-//! exist, because the leader may already have acknowledged its reservation. So the leader is asked before NOT_FOUND is
-//! returned.
+//! Any node serves the stream: from its own replica if it has one, and otherwise from the leader. A replica may lag, and
+//! cannot know that a gift does not exist, because the leader may already have acknowledged its reservation. So the
+//! leader is asked before NOT_FOUND is returned.
 
 use std::time::Duration;
 
-use domain::gift;
+use domain::{gift, keys};
 use futures::Stream;
 use node::call::Call;
 use node::error::Error;
@@ -15,6 +15,8 @@ use rpc::calls::Lead;
 
 use super::manage::of_sender;
 use super::{GiftHandler, convert};
+use crate::replicas;
+use crate::subscription::Subscription;
 use crate::watch::{Watched, changes};
 
 impl Watched for v1::Gift {
@@ -40,23 +42,27 @@ impl GiftHandler {
         message: v1::WatchGiftRequest,
     ) -> Result<impl Stream<Item = Result<v1::Gift, Error>> + use<>, Error> {
         let (namespace, partition) = self.place(&message.namespace, &message.gift_id)?;
-        // Subscribe before the first read, so that no change is missed.
-        let waiting = partition.feed().records().wait_for(&namespace, &gift::watched(&message.gift_id));
+        let (record, key) = (gift::watched(&message.gift_id), keys::gift(&namespace, &message.gift_id));
+        let subscription = Subscription::new(&self.node, partition, &namespace, record, key);
         let request = v1::GetGiftRequest { namespace, gift_id: message.gift_id, sender_id: message.sender_id };
         let (partition, reason) =
-            (partition.number(), "this replica does not have the gift, and the leader does not answer");
+            (partition.number(), "this node does not have the gift, and the leader does not answer");
         let timed_out = move || Error::NoQuorum { partition, reason: reason.into() };
-        Ok(changes(self.clone(), waiting, timed_out, move |handler, call, _| handler.read_gift(request.clone(), call)))
+        Ok(changes(self.clone(), subscription, timed_out, move |handler, call, _| {
+            handler.read_gift(request.clone(), call)
+        }))
     }
 
-    /// Reads the gift from the local replica, or from the leader if the replica does not have it.
+    /// Reads the gift from the local replica, or from the leader if this node does not have it.
     async fn read_gift(self, request: v1::GetGiftRequest, call: Call) -> Result<v1::Gift, Error> {
         let partition = self.node.partition_of(&request.namespace, &request.gift_id);
-        let found = partition.read_local(|rows| gift::get(rows, &request.namespace, &request.gift_id))?;
-        if let Ok(gift) = of_sender(partition, found, &request.sender_id) {
-            return Ok(convert::shown(gift));
+        if let Some(replica) = replicas::complete(partition) {
+            let found = replica.read_local(|rows| gift::get(rows, &request.namespace, &request.gift_id))?;
+            if let Ok(gift) = of_sender(partition, found, &request.sender_id) {
+                return Ok(convert::shown(gift));
+            }
         }
-        // The future is boxed because it takes kilobytes and is rarely needed.
+        // The future is boxed because it takes kilobytes, and an idle stream does not need it.
         Ok(Box::pin(self.ask(request, call)).await?.gift.unwrap_or_default())
     }
 }

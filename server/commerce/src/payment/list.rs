@@ -5,7 +5,8 @@ use node::call::Call;
 use node::error::{Error, invalid};
 use proto::payment::v1;
 use rpc::calls::Anywhere;
-use rpc::pagination;
+use rpc::pagination::{self, List, Rows, Source};
+use scheduler::store::StoreError;
 use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::{PaymentHandler, shown};
@@ -17,29 +18,45 @@ impl Anywhere<v1::ListPaymentsRequest> for PaymentHandler {
         message: v1::ListPaymentsRequest,
         call: Call,
     ) -> Result<v1::ListPaymentsResponse, Error> {
-        let state = v1::PaymentState::try_from(message.state)
+        v1::PaymentState::try_from(message.state)
             .map_err(|_| Error::invalid("state", format!("expected a payment state, got {}", message.state)))?;
-        let sale = Some(message.sale_id.as_str()).filter(|sale| !sale.is_empty());
-        sale.map_or(Ok(()), |sale| sale::check_id("sale_id", sale)).map_err(invalid)?;
+        if !message.sale_id.is_empty() {
+            sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
+        }
+        let list = Payments { namespace: namespace.to_owned(), sale: message.sale_id, state: message.state };
+        let (payments, next_page_token) =
+            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+        Ok(v1::ListPaymentsResponse { payments, next_page_token })
+    }
+}
+
+/// The payments of a namespace.
+#[derive(Clone, prost::Message)]
+pub(super) struct Payments {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    /// Empty for the payments of all gifts and sales.
+    #[prost(string, tag = "2")]
+    sale: String,
+    /// A `PaymentState` of the API, or 0 for all states.
+    #[prost(int32, tag = "3")]
+    state: i32,
+}
+
+impl List for Payments {
+    const NAME: &'static str = "payments.list";
+    type Item = v1::Payment;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Payment>, StoreError> {
+        let sale = Some(self.sale.as_str()).filter(|sale| !sale.is_empty());
         // Gifts have no index before feature level 3.
-        let is_indexed = sale.is_some() || self.node.partitions().iter().all(|one| one.writes_at() >= LEVEL_CONTROL);
-        let list = match state {
-            v1::PaymentState::Unknown if is_indexed => payment::list_possibly_unknown,
+        let is_indexed = sale.is_some() || from.replica.writes_at() >= LEVEL_CONTROL;
+        let list = match v1::PaymentState::try_from(self.state) {
+            Ok(v1::PaymentState::Unknown) if is_indexed => payment::list_possibly_unknown,
             _ => payment::list,
         };
-        let matches = |payment: &v1::Payment| state == v1::PaymentState::Unspecified || payment.state() == state;
-        let (payments, next_page_token) = pagination::filtered_page(
-            &self.node,
-            None,
-            call,
-            message.page_size,
-            &message.page_token,
-            |rows, after, most| {
-                let found = list(rows, namespace, sale, after, most)?.into_iter();
-                Ok(found.map(|payment| (payment.id.clone(), Some(shown(payment)).filter(matches))).collect())
-            },
-        )
-        .await?;
-        Ok(v1::ListPaymentsResponse { payments, next_page_token })
+        let matches = |payment: &v1::Payment| self.state == 0 || payment.state == self.state;
+        let found = list(from.rows, &self.namespace, sale, after, most)?.into_iter();
+        Ok(found.map(|payment| (payment.id.clone(), Some(shown(payment)).filter(matches))).collect())
     }
 }

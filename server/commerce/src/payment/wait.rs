@@ -5,7 +5,10 @@ use std::time::Duration;
 use domain::payment::{Payment, PaymentState};
 use node::call::Call;
 use node::error::Error;
+use node::partition::Partition;
 use node::replica::record_watchers::Waiting;
+
+use crate::replicas;
 
 /// The time before the call's deadline at which waiting ends, so that the response still arrives.
 const ANSWER_MARGIN: Duration = Duration::from_millis(300);
@@ -13,11 +16,19 @@ const ANSWER_MARGIN: Duration = Duration::from_millis(300);
 /// Waits until the payment of a gift or an order is no longer in progress, and returns both. The result may be UNKNOWN.
 /// Near the call's deadline it returns their current state: the payment continues, and a retry gets its result.
 pub(crate) async fn settled<T>(
+    partition: &Partition,
     call: Call,
     mut waiting: Waiting,
     read: impl Fn() -> Result<(T, Option<Payment>), Error>,
     is_unpaid: impl Fn(&T) -> bool,
 ) -> Result<(T, Option<Payment>), Error> {
+    // The command is committed. If the replica has moved away since, neither its rows nor its error may suggest that
+    // nothing happened.
+    let read = || {
+        let found = read();
+        let moved = || Error::OutcomeUnknown { reason: "the partition has left this node during the payment".into() };
+        replicas::complete(partition).ok_or_else(moved).and(found)
+    };
     let wait = async {
         loop {
             match read()? {

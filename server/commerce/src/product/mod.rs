@@ -11,10 +11,13 @@ use node::partition::commands::require_level;
 use node::validate::Violations;
 use proto::product::v1;
 use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination;
+use rpc::pagination::{self, List, Rows, Source};
+use scheduler::store::StoreError;
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 pub(crate) use convert::shown;
+
+use crate::replicas;
 
 /// The handler of the calls about products.
 #[derive(Clone)]
@@ -71,27 +74,41 @@ impl Anywhere<v1::ListProductsRequest> for ProductHandler {
         message: v1::ListProductsRequest,
         call: Call,
     ) -> Result<v1::ListProductsResponse, Error> {
+        let list = Products { namespace: namespace.to_owned() };
         let (products, next_page_token) =
-            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
-                let found = product::list(rows, namespace, after, most)?.into_iter();
-                Ok(found.map(|product| (product.id.clone(), shown(product))).collect())
-            })
-            .await?;
+            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListProductsResponse { products, next_page_token })
     }
 }
 
+/// The products of a namespace.
+#[derive(Clone, prost::Message)]
+pub(crate) struct Products {
+    #[prost(string, tag = "1")]
+    namespace: String,
+}
+
+impl List for Products {
+    const NAME: &'static str = "products.list";
+    type Item = v1::Product;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Product>, StoreError> {
+        let found = product::list(from.rows, &self.namespace, after, most)?.into_iter();
+        Ok(found.map(|product| (product.id.clone(), Some(shown(product)))).collect())
+    }
+}
+
 impl ProductHandler {
-    /// Returns the product for a reservation from the local replica. Asks the leader if the replica lacks the product
-    /// or has it off sale.
+    /// Returns the product for a reservation from the local replica. Asks the leader if there is no such replica, or if
+    /// it lacks the product or has it off sale.
     pub(crate) async fn product_for_gift(
         &self,
         namespace: &str,
         id: &str,
         call: Call,
     ) -> Result<product::Product, Error> {
-        let local = self.node.partition_of(namespace, id).find_local(|rows| product::get(rows, namespace, id));
-        if let Ok(Some(found)) = local
+        if let Some(replica) = replicas::complete(self.node.partition_of(namespace, id))
+            && let Ok(Some(found)) = replica.find_local(|rows| product::get(rows, namespace, id))
             && found.on_sale
         {
             return Ok(found);

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use domain::sale::{self, Kind, Move, MoveInLine, PlaceState, Standing, State};
 use node::call::Call;
+use node::cluster::at::Query;
 use node::error::{Error, invalid, not_found};
-use node::wire::moment;
+use node::partition::{Partition, Replica};
 use proto::sale::v1;
 use rpc::calls::{Anywhere, At, Lead};
 use rpc::rate_limit::Limit;
@@ -15,8 +16,9 @@ use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
 use super::SaleHandler;
-use super::convert::{count, maybe_at};
+use super::convert::{self, count, maybe_at};
 use super::token::Holder;
+use crate::replicas;
 
 /// The rate limit per token and node. It allows for a user with two tabs open.
 const POLLS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2).expect("not 0");
@@ -100,36 +102,41 @@ impl SaleHandler {
         let Holder { user, made } = holder;
         let (standing, _) =
             self.move_in_line(at, MoveInLine { sale, user, what: what.into(), made, priority: false }).await?;
-        self.shown_place(at, &standing, 0, at.partition.present()).await
+        self.shown_place(at.namespace, &standing, 0, at.partition.present(), at.call).await
     }
 
-    /// Reads a place from the local replica. Asks the leader if the replica lacks the place, or if the request has no
-    /// token and so means the user's newest place.
+    /// Reads a place from any replica. Forwards the request to the leader if the replica lacks the place, or if the
+    /// request has no token and so means the user's newest place.
     pub(super) async fn read_place(
         &self,
-        at: At<'_>,
+        namespace: &str,
         holder: &Holder,
         request: &v1::GetPlaceRequest,
+        call: Call,
     ) -> Result<v1::Place, Error> {
-        let now = at.partition.log_time();
-        let look = |rows: &dyn Read| sale::standing(rows, at.namespace, &request.sale_id, &holder.user);
+        let partition = self.node.partition_of(namespace, &request.sale_id);
+        let look = |rows: &dyn Read| sale::standing(rows, namespace, &request.sale_id, &holder.user);
         let has_it = |found: &Standing| found.place.as_ref().is_some_and(|place| place.made >= holder.made);
-        let here = if holder.made == 0 { None } else { at.partition.find_local(look).ok().flatten().filter(has_it) };
+        let (now, here) = match replicas::complete(partition) {
+            _ if holder.made == 0 => (Timestamp::MIN, None),
+            Some(replica) => (replica.log_time(), replica.find_local(look).ok().flatten()),
+            // A forwarded request would be counted against the token's quota at the leader too.
+            None => Box::pin(self.find_place(partition, namespace, &request.sale_id, &holder.user, call)).await?,
+        };
         // The caller was already offered entry (position 0). If this replica disagrees, either it lags, or the user
         // missed the offer and waits again. Only the leader knows which.
         let agrees = |found: &Standing| {
             request.seen != Some(0) || found.place.as_ref().is_some_and(|place| found.line.position(place) == 0)
         };
-        let mut found = match here.filter(agrees) {
-            Some(found) => found,
-            None => match self.node.forward_to_leader(at.partition, request, at.call).await? {
+        let (now, mut found) = match here.filter(has_it).filter(agrees) {
+            Some(found) => (now, found),
+            None => match self.node.forward_to_leader(partition, request, call).await? {
                 Some(answer) => return Ok(answer.place.unwrap_or_default()),
-                None => at
-                    .partition
-                    .find(look)
-                    .await?
-                    .filter(has_it)
-                    .ok_or_else(|| not_found(at.partition.number(), "place"))?,
+                None => {
+                    let replica = partition.replica()?;
+                    let (now, found) = (replica.log_time(), replica.find(look).await?);
+                    (now, found.filter(has_it).ok_or_else(|| not_found(partition.number(), "place"))?)
+                }
             },
         };
         if let Some(place) = found.place.as_mut().filter(|place| holder.made != 0 && place.made != holder.made) {
@@ -137,22 +144,38 @@ impl SaleHandler {
             *place =
                 sale::Place { user: holder.user.clone(), state: PlaceState::Expired.into(), ..sale::Place::default() };
         }
-        self.shown_place(at, &found, request.seen.unwrap_or(0), now).await
+        self.shown_place(namespace, &found, request.seen.unwrap_or(0), now, call).await
+    }
+
+    /// Returns the log time and a user's standing from another node's replica.
+    async fn find_place(
+        &self,
+        partition: &Partition,
+        namespace: &str,
+        sale: &str,
+        user: &str,
+        call: Call,
+    ) -> Result<(Timestamp, Option<Standing>), Error> {
+        let query = FindPlace { namespace: namespace.to_owned(), sale: sale.to_owned(), user: user.to_owned() };
+        let FoundPlace { now_ms, sale, line, place } = self.node.at(partition, &query, call).await?;
+        Ok((Timestamp::from_millis(now_ms), sale.map(|sale| Standing { sale, line: line.unwrap_or_default(), place })))
     }
 
     async fn shown_place(
         &self,
-        at: At<'_>,
+        namespace: &str,
         standing: &Standing,
         seen: u32,
         now: Timestamp,
+        call: Call,
     ) -> Result<v1::Place, Error> {
-        let place = standing.place.as_ref().ok_or_else(|| not_found(at.partition.number(), "place"))?;
-        let left = self.memory.stock.left(at, &standing.sale.id, now).await?;
+        let partition = self.node.partition_of(namespace, &standing.sale.id);
+        let place = standing.place.as_ref().ok_or_else(|| not_found(partition.number(), "place"))?;
+        let left = self.left(namespace, &standing.sale.id, now, call).await?;
         // Never report a higher position than the caller has seen: the previous poll may have reached a replica that is
         // further ahead.
         let position = count(standing.line.position(place)).min(if seen == 0 { u32::MAX } else { seen });
-        let wait_ms = standing.wait_ms(position.into(), at.partition.estimated_present());
+        let wait_ms = standing.wait_ms(position.into(), partition.estimated_present().max(now));
         let state = match place.state_at(now) {
             PlaceState::Unspecified => v1::PlaceState::Unspecified,
             PlaceState::Waiting => v1::PlaceState::Waiting,
@@ -173,7 +196,7 @@ impl SaleHandler {
             ends_at: maybe_at(place.ends_at).filter(|_| state == v1::PlaceState::Active),
             free: left.free,
             held: left.held,
-            earliest_return: left.earliest_return.map(moment),
+            earliest_return: left.earliest_return_ms.map(convert::at),
             sale_closed: standing.sale.state(now) == State::Closed,
         })
     }
@@ -186,7 +209,7 @@ impl Lead<v1::JoinLineRequest> for SaleHandler {
         let mut holder = self.holder(at.namespace, &sale, "", &user)?;
         let (standing, replayed) =
             self.move_in_line(at, MoveInLine { sale, user, what: Move::Join.into(), made: 0, priority }).await?;
-        let place = self.shown_place(at, &standing, 0, at.partition.present()).await?;
+        let place = self.shown_place(at.namespace, &standing, 0, at.partition.present(), at.call).await?;
         holder.made = standing.place.map_or(0, |place| place.made);
         Ok(v1::JoinLineResponse {
             place: Some(place),
@@ -219,7 +242,44 @@ impl Anywhere<v1::GetPlaceRequest> for SaleHandler {
     ) -> Result<v1::GetPlaceResponse, Error> {
         let holder = self.holder(namespace, &message.sale_id, &message.token, &message.user_id)?;
         self.memory.polls.take(Asked::Position, &message.sale_id, &holder)?;
-        let at = At { partition: self.node.partition_of(namespace, &message.sale_id), namespace, call };
-        Ok(v1::GetPlaceResponse { place: Some(self.read_place(at, &holder, &message).await?) })
+        Ok(v1::GetPlaceResponse { place: Some(self.read_place(namespace, &holder, &message, call).await?) })
     }
+}
+
+/// Asks for a user's newest place in a line.
+#[derive(prost::Message)]
+pub(super) struct FindPlace {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    sale: String,
+    #[prost(string, tag = "3")]
+    user: String,
+}
+
+impl Query for FindPlace {
+    const NAME: &'static str = "lines.place";
+    type Response = FoundPlace;
+
+    async fn run(&self, replica: &Replica) -> Result<FoundPlace, Error> {
+        let now_ms = replica.log_time().as_millis();
+        Ok(match replica.find_local(|rows| sale::standing(rows, &self.namespace, &self.sale, &self.user))? {
+            Some(Standing { sale, line, place }) => FoundPlace { now_ms, sale: Some(sale), line: Some(line), place },
+            None => FoundPlace { now_ms, ..FoundPlace::default() },
+        })
+    }
+}
+
+/// A [`Standing`] as a message, with the log time before it was read.
+#[derive(prost::Message)]
+pub(super) struct FoundPlace {
+    #[prost(uint64, tag = "1")]
+    now_ms: u64,
+    /// Unset if the sale does not exist.
+    #[prost(message, optional, tag = "2")]
+    sale: Option<sale::Sale>,
+    #[prost(message, optional, tag = "3")]
+    line: Option<sale::Line>,
+    #[prost(message, optional, tag = "4")]
+    place: Option<sale::Place>,
 }

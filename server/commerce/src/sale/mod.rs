@@ -33,7 +33,8 @@ use node::partition::commands::require_level;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination;
+use rpc::pagination::{self, List, Rows, Source};
+use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
@@ -49,6 +50,18 @@ pub(crate) struct SaleHandler {
 }
 
 rpc::handler!(SaleHandler: SaleService);
+
+/// Lets the other nodes send the queries of this module.
+pub(crate) fn serve(node: &Node) {
+    pagination::serve::<AllSales>(node);
+    pagination::serve::<order::Orders>(node);
+    pagination::serve::<order::Attention>(node);
+    pagination::serve::<voucher_lists::Usable>(node);
+    node.serve::<line::FindPlace>();
+    node.serve::<shows::Shows>();
+    node.serve::<stock::CountLeft>();
+    node.serve::<stock::Seats>();
+}
 
 /// A node's in-memory state for sales: counters, caches and rate limits.
 #[derive(Default)]
@@ -137,23 +150,31 @@ impl Anywhere<v1::ListSalesRequest> for SaleHandler {
         message: v1::ListSalesRequest,
         call: Call,
     ) -> Result<v1::ListSalesResponse, Error> {
-        let (sales, next_page_token) = pagination::timed_page(
-            &self.node,
-            None,
-            call,
-            message.page_size,
-            &message.page_token,
-            |rows, log_time, after, most| {
-                let shown = |sale: sale::Sale| {
-                    // No entry marks the opening, so a follower's clock may show it. Only log time closes a sale.
-                    let clock = self.node.partition_of(namespace, &sale.id).estimated_present();
-                    let now = log_time.max(clock.min(Timestamp::from_millis(sale.opens_at)));
-                    (sale.id.clone(), Some(settings::without_items(sale, now)))
-                };
-                Ok(sale::list(rows, namespace, after, most)?.into_iter().map(shown).collect())
-            },
-        )
-        .await?;
+        let list = AllSales { namespace: namespace.to_owned() };
+        let (sales, next_page_token) =
+            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListSalesResponse { sales, next_page_token })
+    }
+}
+
+/// The sales of a namespace.
+#[derive(Clone, prost::Message)]
+struct AllSales {
+    #[prost(string, tag = "1")]
+    namespace: String,
+}
+
+impl List for AllSales {
+    const NAME: &'static str = "sales.list";
+    type Item = v1::Sale;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Sale>, StoreError> {
+        let clock = from.replica.estimated_present();
+        let shown = |sale: sale::Sale| {
+            // No entry marks the opening, so a follower's clock may show it. Only log time closes a sale.
+            let now = from.now.max(clock.min(Timestamp::from_millis(sale.opens_at)));
+            (sale.id.clone(), Some(settings::without_items(sale, now)))
+        };
+        Ok(sale::list(from.rows, &self.namespace, after, most)?.into_iter().map(shown).collect())
     }
 }

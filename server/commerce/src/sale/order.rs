@@ -11,10 +11,11 @@ use node::validate::Violations;
 use proto::sale::v1;
 use rpc::auth::caller::Caller;
 use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination;
-use scheduler::store::Read;
+use rpc::pagination::{self, List, Rows, Source};
+use scheduler::store::{Read, StoreError};
 
 use super::{SaleHandler, convert};
+use crate::replicas;
 
 impl Lead<v1::PlaceOrderRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::PlaceOrderRequest) -> Result<v1::PlaceOrderResponse, Error> {
@@ -103,18 +104,9 @@ impl Anywhere<v1::ListOrdersRequest> for SaleHandler {
     ) -> Result<v1::ListOrdersResponse, Error> {
         let v1::ListOrdersRequest { sale_id, user_id, .. } = &message;
         if message.attention && sale_id.is_empty() && user_id.is_empty() {
-            let (orders, next_page_token) = pagination::timed_page(
-                &self.node,
-                None,
-                call,
-                message.page_size,
-                &message.page_token,
-                |rows, now, after, most| {
-                    let found = sale::attention(rows, namespace, after, most)?.into_iter();
-                    Ok(found.map(|order| (order.subject(), Some(convert::order_without_codes(order, now)))).collect())
-                },
-            )
-            .await?;
+            let list = Attention { namespace: namespace.to_owned() };
+            let (orders, next_page_token) =
+                pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
         }
         let mut v = Violations::new();
@@ -131,26 +123,55 @@ impl Anywhere<v1::ListOrdersRequest> for SaleHandler {
             return Ok(answer);
         }
         let only = of_sale.map(|partition| partition.number());
-        let (orders, next_page_token) = pagination::timed_page(
-            &self.node,
-            only,
-            call,
-            message.page_size,
-            &message.page_token,
-            |rows, now, after, most| {
-                let found = match user_id.as_str() {
-                    "" => sale::orders(rows, namespace, sale_id, after, most)?,
-                    user => sale::of_user(rows, namespace, user, after.parse().unwrap_or_default(), most)?,
-                };
-                let place = |order: &Order| if user_id.is_empty() { order.id.clone() } else { order.made.to_string() };
-                let shown = |order: Order| {
-                    (sale_id.is_empty() || order.sale == *sale_id).then(|| convert::order_without_codes(order, now))
-                };
-                Ok(found.into_iter().map(|order| (place(&order), shown(order))).collect())
-            },
-        )
-        .await?;
+        let list = Orders { namespace: namespace.to_owned(), sale: sale_id.clone(), user: user_id.clone() };
+        let (orders, next_page_token) =
+            pagination::list(&self.node, list, only, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListOrdersResponse { orders, next_page_token })
+    }
+}
+
+/// The orders of a sale, of a user, or of a user in a sale.
+#[derive(Clone, prost::Message)]
+pub(super) struct Orders {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    sale: String,
+    #[prost(string, tag = "3")]
+    user: String,
+}
+
+impl List for Orders {
+    const NAME: &'static str = "orders.list";
+    type Item = v1::Order;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Order>, StoreError> {
+        let found = match self.user.as_str() {
+            "" => sale::orders(from.rows, &self.namespace, &self.sale, after, most)?,
+            user => sale::of_user(from.rows, &self.namespace, user, after.parse().unwrap_or_default(), most)?,
+        };
+        let place = |order: &Order| if self.user.is_empty() { order.id.clone() } else { order.made.to_string() };
+        let shown = |order: Order| {
+            (self.sale.is_empty() || order.sale == self.sale).then(|| convert::order_without_codes(order, from.now))
+        };
+        Ok(found.into_iter().map(|order| (place(&order), shown(order))).collect())
+    }
+}
+
+/// The orders that need manual review.
+#[derive(Clone, prost::Message)]
+pub(super) struct Attention {
+    #[prost(string, tag = "1")]
+    namespace: String,
+}
+
+impl List for Attention {
+    const NAME: &'static str = "orders.attention";
+    type Item = v1::Order;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Order>, StoreError> {
+        let found = sale::attention(from.rows, &self.namespace, after, most)?.into_iter();
+        Ok(found.map(|order| (order.subject(), Some(convert::order_without_codes(order, from.now)))).collect())
     }
 }
 
@@ -160,8 +181,9 @@ impl SaleHandler {
         let Caller::User(token) = caller else { return Ok(()) };
         let partition = self.node.partition_of(&token.namespace, sale_id);
         // An order's user never changes, so a stale read is enough.
-        let buyer = match partition.find_local(|rows| sale::order(rows, &token.namespace, sale_id, order_id)) {
-            Ok(Some(order)) => order.user,
+        let look = |rows: &dyn Read| sale::order(rows, &token.namespace, sale_id, order_id);
+        let buyer = match replicas::complete(partition).map(|replica| replica.find_local(look)) {
+            Some(Ok(Some(order))) => order.user,
             _ => {
                 let request = v1::GetOrderRequest {
                     namespace: token.namespace.clone(),

@@ -40,7 +40,7 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
         let answered = self.with_codes(at, vault, (&sale, &id), order.units, pay).await?;
         let receipt = convert::receipt(at.partition.number(), &answered);
         let is_unpaid = |order: &Order| order.state() == OrderState::Pending;
-        let (order, payment) = settled(at.call, waiting, || read(at, &order), is_unpaid).await?;
+        let (order, payment) = settled(at.partition, at.call, waiting, || read(at, &order), is_unpaid).await?;
         if payment.is_none() && order.state_at(at.partition.present()) == OrderState::Pending {
             return Err(Error::PaymentNotReached { partition: at.partition.number() });
         }

@@ -1,5 +1,5 @@
-//! Metrics that show whether a sale is ready to open. Every node reports them, because a partition without a leader
-//! would otherwise go unreported.
+//! Metrics that show whether a sale is ready to open. Every replica of its partition reports them, because a
+//! partition without a leader would otherwise go unreported.
 
 use domain::sale::{self, Sale};
 use domain::triggers::PAYMENT_CONFIRM;
@@ -10,6 +10,7 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
 use super::figures::SALES_MAX;
+use crate::replicas;
 
 /// 1 if the partition of a sale has a leader, by `namespace` and `sale`.
 const HAS_LEADER: &str = "bosingak_sale_has_leader";
@@ -25,11 +26,11 @@ pub async fn readiness(page: &mut Page, node: &Node) {
         HAS_LEADER,
         "1 if a sale's partition has a leader, from ten minutes before the opening. Labels: namespace, sale.",
     );
-    for partition in node.partitions() {
+    for partition in node.partitions().iter().filter_map(replicas::complete).collect::<Vec<_>>() {
         // A replica that is being opened cannot be read, and is skipped.
         let near = partition.read_local(|rows| near(rows, node.present(), room)).unwrap_or_default();
         room -= near.len();
-        let executors = if near.is_empty() { None } else { executors(partition).await };
+        let executors = if near.is_empty() { None } else { executors(&partition).await };
         for (namespace, sale, has_price) in near {
             let count =
                 executors.as_ref().filter(|_| has_price).map(|all| all.iter().filter(|one| **one == namespace).count());

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 const KEPT: Duration = Duration::from_millis(200);
 /// A result also lives this many times as long as it took to read, so that reading uses at most a tenth of a core.
 const KEPT_PER_COST: u32 = 9;
+/// The maximum lifetime of a cached result. A read from another node may have waited for an election.
+const KEPT_MAX: Duration = Duration::from_secs(2);
 /// The number of cached results above which the cache is cleared.
 const ANSWERS_MAX: usize = 512;
 
@@ -21,17 +23,22 @@ pub(super) struct Recent<V>(Mutex<HashMap<String, Slot<V>>>);
 
 impl<V: Clone> Recent<V> {
     /// Returns the cached result for the key `names`, or calls `read`. Errors are not cached.
-    pub async fn get<E>(&self, names: &[&str], read: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
+    pub async fn get<E, F>(&self, names: &[&str], read: impl FnOnce() -> F) -> Result<V, E>
+    where
+        F: Future<Output = Result<V, E>>,
+    {
         let slot = self.slot(names.join(" "));
         let mut kept = slot.lock().await;
         let began = Instant::now();
         if let Some((answer, _)) = kept.as_ref().filter(|(_, until)| began < *until) {
             return Ok(answer.clone());
         }
+        // The future is boxed because it is large and rarely needed.
+        let answer = Box::pin(read()).await;
         // Remove the key after an error, so that requests for missing records do not evict valid results.
         let answer =
-            read().inspect_err(|_| drop(self.0.lock().expect("never held over a panic").remove(&names.join(" "))))?;
-        *kept = Some((answer.clone(), Instant::now() + KEPT.max(began.elapsed() * KEPT_PER_COST)));
+            answer.inspect_err(|_| drop(self.0.lock().expect("never held over a panic").remove(&names.join(" "))))?;
+        *kept = Some((answer.clone(), Instant::now() + (began.elapsed() * KEPT_PER_COST).clamp(KEPT, KEPT_MAX)));
         Ok(answer)
     }
 

@@ -1,10 +1,12 @@
-//! Lists the dates of a concert with their free seats, from this node's replica.
+//! Lists the dates of a concert with their free seats. The result may be slightly stale.
 
 use std::collections::BTreeMap;
 
 use domain::sale::{self, Answer, Item, Stocked};
 use node::call::Call;
+use node::cluster::at::Query;
 use node::error::{Error, invalid, not_found};
+use node::partition::Replica;
 use node::wire::local_time;
 use proto::sale::v1;
 use rpc::calls::Anywhere;
@@ -23,21 +25,42 @@ impl Anywhere<v1::ListShowsRequest> for SaleHandler {
         let id = message.sale_id.as_str();
         sale::check_id("sale_id", id).map_err(invalid)?;
         let partition = self.node.partition_of(namespace, id);
-        let read = || {
-            let now = partition.log_time();
-            let found = partition.read_local(|rows| sale::get(rows, namespace, id))?;
-            found.map(|found| shown(found, now)).ok_or_else(|| not_found(partition.number(), "sale"))
+        let read = || async move {
+            self.node.at(partition, &Shows { namespace: namespace.to_owned(), sale: id.to_owned() }, call).await
         };
         let mut listed = match self.memory.shows.get(&[namespace, id], read).await {
             Ok(listed) => listed,
             // This replica may not have a new sale yet.
             Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
                 Some(listed) => listed,
-                None => partition.find(|_| Ok(())).await.and_then(|()| read())?,
+                None => {
+                    partition.replica()?.barrier().await?;
+                    Box::pin(read()).await?
+                }
             },
         };
         listed.shows.retain(|show| show.free > 0 || !message.available);
         Ok(listed)
+    }
+}
+
+/// Asks for all shows of a sale.
+#[derive(prost::Message)]
+pub(super) struct Shows {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    sale: String,
+}
+
+impl Query for Shows {
+    const NAME: &'static str = "sales.shows";
+    type Response = v1::ListShowsResponse;
+
+    async fn run(&self, replica: &Replica) -> Result<v1::ListShowsResponse, Error> {
+        let now = replica.log_time();
+        let found = replica.read_local(|rows| sale::get(rows, &self.namespace, &self.sale))?;
+        found.map(|found| shown(found, now)).ok_or_else(|| not_found(replica.number(), "sale"))
     }
 }
 

@@ -1,9 +1,13 @@
-//! The remaining stock and seats of a sale, for users who wait or choose a seat. They are read from this node's replica
-//! and may be slightly stale.
+//! The remaining stock and seats of a sale, for users who wait or choose a seat. Each node caches them briefly, so
+//! they may be slightly stale.
+
+use std::future::ready;
 
 use domain::{Detail, sale};
 use node::call::Call;
+use node::cluster::at::Query;
 use node::error::{Error, invalid, not_found};
+use node::partition::Replica;
 use node::validate::Violations;
 use prost::Message;
 use proto::sale::v1;
@@ -24,11 +28,14 @@ pub(super) struct Stock {
 }
 
 /// The totals over all items that are on sale.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Message)]
 pub(super) struct Left {
+    #[prost(uint32, tag = "1")]
     pub free: u32,
+    #[prost(uint32, tag = "2")]
     pub held: u32,
-    pub earliest_return: Option<Timestamp>,
+    #[prost(uint64, optional, tag = "3")]
+    pub earliest_return_ms: Option<u64>,
 }
 
 impl Stock {
@@ -39,8 +46,8 @@ impl Stock {
             && refusal.details.iter().any(|detail| detail.name == "held" && detail.text != "0")
         {
             let read = || {
-                at.partition
-                    .read_local(|rows| sale::earliest_return(rows, at.namespace, sale, item, at.partition.present()))
+                let now = at.partition.present();
+                ready(at.partition.read_local(|rows| sale::earliest_return(rows, at.namespace, sale, item, now)))
             };
             // If this read fails, still return the rejection.
             let earliest = self.returns.get(&[at.namespace, sale, item], read).await.unwrap_or_default();
@@ -48,12 +55,36 @@ impl Stock {
         }
         error
     }
+}
 
+impl SaleHandler {
     /// Returns the remaining stock of a sale.
-    pub async fn left(&self, at: At<'_>, sale: &str, now: Timestamp) -> Result<Left, Error> {
-        self.left
-            .get(&[at.namespace, sale], || at.partition.read_local(|rows| left(rows, at.namespace, sale, now)))
-            .await
+    pub(super) async fn left(&self, namespace: &str, sale: &str, now: Timestamp, call: Call) -> Result<Left, Error> {
+        let read = || async move {
+            let query = CountLeft { namespace: namespace.to_owned(), sale: sale.to_owned(), now_ms: now.as_millis() };
+            self.node.at(self.node.partition_of(namespace, sale), &query, call).await
+        };
+        self.memory.stock.left.get(&[namespace, sale], read).await
+    }
+}
+
+/// Asks for the remaining stock of a sale.
+#[derive(prost::Message)]
+pub(super) struct CountLeft {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    sale: String,
+    #[prost(uint64, tag = "3")]
+    now_ms: u64,
+}
+
+impl Query for CountLeft {
+    const NAME: &'static str = "sales.left";
+    type Response = Left;
+
+    async fn run(&self, replica: &Replica) -> Result<Left, Error> {
+        replica.read_local(|rows| left(rows, &self.namespace, &self.sale, Timestamp::from_millis(self.now_ms)))
     }
 }
 
@@ -67,7 +98,8 @@ fn left(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<Le
         left.held += counts.held;
         if counts.held > 0 {
             let earliest = sale::earliest_return(rows, namespace, id, &item.id, now)?;
-            left.earliest_return = left.earliest_return.into_iter().chain(earliest).min();
+            left.earliest_return_ms =
+                left.earliest_return_ms.into_iter().chain(earliest.map(|at| at.as_millis())).min();
         }
     }
     Ok(left)
@@ -84,20 +116,48 @@ impl Anywhere<v1::ListSeatsRequest> for SaleHandler {
         sale::check_id("sale_id", sale_id).map_err(invalid)?;
         Violations::check(|v| v.id("item_id", item_id))?;
         let partition = self.node.partition_of(namespace, sale_id);
-        let read = || {
-            let now = partition.log_time();
-            let plan = partition.read_local(|rows| sale::plan(rows, namespace, sale_id, item_id, now))?;
-            plan.map(|plan| shown(plan, message.names)).ok_or_else(|| not_found(partition.number(), "item"))
+        let names = message.names;
+        let read = || async move {
+            let query = Seats { namespace: namespace.to_owned(), sale: sale_id.clone(), item: item_id.clone(), names };
+            self.node.at(partition, &query, call).await
         };
-        let form = if message.names { "names" } else { "plan" };
+        let form = if names { "names" } else { "plan" };
         match self.memory.stock.plans.get(&[namespace, sale_id, form, item_id], read).await {
             Ok(plan) => Ok(plan),
             // This replica may not have a new item yet.
             Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
                 Some(plan) => Ok(plan),
-                None => partition.find(|_| Ok(())).await.and_then(|()| read()),
+                None => {
+                    partition.replica()?.barrier().await?;
+                    Box::pin(read()).await
+                }
             },
         }
+    }
+}
+
+/// Asks for the seat plan of an item.
+#[derive(prost::Message)]
+pub(super) struct Seats {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    sale: String,
+    #[prost(string, tag = "3")]
+    item: String,
+    /// Whether to list the seats by name too.
+    #[prost(bool, tag = "4")]
+    names: bool,
+}
+
+impl Query for Seats {
+    const NAME: &'static str = "sales.seats";
+    type Response = v1::ListSeatsResponse;
+
+    async fn run(&self, replica: &Replica) -> Result<v1::ListSeatsResponse, Error> {
+        let now = replica.log_time();
+        let plan = replica.read_local(|rows| sale::plan(rows, &self.namespace, &self.sale, &self.item, now))?;
+        plan.map(|plan| shown(plan, self.names)).ok_or_else(|| not_found(replica.number(), "item"))
     }
 }
 

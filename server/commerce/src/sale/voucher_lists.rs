@@ -1,16 +1,15 @@
 //! Lists the uses of a voucher, and the usable vouchers of a user.
 
+use bytes::Bytes;
 use domain::sale::{self, Order, Sale, Use, VoucherState};
 use domain::{keys, stored};
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
-use node::security::vault::Vault;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination;
+use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::{Read, StoreError};
-use scheduler::time::Timestamp;
 
 use super::SaleHandler;
 use super::convert::{self, maybe_at};
@@ -54,47 +53,64 @@ impl Anywhere<v1::ListVouchersRequest> for SaleHandler {
     ) -> Result<v1::ListVouchersResponse, Error> {
         let vault = self.node.gift_vault()?;
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
-        let (orders, next_page_token) = pagination::timed_page(
-            &self.node,
-            None,
-            call,
-            message.page_size,
-            &message.page_token,
-            |rows, now, after, most| {
-                let orders = sale::of_user(rows, namespace, &message.user_id, after.parse().unwrap_or_default(), most)?;
-                let entry = |order: &Order| {
-                    let vouchers = usable(rows, namespace, vault, order, now)?;
-                    let listed = v1::ListVouchersResponse { vouchers, next_page_token: String::new() };
-                    Ok((order.made.to_string(), Some(listed).filter(|listed| !listed.vouchers.is_empty())))
-                };
-                orders.iter().map(entry).collect()
-            },
-        )
-        .await?;
-        let mut vouchers: Vec<v1::UserVoucher> = orders.into_iter().flat_map(|order| order.vouchers).collect();
+        let list = Usable { namespace: namespace.to_owned(), user: message.user_id };
+        let (orders, next_page_token) =
+            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+        let mut vouchers = Vec::new();
+        for (mut one, sealed) in orders.into_iter().flat_map(|order| order.vouchers.into_iter().zip(order.sealed_codes))
+        {
+            let code = vault.open_sealed(&convert::names_of_code(namespace, &one.sale_id, &one.order_id), &sealed);
+            let code = code.map_err(|error| Error::Internal(format!("order {}: {error}", one.order_id)))?;
+            one.voucher.get_or_insert_default().code = code;
+            vouchers.push(one);
+        }
         vouchers.sort_by_key(|one| one.voucher.as_ref().and_then(|one| one.expires_at).map(|at| at.seconds));
         Ok(v1::ListVouchersResponse { vouchers, next_page_token })
     }
 }
 
-/// Returns the vouchers of an order that can be used now.
-fn usable(
-    rows: &dyn Read,
-    namespace: &str,
-    vault: &Vault,
-    order: &Order,
-    now: Timestamp,
-) -> Result<Vec<v1::UserVoucher>, StoreError> {
+/// The vouchers of a user that can be used now, by order.
+#[derive(Clone, prost::Message)]
+pub(super) struct Usable {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    user: String,
+}
+
+impl List for Usable {
+    const NAME: &'static str = "vouchers.usable";
+    type Item = OfOrder;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<OfOrder>, StoreError> {
+        let orders = sale::of_user(from.rows, &self.namespace, &self.user, after.parse().unwrap_or_default(), most)?;
+        orders.iter().map(|order| Ok((order.made.to_string(), usable(from, &self.namespace, order)?))).collect()
+    }
+}
+
+/// The usable vouchers of one order. Their codes stay encrypted until they reach the node that answers the call.
+#[derive(prost::Message)]
+pub(super) struct OfOrder {
+    #[prost(message, repeated, tag = "1")]
+    vouchers: Vec<v1::UserVoucher>,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    sealed_codes: Vec<Bytes>,
+}
+
+/// Returns the vouchers of an order that can be used now, if it has any.
+fn usable(from: Source<'_>, namespace: &str, order: &Order) -> Result<Option<OfOrder>, StoreError> {
+    let Source { rows, now, .. } = from;
     let is_usable = |place: &usize| order.has_vouchers() && order.vouchers[*place].state(now) == VoucherState::Issued;
     let places: Vec<usize> = (0..order.vouchers.len()).filter(is_usable).collect();
     if places.is_empty() {
-        return Ok(Vec::new());
+        return Ok(None);
     }
     let found: Sale = stored::read(rows, "sale", &keys::sale(namespace, &order.sale))?.unwrap_or_default();
     let item = sale::item(rows, namespace, &order.sale, &order.item)?.unwrap_or_default();
-    let shown = |place: usize| {
-        let voucher = convert::voucher(order, place, now, namespace, Some(vault));
-        Ok(v1::UserVoucher {
+    let mut listed = OfOrder::default();
+    for place in places {
+        let voucher = convert::voucher(order, place, now, namespace, None);
+        listed.vouchers.push(v1::UserVoucher {
             voucher: Some(voucher.map_err(|error| StoreError(error.to_string()))?),
             sale_id: order.sale.clone(),
             sale_title: found.title.clone(),
@@ -103,7 +119,10 @@ fn usable(
             order_id: order.id.clone(),
             number: convert::count(place as u64 + 1),
             starts_at: maybe_at(item.starts_at),
-        })
-    };
-    places.into_iter().map(shown).collect()
+        });
+        listed
+            .sealed_codes
+            .push(order.vouchers[place].code.as_ref().map(|code| code.sealed.clone()).unwrap_or_default());
+    }
+    Ok(Some(listed))
 }

@@ -3,20 +3,21 @@
 
 use std::time::Duration;
 
-use domain::{sale, subject};
+use domain::{keys, sale, subject};
 use futures::{Stream, TryStreamExt};
 use node::call::Call;
 use node::error::{Error, invalid};
-use node::replica::record_watchers::Waiting;
 use node::validate::Violations;
 use proto::sale::v1;
 use proto::sale::v1::sale_service_server::SaleService;
 use rpc::auth::caller::Caller;
-use rpc::calls::{Answers, At, Lead};
+use rpc::calls::{Answers, Lead};
 use tonic::{Request, Response, Status};
 
 use super::line::Asked;
 use super::{SaleHandler, convert};
+use crate::replicas;
+use crate::subscription::Subscription;
 use crate::watch::{Watched, changes};
 
 /// One user must not take all streams of a node.
@@ -65,21 +66,27 @@ impl SaleHandler {
         let v1::WatchOrderRequest { namespace, sale_id, order_id } = message;
         let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
         sale::check_id("sale_id", &sale_id).map_err(invalid)?;
-        let waiting = self.wait_for(&namespace, &sale_id, &sale::watched(&subject::of_order(&sale_id, &order_id)));
+        let partition = self.node.partition_of(&namespace, &sale_id);
+        let record = sale::watched(&subject::of_order(&sale_id, &order_id));
+        let key = keys::order(&namespace, &sale_id, &order_id);
+        let subscription = Subscription::new(&self.node, partition, &namespace, record, key);
         let request = v1::GetOrderRequest { namespace, sale_id, order_id };
-        Ok(changes(self.clone(), waiting, timed_out, move |handler, call, _| handler.read_order(request.clone(), call)))
+        Ok(changes(self.clone(), subscription, timed_out, move |handler, call, _| {
+            handler.read_order(request.clone(), call)
+        }))
     }
 
     async fn read_order(self, request: v1::GetOrderRequest, call: Call) -> Result<v1::Order, Error> {
         let v1::GetOrderRequest { namespace, sale_id, order_id } = &request;
-        let partition = self.node.partition_of(namespace, sale_id);
-        // Use log time, and read it before the rows. With a time that is ahead of the rows, an order that was paid in
-        // time could appear to have failed.
-        let now = partition.feed().watermark();
-        match partition.find_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
-            Some(order) => convert::order(order, now, namespace, Some(self.node.gift_vault()?)),
-            None => Ok(self.ask(request, call).await?.order.unwrap_or_default()),
+        if let Some(replica) = replicas::complete(self.node.partition_of(namespace, sale_id)) {
+            // Use log time, and read it before the rows. With a time that is ahead of the rows, an order that was paid
+            // in time could appear to have failed.
+            let now = replica.feed().watermark();
+            if let Some(order) = replica.find_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
+                return convert::order(order, now, namespace, Some(self.node.gift_vault()?));
+            }
         }
+        Ok(self.ask(request, call).await?.order.unwrap_or_default())
     }
 
     /// Returns a stream of a place's changes.
@@ -91,29 +98,24 @@ impl SaleHandler {
         let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
         let holder = self.holder(&namespace, &sale_id, &token, &user_id)?;
         self.memory.polls.take(Asked::Position, &sale_id, &holder)?;
-        let waiting = self.wait_for(&namespace, &sale_id, &sale::watched_place(&sale_id, &holder.user));
-        if waiting.others() >= STREAMS_PER_PLACE_MAX {
+        // A line may have a million streams. They poll anyway, so they keep no queries open at the sale's leader.
+        let (partition, record) =
+            (self.node.partition_of(&namespace, &sale_id), sale::watched_place(&sale_id, &holder.user));
+        let subscription = Subscription::local(&self.node, partition, &namespace, &record);
+        if subscription.others() >= STREAMS_PER_PLACE_MAX {
             return Err(Error::Overloaded {
                 what: "the number of streams of this place",
                 retry_after: Duration::from_secs(1),
             });
         }
         let request = v1::GetPlaceRequest { namespace, sale_id, token, user_id, seen };
-        Ok(changes(self.clone(), waiting, timed_out, move |handler, call, told: Option<v1::Place>| {
+        Ok(changes(self.clone(), subscription, timed_out, move |handler, call, told: Option<v1::Place>| {
             let (holder, request) = (
                 holder.clone(),
                 v1::GetPlaceRequest { seen: told.map_or(seen, |told| Some(told.position)), ..request.clone() },
             );
-            async move {
-                let partition = handler.node.partition_of(&request.namespace, &request.sale_id);
-                handler.read_place(At { partition, namespace: &request.namespace, call }, &holder, &request).await
-            }
+            async move { handler.read_place(&request.namespace, &holder, &request, call).await }
         }))
-    }
-
-    /// Subscribes to a record. Call it before the first read, so that no change is missed.
-    fn wait_for(&self, namespace: &str, sale: &str, record: &str) -> Waiting {
-        self.node.partition_of(namespace, sale).feed().records().wait_for(namespace, record)
     }
 }
 

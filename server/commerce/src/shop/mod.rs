@@ -12,7 +12,8 @@ use node::error::{Error, invalid, not_found};
 use node::validate::Violations;
 use proto::shop::v1;
 use rpc::calls::{Anywhere, At, Lead};
-use rpc::pagination;
+use rpc::pagination::{self, List, Rows, Source};
+use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
 
 /// The handler of the calls about shops and terminals.
@@ -56,13 +57,27 @@ impl Anywhere<v1::ListShopsRequest> for ShopHandler {
         message: v1::ListShopsRequest,
         call: Call,
     ) -> Result<v1::ListShopsResponse, Error> {
+        let list = Shops { namespace: namespace.to_owned() };
         let (shops, next_page_token) =
-            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
-                let found = shop::list(rows, namespace, after, most)?.into_iter();
-                Ok(found.map(|shop| (shop.id.clone(), convert::shop(shop))).collect())
-            })
-            .await?;
+            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListShopsResponse { shops, next_page_token })
+    }
+}
+
+/// The shops of a namespace.
+#[derive(Clone, prost::Message)]
+pub(crate) struct Shops {
+    #[prost(string, tag = "1")]
+    namespace: String,
+}
+
+impl List for Shops {
+    const NAME: &'static str = "shops.list";
+    type Item = v1::Shop;
+
+    fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Shop>, StoreError> {
+        let found = shop::list(from.rows, &self.namespace, after, most)?.into_iter();
+        Ok(found.map(|shop| (shop.id.clone(), Some(convert::shop(shop)))).collect())
     }
 }
 

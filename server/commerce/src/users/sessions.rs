@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use domain::keys;
 use domain::users::{self, Kind};
 use node::call::Call;
 use node::error::Error;
-use node::replica::record_watchers::Waiting;
 use node::wire::moment;
 use proto::user::v1;
 use rpc::auth::session_token::Token;
@@ -20,11 +20,12 @@ use scheduler::time::Timestamp;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::{UserHandler, epoch};
+use crate::subscription::Subscription;
 
 const BATCH_MAX: usize = 256;
 const WAITING_MAX: usize = 16_384;
 const CHECK_WITHIN: Duration = Duration::from_secs(5);
-/// A stream's session is checked this often, and whenever this node's replica of the user changes.
+/// A stream's session is checked this often, and whenever the user changes.
 const RECHECK_EVERY: Duration = Duration::from_secs(5);
 /// A stream ends when its session could not be checked for this long.
 const UNCHECKED_MAX: Duration = Duration::from_secs(15);
@@ -94,12 +95,9 @@ impl UserHandler {
         }
     }
 
-    pub(super) fn wait_for_user(&self, token: &Token) -> Waiting {
-        self.node
-            .partition_of_slot(token.slot)
-            .feed()
-            .records()
-            .wait_for(&token.namespace, &users::watched(&token.user))
+    pub(super) fn wait_for_user(&self, token: &Token) -> Subscription {
+        let (record, key) = (users::watched(&token.user), keys::user(&token.namespace, &token.user));
+        Subscription::new(&self.node, self.node.partition_of_slot(token.slot), &token.namespace, record, key)
     }
 }
 

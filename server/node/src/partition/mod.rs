@@ -26,6 +26,7 @@ use crate::leadership::proposer::Proposer;
 use crate::replica::disk::DiskGuard;
 use crate::replica::feed::Feed;
 use crate::replica::machine::Adapter;
+use crate::replica::record_watchers::Records;
 use crate::security::payload_keys::Keyring;
 use crate::sync::lock;
 use crate::time::clock::Clock;
@@ -115,6 +116,11 @@ impl Partition {
 
     pub fn feed(&self) -> &Arc<Feed> {
         &self.0.feed
+    }
+
+    /// Returns the watchers of business records. They are notified only while this node has a replica.
+    pub fn records(&self) -> &Records {
+        self.0.feed.records()
     }
 
     pub fn proposer(&self) -> &Proposer {

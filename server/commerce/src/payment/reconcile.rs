@@ -1,0 +1,119 @@
+//! Adds up the ledgers of all partitions.
+//!
+//! Applied entries are committed, and nothing can be added before a watermark. So any replica that has reached a time
+//! returns the same report for that time.
+
+use domain::ledger::{self, Day, DayReport, Report};
+use node::call::Call;
+use node::cluster::at::Query;
+use node::error::Error;
+use node::partition::Replica;
+use node::validate::Violations;
+use node::wire::{moment, moment_of};
+use prost::Message;
+use proto::payment::v1;
+use rpc::calls::Anywhere;
+use scheduler::time::Timestamp;
+
+use super::{PaymentHandler, convert};
+
+impl Anywhere<v1::ReconcileRequest> for PaymentHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ReconcileRequest,
+        call: Call,
+    ) -> Result<v1::ReconcileResponse, Error> {
+        let asked = Violations::check(|v| message.as_of.map(|as_of| moment_of(v, "as_of", &as_of).as_millis()))?;
+        node::peers::read_index::catch_up(&self.node, call).await;
+        let reached = self.node.at_all(&Watermark {}, call).await?.into_iter().min().unwrap_or_default();
+        if asked.is_some_and(|asked| asked > reached) {
+            return Err(Error::invalid(
+                "as_of",
+                format!("expected a time that every partition has reached, at most {reached} ms"),
+            ));
+        }
+        // More entries may still arrive in the watermark's own millisecond.
+        let as_of_ms = asked.unwrap_or(reached.saturating_sub(1));
+        let mut total = Report::default();
+        for part in self.node.at_all(&Ledger { namespace: namespace.to_owned(), as_of_ms }, call).await? {
+            total.merge(Report { days: part.days.into_iter().map(DayReport::from).collect(), ..Report::default() });
+        }
+        Ok(convert::reconciled(moment(Timestamp::from_millis(as_of_ms)), total))
+    }
+}
+
+/// Asks for a partition's watermark, in milliseconds.
+#[derive(Message)]
+pub(super) struct Watermark {}
+
+impl Query for Watermark {
+    const NAME: &'static str = "payments.watermark";
+    type Response = u64;
+
+    async fn run(&self, replica: &Replica) -> Result<u64, Error> {
+        Ok(replica.feed().watermark().as_millis())
+    }
+}
+
+/// Asks for the daily changes in a partition's ledger up to a time.
+#[derive(Message)]
+pub(super) struct Ledger {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(uint64, tag = "2")]
+    as_of_ms: u64,
+}
+
+impl Query for Ledger {
+    const NAME: &'static str = "payments.ledger";
+    type Response = Days;
+
+    async fn run(&self, replica: &Replica) -> Result<Days, Error> {
+        let as_of = Timestamp::from_millis(self.as_of_ms);
+        // Another replica may have reported the watermark.
+        if replica.feed().watermark() < as_of {
+            let reason = "its replica has not yet reached the time of the report".into();
+            return Err(Error::NoQuorum { partition: replica.number(), reason });
+        }
+        let report = replica.read_local(|rows| ledger::report(rows, &self.namespace, as_of))?;
+        Ok(Days { days: report.days.into_iter().map(Change::from).collect() })
+    }
+}
+
+#[derive(Message)]
+pub(super) struct Days {
+    #[prost(message, repeated, tag = "1")]
+    days: Vec<Change>,
+}
+
+/// A [`DayReport`] as a message.
+#[derive(Message)]
+struct Change {
+    #[prost(uint32, tag = "1")]
+    day: u32,
+    #[prost(sint64, tag = "2")]
+    captured: i64,
+    #[prost(sint64, tag = "3")]
+    held: i64,
+    #[prost(sint64, tag = "4")]
+    in_transit: i64,
+    #[prost(sint64, tag = "5")]
+    delivered: i64,
+    #[prost(sint64, tag = "6")]
+    wallet: i64,
+    #[prost(sint64, tag = "7")]
+    refunded: i64,
+}
+
+impl From<DayReport> for Change {
+    fn from(DayReport { day, captured, held, in_transit, delivered, wallet, refunded }: DayReport) -> Change {
+        Change { day: day.0, captured, held, in_transit, delivered, wallet, refunded }
+    }
+}
+
+impl From<Change> for DayReport {
+    fn from(Change { day, captured, held, in_transit, delivered, wallet, refunded }: Change) -> DayReport {
+        DayReport { day: Day(day), captured, held, in_transit, delivered, wallet, refunded }
+    }
+}

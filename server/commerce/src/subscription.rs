@@ -1,0 +1,123 @@
+//! Waits for changes of a record. A node that has a replica of the record's partition sees them there. Any other node
+//! keeps a query open at the leader.
+//!
+//! A change can be missed: when a replica installs a snapshot or moves, or while the leader is unreachable. So every
+//! subscriber also reads its record at an interval.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use node::Node;
+use node::call::Call;
+use node::cluster::at::Query;
+use node::error::Error;
+use node::partition::{Partition, Replica};
+use node::replica::record_watchers::Waiting;
+use prost::Message;
+use sha2::{Digest, Sha256};
+
+use crate::replicas;
+
+/// The time after which the leader answers a query although the record has not changed.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+/// The pause after a query has failed.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// A subscription to one record. Create it before the first read, so that no change is missed.
+pub(crate) struct Subscription {
+    node: Node,
+    partition: Partition,
+    waiting: Waiting,
+    /// The next query for the leader, unless only a local replica is watched.
+    query: Option<NextChange>,
+    /// The query in flight. It outlives a cancelled call of `changed`.
+    pending: Option<BoxFuture<'static, u64>>,
+}
+
+impl Subscription {
+    /// Subscribes to a record. `record` is its id in the domain's change effects, and `key` is the key of its row.
+    pub fn new(node: &Node, partition: &Partition, namespace: &str, record: String, key: Vec<u8>) -> Subscription {
+        let local = Subscription::local(node, partition, namespace, &record);
+        Subscription { query: Some(NextChange { namespace: namespace.to_owned(), record, key, seen: 0 }), ..local }
+    }
+
+    /// Subscribes to a record only while this node has a replica of it.
+    pub fn local(node: &Node, partition: &Partition, namespace: &str, record: &str) -> Subscription {
+        let waiting = partition.records().wait_for(namespace, record);
+        Subscription { node: node.clone(), partition: partition.clone(), waiting, query: None, pending: None }
+    }
+
+    /// Returns the number of other subscriptions to the record on this node.
+    pub fn others(&self) -> usize {
+        self.waiting.others()
+    }
+
+    /// Returns whether this node has a replica of the record.
+    pub fn is_local(&self) -> bool {
+        replicas::complete(&self.partition).is_some()
+    }
+
+    /// Waits until the record may have changed since the previous call.
+    pub async fn changed(&mut self) {
+        let is_local = self.is_local();
+        match &mut self.query {
+            Some(query) if !is_local => {
+                let ask = || next_change(self.node.clone(), self.partition.clone(), query.clone()).boxed();
+                let seen = self.pending.get_or_insert_with(ask).await;
+                (query.seen, self.pending) = (seen, None);
+            }
+            _ => {
+                self.pending = None;
+                self.waiting.changed().await;
+            }
+        }
+    }
+}
+
+/// Returns the digest of the row when it differs from the one in the query.
+async fn next_change(node: Node, partition: Partition, query: NextChange) -> u64 {
+    loop {
+        match node.at(&partition, &query, Call::within(WAIT_MAX * 2)).await {
+            Ok(digest) if digest != query.seen => return digest,
+            Ok(_) => {}
+            Err(_) => tokio::time::sleep(RETRY_AFTER).await,
+        }
+    }
+}
+
+/// Waits for a change of a row, and returns its digest.
+#[derive(Clone, Message)]
+pub(crate) struct NextChange {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    record: String,
+    #[prost(bytes = "vec", tag = "3")]
+    key: Vec<u8>,
+    /// The digest from the previous response, or 0. If the row has changed since, the query returns immediately.
+    #[prost(fixed64, tag = "4")]
+    seen: u64,
+}
+
+impl Query for NextChange {
+    const NAME: &'static str = "records.next_change";
+    type Response = u64;
+
+    async fn run(&self, replica: &Replica) -> Result<u64, Error> {
+        let mut waiting = replica.records().wait_for(&self.namespace, &self.record);
+        let digest = self.digest(replica)?;
+        if digest != self.seen {
+            return Ok(digest);
+        }
+        let _ = tokio::time::timeout(WAIT_MAX, waiting.changed()).await;
+        self.digest(replica)
+    }
+}
+
+impl NextChange {
+    fn digest(&self, replica: &Replica) -> Result<u64, Error> {
+        let hash = Sha256::digest(replica.find_local(|rows| rows.get(&self.key))?.unwrap_or_default());
+        Ok(u64::from_le_bytes(std::array::from_fn(|at| hash[at])))
+    }
+}
