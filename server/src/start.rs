@@ -84,6 +84,7 @@ impl Server {
         };
         let node = tasks::open(config, me.clone(), listeners.peers, clock).await?;
         let (scheduling, commerce) = (Scheduling::new(&node), Commerce::new(&node)?);
+        crate::backup::serve(&node);
 
         let serving = (TaskTracker::new(), CancellationToken::new());
         let working = (TaskTracker::new(), CancellationToken::new());

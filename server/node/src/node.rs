@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::call::Call;
-use crate::cluster::at::{Queries, Query};
+use crate::cluster::at::{NodeQuery, Queries, Query};
 use crate::cluster::clocks::{Clocks, Verdict};
 use crate::cluster::drained::Drained;
 use crate::cluster::feature_levels::Levels;
@@ -216,6 +216,16 @@ impl Node {
     pub async fn at_each<Q: Query>(&self, query: &Q, call: Call) -> Vec<Result<Q::Response, Error>> {
         let asked: Vec<_> = self.partitions().iter().map(|partition| self.at(partition, query, call)).collect();
         futures::future::join_all(asked).await
+    }
+
+    /// Answers the queries of this type from `state`, which must not hold the node.
+    pub fn serve_node<Q: NodeQuery>(&self, state: Q::State) {
+        self.0.queries.serve_node::<Q>(state);
+    }
+
+    /// Runs a query on the node with this id, which may be this one. It has no timeout.
+    pub async fn at_node<Q: NodeQuery>(&self, id: u64, partition: &Partition, query: Q) -> Result<Q::Response, Error> {
+        self.0.queries.at_node(id, partition, query).await
     }
 
     pub(crate) fn queries(&self) -> &Queries {

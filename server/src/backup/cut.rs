@@ -11,13 +11,12 @@ use node::error::Error;
 use node::partition::Partition;
 use proto::admin::v1::FencePartitionRequest;
 use proto::admin::v1::fence_partition_request::Action;
-use raft::backup::Checkpoint;
 use rpc::calls::Anywhere;
 
+use super::PATIENCE;
+use super::checkpoint::Checkpoint;
 use crate::admin::AdminHandler;
 
-/// How long a leader may take to answer, a replica to catch up, and an election to end.
-const PATIENCE: Duration = Duration::from_secs(10);
 /// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(700);
 
@@ -47,42 +46,27 @@ async fn attempt(handler: &AdminHandler) -> Result<Vec<Checkpoint>, Error> {
     Ok(checkpoints)
 }
 
+/// The number of round trips does not depend on the number of partitions, so that the holds suffice for any number.
 async fn while_held(handler: &AdminHandler, hold: u64) -> Result<Vec<Checkpoint>, Error> {
-    let partitions = handler.node.partitions().to_vec();
-    // In order, so that two backups cannot wait for each other.
-    for partition in &partitions {
-        fence(handler, partition, Action::Hold, hold).await?;
-    }
-    try_join_all(partitions.iter().map(|partition| catch_up(handler, partition))).await?;
+    let (node, partitions) = (&handler.node, handler.node.partitions());
+    let (first, others) = (&partitions[0], &partitions[1..]);
+    // Only the backup that holds partition 0 goes on, so two backups cannot wait for each other.
+    fence(handler, first, Action::Hold, hold).await?;
+    // Wait for every response even after an error, so that no hold arrives after its release.
+    let held = join_all(others.iter().map(|partition| fence(handler, partition, Action::Hold, hold))).await;
+    held.into_iter().try_for_each(|held| held.map(drop))?;
+    // A replica that has reached these indexes has the cause of every step in the other checkpoints.
+    let indexes = try_join_all(partitions.iter().map(|it| fence(handler, it, Action::Unspecified, 0))).await?;
+    let taken = others.iter().zip(&indexes[1..]).map(|(partition, index)| Checkpoint::take(node, partition, *index));
+    let mut checkpoints = try_join_all(taken).await?;
     // Partition 0 comes last, because settings change there first.
-    let take = move || partitions.iter().rev().map(|partition| partition.group().checkpoint()).collect();
-    let taken: std::io::Result<Vec<_>> = tokio::task::spawn_blocking(take).await.map_err(failed)?;
-    Ok(taken.map_err(failed)?.into_iter().rev().collect())
-}
-
-async fn catch_up(handler: &AdminHandler, partition: &Partition) -> Result<(), Error> {
-    let index = fence(handler, partition, Action::Unspecified, 0).await?;
-    let mut applied = partition.group().applied();
-    let reached =
-        async { applied.wait_for(|applied| *applied >= index).await.map(drop).map_err(|_| Error::ShuttingDown) };
-    in_time(partition, "its replica on this node is too far behind", reached).await
+    checkpoints.insert(0, Checkpoint::take(node, first, indexes[0]).await?);
+    Ok(checkpoints)
 }
 
 async fn fence(handler: &AdminHandler, partition: &Partition, action: Action, hold: u64) -> Result<u64, Error> {
     let request = FencePartitionRequest { partition: partition.number(), action: action.into(), hold };
-    let answer = handler.anywhere("", request, Call::within(PATIENCE));
-    Ok(in_time(partition, "its leader does not answer", answer).await?.index)
-}
-
-async fn in_time<T>(
-    partition: &Partition,
-    reason: &str,
-    work: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Error> {
-    let late = |_| Error::NoQuorum { partition: partition.number(), reason: reason.into() };
-    tokio::time::timeout(PATIENCE, work).await.map_err(late)?
-}
-
-pub(super) fn failed(error: impl std::fmt::Display) -> Error {
-    Error::Internal(format!("backup: {error}"))
+    let answer = tokio::time::timeout(PATIENCE, handler.anywhere("", request, Call::within(PATIENCE))).await;
+    let late = |_| Error::NoQuorum { partition: partition.number(), reason: "its leader does not answer".into() };
+    Ok(answer.map_err(late)??.index)
 }

@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 
 use domain::{ledger, recovery};
 use node::Node;
-use node::replica::machine::Rows;
 use node::security::vault::Vault;
-use raft::backup::{Checkpoint, PARTITIONS};
+use raft::backup::PARTITIONS;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -51,26 +50,19 @@ pub(crate) struct File {
 pub(crate) struct Accounts(BTreeMap<String, BTreeMap<String, i64>>);
 
 impl Manifest {
-    /// Describes these checkpoints, except for their files. Blocks.
-    pub fn of(node: &Node, checkpoints: &[Checkpoint]) -> anyhow::Result<Manifest> {
-        let mut manifest = Manifest {
-            cluster: node.config().cluster.clone(),
-            gift_key_fingerprint: node.gift_vault().ok().map(fingerprint),
-            ..Manifest::default()
-        };
-        for checkpoint in checkpoints {
-            let meta = scheduler::read::status(&Rows(&checkpoint.open()?))?;
-            manifest.feature_level = manifest.feature_level.max(meta.feature_level);
-            manifest.partitions.push(Partition { index: checkpoint.index(), time_ms: meta.watermark_ms });
-        }
+    /// Returns a manifest without accounts and files.
+    pub fn new(node: &Node, feature_level: u32, partitions: Vec<Partition>) -> Manifest {
         // Later entries may have the same timestamp as a watermark, so only the millisecond before it is complete.
-        manifest.time_ms =
-            manifest.partitions.iter().map(|partition| partition.time_ms).min().unwrap_or(0).saturating_sub(1);
-        manifest.time = rfc3339(manifest.time_ms);
-        for checkpoint in checkpoints {
-            manifest.accounts.add(&Rows(&checkpoint.open()?), manifest.time_ms)?;
+        let time_ms = partitions.iter().map(|partition| partition.time_ms).min().unwrap_or(0).saturating_sub(1);
+        Manifest {
+            cluster: node.config().cluster.clone(),
+            feature_level,
+            time: rfc3339(time_ms),
+            time_ms,
+            gift_key_fingerprint: node.gift_vault().ok().map(fingerprint),
+            partitions,
+            ..Manifest::default()
         }
-        Ok(manifest)
     }
 
     /// Returns the text of the file, with its checksum. The manifest must be new, with an empty checksum.
@@ -92,6 +84,16 @@ impl Manifest {
 }
 
 impl Accounts {
+    /// Adds the totals of other partitions.
+    pub fn merge(&mut self, other: Accounts) {
+        for (namespace, accounts) in other.0 {
+            let totals = self.0.entry(namespace).or_default();
+            for (account, won) in accounts {
+                *totals.entry(account).or_default() += won;
+            }
+        }
+    }
+
     /// Adds the ledger of a partition as of a time.
     pub fn add(&mut self, rows: &dyn Read, time_ms: u64) -> Result<(), StoreError> {
         for namespace in recovery::ledgers(rows)? {

@@ -1,9 +1,17 @@
-//! Backups of a running cluster: a consistent cut of this node's replicas, streamed to the caller.
+//! Backups of a running cluster. The node that receives the call coordinates them.
+//!
+//! - `cut`: takes consistent checkpoints of all partitions, each on one of its replicas. `fence` is the leaders' part.
+//! - `checkpoint`: the handle to such a checkpoint. `keeper` is the replica's part.
+//! - `stream`: sends the files to the caller, and then the `manifest`.
 
+mod checkpoint;
 mod cut;
 mod fence;
+mod keeper;
 pub(crate) mod manifest;
 mod stream;
+
+use std::time::Duration;
 
 use domain::Business;
 use domain::recovery::{self, Command, Recovery};
@@ -21,6 +29,14 @@ use scheduler::time::Timestamp;
 use crate::admin::AdminHandler;
 
 const AGE: &str = "bosingak_backup_age_seconds";
+/// How long a leader may take to answer, a replica to catch up, and an election to end.
+const PATIENCE: Duration = Duration::from_secs(10);
+const CHUNK_BYTES: u64 = 1 << 20;
+
+/// Lets backups take checkpoints on this node.
+pub(crate) fn serve(node: &Node) {
+    node.serve_node::<keeper::Request>(keeper::Keeper::default());
+}
 
 impl Lead<RecordBackupRequest> for AdminHandler {
     async fn lead(&self, at: At<'_>, message: RecordBackupRequest) -> Result<RecordBackupResponse, Error> {
@@ -40,10 +56,14 @@ async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
     awaited.answer().await?.accepted(partition.number()).map(drop)
 }
 
+fn failed(error: impl std::fmt::Display) -> Error {
+    Error::Internal(format!("backup: {error}"))
+}
+
 /// Writes the age of the newest backup.
 pub(crate) fn age(page: &mut Page, node: &Node) {
     page.gauge(AGE, "Age of the newest complete backup, or of this node's data directory if there is no backup.");
-    let Ok(last) = node.partitions()[0].read_local(recovery::last_backup) else { return };
+    let Ok(last) = node.settings_replica().and_then(|first| first.read_local(recovery::last_backup)) else { return };
     let created = || {
         let written = node.config().data.join("NODE").metadata().ok()?.modified().ok()?;
         Some(Timestamp::from_millis(written.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as u64))

@@ -1,9 +1,9 @@
 //! The call `Backup`, which streams the files of the checkpoints and then their manifest.
 
-use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::try_join_all;
 use node::error::Error;
 use node::wire::moment;
 use proto::admin::v1::backup_response::Part;
@@ -12,16 +12,18 @@ use proto::admin::v1::{BackupChunk, BackupManifest, BackupRequest, BackupRespons
 use rpc::calls::Answers;
 use scheduler::time::Timestamp;
 use sha2::{Digest, Sha256};
-use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::cut::{self, failed};
+use super::checkpoint::Checkpoint;
+use super::keeper::{self, Action, Position};
 use super::manifest::{self, Manifest};
+use super::{cut, failed};
 use crate::admin::AdminHandler;
 
-const CHUNK_BYTES: usize = 1 << 20;
+/// The number of checkpoints that are opened at once. Each takes memory and file descriptors.
+const OPEN_MAX: usize = 4;
 /// Checkpoints keep old files on the disk, so a caller that stops reading is dropped.
 const STALL_MAX: Duration = Duration::from_secs(300);
 
@@ -53,13 +55,19 @@ impl RecoveryService for AdminHandler {
 }
 
 async fn send_all(handler: &AdminHandler, parts: &Parts) -> Result<(), Error> {
-    let (node, checkpoints) = (handler.node.clone(), cut::take(handler).await?);
-    let describe = move || Manifest::of(&node, &checkpoints).map(|manifest| (manifest, checkpoints));
-    let (mut manifest, checkpoints) = tokio::task::spawn_blocking(describe).await.map_err(failed)?.map_err(failed)?;
-    for (partition, checkpoint) in (0..).zip(checkpoints) {
-        for file in checkpoint.files().map_err(failed)? {
-            let path = manifest::folder(partition).join(file.file_name().unwrap_or_default()).display().to_string();
-            manifest.files.push(send_file(&file, path, parts).await?);
+    let checkpoints = cut::take(handler).await?;
+    let described = ask_all(&checkpoints, Action::Describe(())).await?;
+    let feature_level = described.iter().map(|one| one.feature_level).max().unwrap_or(0);
+    let partitions = described.iter().map(|one| manifest::Partition { index: one.index, time_ms: one.watermark_ms });
+    let mut manifest = Manifest::new(&handler.node, feature_level, partitions.collect());
+    for accounts in ask_all(&checkpoints, Action::Accounts(manifest.time_ms)).await? {
+        manifest.accounts.merge(serde_json::from_slice(&accounts.data).map_err(failed)?);
+    }
+    for (partition, (checkpoint, described)) in (0..).zip(checkpoints.into_iter().zip(described)) {
+        for (file, keeper::File { name, bytes }) in (0..).zip(described.files) {
+            let path = manifest::folder(partition).join(name).display().to_string();
+            let sha256 = send_file(&checkpoint, file, bytes, &path, parts).await?;
+            manifest.files.push(manifest::File { path, bytes, sha256 });
         }
     }
     let last = BackupManifest {
@@ -71,22 +79,30 @@ async fn send_all(handler: &AdminHandler, parts: &Parts) -> Result<(), Error> {
     send(parts, Part::Manifest(last)).await
 }
 
-async fn send_file(file: &Path, path: String, parts: &Parts) -> Result<manifest::File, Error> {
-    let mut file = tokio::fs::File::open(file).await.map_err(failed)?;
-    let (mut hash, mut bytes) = (Sha256::new(), 0);
-    loop {
-        let mut data = Vec::with_capacity(CHUNK_BYTES);
-        if file.read_buf(&mut data).await.map_err(failed)? == 0 {
-            break;
+async fn ask_all(checkpoints: &[Checkpoint], action: Action) -> Result<Vec<keeper::Response>, Error> {
+    let mut responses = Vec::new();
+    for some in checkpoints.chunks(OPEN_MAX) {
+        responses.extend(try_join_all(some.iter().map(|checkpoint| checkpoint.ask(action))).await?);
+    }
+    Ok(responses)
+}
+
+/// Sends a file of `bytes` bytes, and returns its SHA-256.
+async fn send_file(from: &Checkpoint, file: u32, bytes: u64, path: &str, parts: &Parts) -> Result<String, Error> {
+    let (mut hash, mut offset) = (Sha256::new(), 0);
+    while offset < bytes {
+        let data = from.ask(Action::Read(Position { file, offset })).await?.data;
+        offset += data.len() as u64;
+        if data.is_empty() || offset > bytes {
+            return Err(failed(format!("{path} has changed while it was being read")));
         }
         hash.update(&data);
-        bytes += data.len() as u64;
-        send(parts, Part::Chunk(BackupChunk { path: path.clone(), data: data.into(), sha256: Bytes::new() })).await?;
+        send(parts, Part::Chunk(BackupChunk { path: path.to_owned(), data, sha256: Bytes::new() })).await?;
     }
     let hash = hash.finalize();
-    send(parts, Part::Chunk(BackupChunk { path: path.clone(), data: Bytes::new(), sha256: hash.to_vec().into() }))
-        .await?;
-    Ok(manifest::File { path, bytes, sha256: hex::encode(hash) })
+    let last = BackupChunk { path: path.to_owned(), data: Bytes::new(), sha256: hash.to_vec().into() };
+    send(parts, Part::Chunk(last)).await?;
+    Ok(hex::encode(hash))
 }
 
 async fn send(parts: &Parts, part: Part) -> Result<(), Error> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
 /// The time after which a hold expires, in case the node that takes the backup dies.
-const HOLD_MAX: Duration = Duration::from_secs(20);
+pub const HOLD_MAX: Duration = Duration::from_secs(20);
 
 /// A read-write lock for each partition. Steps share it, and a backup takes it exclusively.
 #[derive(Default)]

@@ -77,6 +77,26 @@ pub trait Query: Message + Default + 'static {
     fn run(&self, replica: &Replica) -> impl Future<Output = Result<Self::Response, Error>> + Send;
 }
 
+/// A request that one particular node answers from a state of its own, such as the checkpoints of a backup. It is not
+/// retried.
+pub trait NodeQuery: Message + Default + 'static {
+    /// The unique name of the query.
+    const NAME: &'static str;
+
+    type Response: Message + Default + 'static;
+    type State: Send + Sync + 'static;
+
+    /// Answers the query. This node may lack a replica of `partition`.
+    fn run(
+        self,
+        state: Arc<Self::State>,
+        partition: Partition,
+    ) -> impl Future<Output = Result<Self::Response, Error>> + Send;
+}
+
+/// Answers the encoded [`NodeQuery`] of one type.
+type NodeHandler = Arc<dyn Fn(Partition, Bytes) -> BoxFuture<'static, Result<Bytes, Error>> + Send + Sync>;
+
 #[derive(Message)]
 struct Request {
     #[prost(string, tag = "1")]
@@ -108,11 +128,12 @@ pub(crate) struct Queries {
     /// How long a query is retried after its first failure.
     retry_for: Duration,
     served: Mutex<BTreeMap<&'static str, Arc<Served>>>,
+    node_handlers: Mutex<BTreeMap<&'static str, NodeHandler>>,
 }
 
 impl Queries {
     pub fn new(raft: raft::Node<Adapter>, election_max: Duration) -> Queries {
-        Queries { raft, retry_for: election_max * 2, served: Mutex::default() }
+        Queries { raft, retry_for: election_max * 2, served: Mutex::default(), node_handlers: Mutex::default() }
     }
 
     /// Lets other nodes send queries of this type.
@@ -182,19 +203,39 @@ impl Queries {
                 raft::CallError::Refused(_) => Error::UpgradeUnfinished { partition: number },
                 error => failed(format!("its leader, node {leader}, cannot be reached: {error}")),
             })?;
-            match Response::decode(answer).map_err(|error| undecodable(name, error))? {
-                Response { body, error: None } => Ok(body),
-                Response { error: Some(error), .. } => {
-                    let details = error.encode_to_vec().into();
-                    Err(Error::Passed(Box::new(Status::with_details(
-                        Code::from_i32(error.code),
-                        error.message,
-                        details,
-                    ))))
-                }
-            }
+            body_of(name, answer)
         }
         .boxed()
+    }
+
+    /// Answers the queries of this type from `state`.
+    pub fn serve_node<Q: NodeQuery>(&self, state: Q::State) {
+        let state = Arc::new(state);
+        let handler: NodeHandler = Arc::new(move |partition, query| run_on_node::<Q>(state.clone(), partition, query));
+        lock(&self.node_handlers).insert(Q::NAME, handler);
+    }
+
+    /// Runs a query on a node, which may be this one.
+    pub async fn at_node<Q: NodeQuery>(
+        &self,
+        node: u64,
+        partition: &Partition,
+        query: Q,
+    ) -> Result<Q::Response, Error> {
+        let (number, query) = (partition.number(), Bytes::from(query.encode_to_vec()));
+        let here = lock(&self.node_handlers).get(Q::NAME).filter(|_| node == self.raft.id()).cloned();
+        let body = match here {
+            Some(handler) => handler(partition.clone(), query).await?,
+            None => {
+                let request = Request { name: Q::NAME.into(), partition: number, query }.encode_to_vec().into();
+                let answer = self.raft.query(node, request).await.map_err(|error| Error::NoQuorum {
+                    partition: number,
+                    reason: format!("node {node} cannot be reached: {error}"),
+                })?;
+                body_of(Q::NAME, answer)?
+            }
+        };
+        Q::Response::decode(body).map_err(|error| undecodable(Q::NAME, error))
     }
 
     /// Answers the encoded query of another node.
@@ -211,6 +252,10 @@ impl Queries {
         let found = partitions.get(partition as usize);
         let found =
             found.ok_or_else(|| Error::Internal(format!("query {name} names the unknown partition {partition}")))?;
+        let handler = lock(&self.node_handlers).get(name.as_str()).cloned();
+        if let Some(handler) = handler {
+            return handler(found.clone(), query).await;
+        }
         let replica = found.led_here().ok_or_else(|| found.not_leader())?;
         let served = lock(&self.served).get(name.as_str()).cloned().ok_or(Error::UpgradeUnfinished { partition })?;
         let full = |_| Error::Overloaded { what: "the list of queries from other nodes", retry_after: RETRY_EVERY * 8 };
@@ -236,6 +281,28 @@ fn run_encoded<Q: Query>(replica: Replica, query: Bytes) -> BoxFuture<'static, R
             ))),
         }
     })
+}
+
+fn run_on_node<Q: NodeQuery>(
+    state: Arc<Q::State>,
+    partition: Partition,
+    query: Bytes,
+) -> BoxFuture<'static, Result<Bytes, Error>> {
+    Box::pin(async move {
+        let query = Q::decode(query).map_err(|error| undecodable(Q::NAME, error))?;
+        Ok(query.run(state, partition).await?.encode_to_vec().into())
+    })
+}
+
+/// Returns the encoded response in another node's answer, or its error.
+fn body_of(name: &str, answer: Bytes) -> Result<Bytes, Error> {
+    match Response::decode(answer).map_err(|error| undecodable(name, error))? {
+        Response { body, error: None } => Ok(body),
+        Response { error: Some(error), .. } => {
+            let details = error.encode_to_vec().into();
+            Err(Error::Passed(Box::new(Status::with_details(Code::from_i32(error.code), error.message, details))))
+        }
+    }
 }
 
 /// Returns whether another leader, or another replica, may answer in a moment.
