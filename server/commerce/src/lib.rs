@@ -84,6 +84,7 @@ impl Commerce {
         gift::serve(node);
         payment::serve(node);
         sale::serve(node);
+        users::serve(node);
         pagination::serve::<product::Products>(node);
         pagination::serve::<shop::Shops>(node);
         node.serve::<subscription::NextChange>();

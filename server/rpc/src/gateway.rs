@@ -61,6 +61,7 @@ impl Gateway {
             Box::pin(async {
                 let (audit, declared) = (&self.audit, served.call);
                 let mut entry = audit.audit_entry(caller, address, declared.name, declared.request, message.clone());
+                audit.name_user(&mut entry, declared.request, message.clone(), call).await;
                 audit.name_voucher(&mut entry, declared.request, message.clone(), call).await;
                 audit.audited(entry, call, served.answer(message, call.by(caller.key_id()))).await
             })

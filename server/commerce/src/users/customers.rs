@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use node::call::Call;
 use node::error::Error;
 use rpc::auth::caller::Caller;
 use rpc::auth::customers::Customers;
 use rpc::auth::session_token::Token;
 
 use super::UserHandler;
+use super::names::FindId;
 
 #[tonic::async_trait]
 impl Customers for UserHandler {
@@ -35,9 +37,10 @@ impl Customers for UserHandler {
         UserHandler::confine(self, caller, method, message).await
     }
 
-    fn user_id_here(&self, namespace: &str, given: &str) -> Option<String> {
+    async fn user_id(&self, namespace: &str, given: &str, call: Call) -> Option<String> {
         let (name, partition) = self.user_name(namespace, given).ok()?;
-        Some(partition.find_local(|rows| name.read(rows, namespace)).ok()??.id)
+        let query = FindId { namespace: namespace.to_owned(), name: Some(name) };
+        self.node.at(partition, &query, call).await.ok().filter(|id| !id.is_empty())
     }
 
     fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {

@@ -31,6 +31,11 @@ pub(crate) struct UserHandler {
 
 rpc::handler!(UserHandler: UserService);
 
+/// Lets the other nodes send the queries of this module.
+pub(crate) fn serve(node: &Node) {
+    node.serve::<names::FindId>();
+}
+
 /// A node's in-memory state for users.
 pub(crate) struct Memory {
     hasher: passwords::Hasher,

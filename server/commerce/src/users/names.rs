@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use domain::users::{self, User};
+use node::cluster::at::Query;
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 use node::validate::Violations;
 use rpc::auth::session_token::{slot_of_id, slot_of_login};
 use scheduler::store::{Read, StoreError};
@@ -11,9 +12,12 @@ use scheduler::store::{Read, StoreError};
 use super::UserHandler;
 
 /// A reference to a user in a request.
+#[derive(prost::Oneof)]
 pub(super) enum Name {
+    #[prost(string, tag = "2")]
     Id(String),
     /// The keyed hash of a login.
+    #[prost(bytes = "bytes", tag = "3")]
     Login(Bytes),
 }
 
@@ -23,6 +27,25 @@ impl Name {
             Name::Id(id) => users::get(rows, namespace, id),
             Name::Login(hash) => users::by_login(rows, namespace, hash),
         }
+    }
+}
+
+/// Asks for the id of a user. It is empty if there is no such user.
+#[derive(prost::Message)]
+pub(super) struct FindId {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(oneof = "Name", tags = "2, 3")]
+    pub name: Option<Name>,
+}
+
+impl Query for FindId {
+    const NAME: &'static str = "users.id";
+    type Response = String;
+
+    async fn run(&self, replica: &Replica) -> Result<String, Error> {
+        let Some(name) = &self.name else { return Ok(String::new()) };
+        Ok(replica.find_local(|rows| name.read(rows, &self.namespace))?.unwrap_or_default().id)
     }
 }
 

@@ -5,6 +5,7 @@
 mod store;
 mod subject;
 mod undeclared;
+mod user;
 mod voucher;
 
 use std::net::IpAddr;
@@ -91,7 +92,7 @@ impl AuditLog {
             address: address.map(|address| address.to_string()).unwrap_or_default(),
             node: self.node.raft().id(),
             method: method.to_owned(),
-            ..subject::of(self, kind, request).unwrap_or_default()
+            ..subject::of(kind, request).unwrap_or_default()
         }
     }
 

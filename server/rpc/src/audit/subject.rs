@@ -3,25 +3,18 @@
 
 use bytes::Bytes;
 use input::text::cut;
-use node::security::api_keys::or_default;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Value};
-
-use super::AuditLog;
 
 const TEXT_CHARS_MAX: usize = 256;
 const SUBJECT_CHARS_MAX: usize = 1_024;
 
 /// Returns an entry with the subject, reason and operator of a request, or `None` if it cannot be decoded.
-pub(super) fn of(log: &AuditLog, kind: &str, request: Bytes) -> Option<AuditEntry> {
+pub(super) fn of(kind: &str, request: Bytes) -> Option<AuditEntry> {
     let request = DynamicMessage::decode(protojson::describe(kind).ok()?, request).ok()?;
     let text = |name: &str| Some(cut(request.get_field_by_name(name)?.as_str()?, TEXT_CHARS_MAX).to_owned());
     let mut parts = Vec::new();
     describe(&request, "", &mut parts);
-    if let Some(user) = text("user").or_else(|| text("login")) {
-        let id = log.customers.user_id_here(or_default(&text("namespace").unwrap_or_default()), &user);
-        parts.extend(id.map(|id| format!("user={id}")));
-    }
     Some(AuditEntry {
         subject: cut(&parts.join(" "), SUBJECT_CHARS_MAX).to_owned(),
         reason: text("reason").or_else(|| text("note")).unwrap_or_default(),

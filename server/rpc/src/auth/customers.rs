@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use node::call::Call;
 use node::error::Error;
 
 use super::caller::Caller;
@@ -24,8 +25,8 @@ pub trait Customers: Send + Sync {
     /// Restricts the request of a user, or of a caller in a public namespace, to that caller's own records.
     async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error>;
 
-    /// Returns the id of the user with this login or id, from this node's replica.
-    fn user_id_here(&self, namespace: &str, given: &str) -> Option<String>;
+    /// Returns the id of the user with this login or id. Returns `None` if there is none, or no replica responds.
+    async fn user_id(&self, namespace: &str, given: &str, call: Call) -> Option<String>;
 
     /// Returns the hash under which a voucher code is stored.
     fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error>;
