@@ -5,8 +5,8 @@
 //!
 //! - A handler validates and normalizes input, and generates codes and links. Every state change is decided in apply.
 //! - Codes and links are stored encrypted, are found by keyed hashes, and are never logged.
-//! - A node may lack the replica of a partition. Only a leader's handlers read rows directly. Other handlers use a query
-//!   (`node::cluster::at`), or ask the leader if `replicas::complete` finds no replica.
+//! - A node may lack the replica of a partition. Only a leader's handlers read rows directly. Other handlers use a
+//!   query (`node::cluster::at`), or ask the leader if this node has no complete replica.
 //!
 //! # Modules, in reading order
 //!

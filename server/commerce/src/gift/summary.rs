@@ -65,8 +65,8 @@ impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
     }
 }
 
-/// Counts the next `CHUNK` gifts of a partition. The `next_page_token` of the response is the `after` of the next query,
-/// or empty at the end of the partition.
+/// Counts the next `CHUNK` gifts of a partition. The `next_page_token` of the response is the `after` of the next
+/// query, or empty at the end of the partition.
 #[derive(prost::Message)]
 pub(super) struct Count {
     #[prost(string, tag = "1")]

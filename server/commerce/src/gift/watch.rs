@@ -1,8 +1,8 @@
 //! Streams a gift: its current state, and then each change until it has ended.
 //!
-//! Any node serves the stream: from its own replica if it has one, and otherwise from the leader. A replica may lag, and
-//! cannot know that a gift does not exist, because the leader may already have acknowledged its reservation. So the
-//! leader is asked before NOT_FOUND is returned.
+//! Any node serves the stream: from its own replica if it has one, and otherwise from the leader. A replica may lag,
+//! and cannot know that a gift does not exist, because the leader may already have acknowledged its reservation. So
+//! the leader is asked before NOT_FOUND is returned.
 
 use std::time::Duration;
 
