@@ -212,7 +212,7 @@ pub fn on(date_time: &str) -> gift::SendTime {
 }
 
 /// Handles the deliveries of one stream according to the script.
-async fn play(mut work: Work, channel: Channel, script: Arc<Mutex<Script>>) {
+pub async fn play(mut work: Work, channel: Channel, script: Arc<Mutex<Script>>) {
     loop {
         let message = match work.answers.message().await {
             Ok(Some(answer)) => answer.message,

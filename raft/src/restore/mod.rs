@@ -1,18 +1,19 @@
-//! Builds the data directory of a new one-node cluster from the rows of an old cluster.
+//! Builds the data directory of a node of a new cluster from the rows of an old cluster.
 //!
 //! The file `RESTORING` is written first and removed last. While it exists, no node starts on the directory, and
 //! another restore may empty it.
 
+mod layout;
 mod source;
 mod split;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
 use openraft::storage::RaftLogStorage;
 
+pub use layout::Layout;
 pub use source::{Source, Survivor};
 
 use crate::backup;
@@ -22,7 +23,7 @@ use crate::log::{FileIo, Log};
 use crate::node::Config;
 use crate::replica::log_group;
 use crate::store::{Batch, Current, GroupDir, Shared, Store, make_dir, sync_dir};
-use crate::types::{Membership, StoredMembership, Vote, log_id, replica_id};
+use crate::types::{StoredMembership, Vote, log_id, replica_id};
 
 const RESTORING: &str = "RESTORING";
 /// Everything else that a restore creates.
@@ -87,27 +88,39 @@ impl Target {
 
     /// Makes this node the only voter of every partition. `stores` holds, for each partition, the rows and the index
     /// after which the new log begins. Blocks until everything is durable, so do not call it from an async task.
-    pub fn finish(mut self, term: u64, stores: Vec<(Store, u64)>) -> Result<(), Error> {
+    pub fn finish(self, term: u64, stores: Vec<(Store, u64)>) -> Result<(), Error> {
+        let layout = Layout::alone(self.config.member.clone(), self.config.partitions);
+        self.finish_placed(term, stores, &layout)
+    }
+
+    /// Works like [`finish`](Self::finish), for one of several nodes that restore the same rows. Deletes the copies of
+    /// the partitions that belong to other nodes.
+    pub fn finish_placed(mut self, term: u64, stores: Vec<(Store, u64)>, layout: &Layout) -> Result<(), Error> {
         let Config { dir, cluster, member, partitions, .. } = &self.config;
-        let current = self.current();
+        let current = Current { replica: layout.replica(member.node), ..self.current() };
         let mut identity = Identity::open_unchecked(dir, cluster, member.node, *partitions)?;
         let log = Log::open(identity.log_dir(), self.config.log.clone(), Box::new(FileIo))?;
         let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(failed(dir))?;
-        let voters = vec![BTreeSet::from([current.replica])];
-        let members = Membership::new(voters, BTreeMap::from([(current.replica, member.clone())]))
-            .map_err(|error| Error::Raft(error.to_string()))?;
         for (partition, (store, index)) in (0..).zip(stores) {
+            if !layout.has_replica(partition, member.node) {
+                drop(store);
+                let copy = identity.state_dir(partition);
+                if copy.exists() {
+                    fs::remove_dir_all(copy).map_err(failed(dir))?;
+                }
+                continue;
+            }
             let last = log_id(term, index);
             let mut batch = Batch::default();
             batch.set_applied(last);
-            batch.set_membership(&StoredMembership::new(Some(last), members.clone()));
+            batch.set_membership(&StoredMembership::new(Some(last), layout.membership(partition)?));
             store.write(batch)?;
             store.flush()?;
             self.place(partition).set(&current).map_err(failed(dir))?;
             let mut log = log.group(log_group(partition, current.incarnation));
             let begin = async {
                 log.purge(last).await?;
-                log.save_vote(&Vote::new_committed(term, current.replica)).await
+                log.save_vote(&Vote::new_committed(term, layout.leader(partition))).await
             };
             runtime.block_on(begin).map_err(failed(dir))?;
         }

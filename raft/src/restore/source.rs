@@ -69,6 +69,11 @@ impl Source {
         Ok(Source { rows: rows.to_owned(), applied: last.index, last, log: None })
     }
 
+    /// Opens the rows for reading only. They lack the [entries](Self::entries).
+    pub fn open_rows(&self) -> Result<Store, Error> {
+        Ok(Store::open_for_reading(&self.rows)?)
+    }
+
     /// Returns the term and index of the last entry. As in an election, the source with the greater pair is newer.
     pub fn last(&self) -> (u64, u64) {
         (self.last.leader_id.term, self.last.index)

@@ -1,0 +1,46 @@
+//! The groups of a restored cluster.
+
+use std::collections::BTreeMap;
+
+use crate::error::Error;
+use crate::types::{Member, Membership, replica_id};
+
+/// The nodes of a restored cluster, and their replicas. Every node must restore with the same layout.
+pub struct Layout {
+    pub members: Vec<Member>,
+    /// The voters of each partition, at least one. The other members are learners of partition 0.
+    pub voters: Vec<Vec<u64>>,
+    /// A hash of everything that determines the restored rows, and not 0. It is part of each replica's id. Replicas
+    /// with other rows at the same log index would never be repaired, so they must not recognize each other.
+    ///
+    /// It is short because later replicas take their ids from log indexes, and should get higher ones.
+    pub fingerprint: u16,
+}
+
+impl Layout {
+    pub(super) fn alone(member: Member, partitions: u32) -> Layout {
+        Layout { voters: vec![vec![member.node]; partitions as usize], members: vec![member], fingerprint: 1 }
+    }
+
+    /// Returns whether a node has a replica of a partition.
+    pub fn has_replica(&self, partition: u32, node: u64) -> bool {
+        partition == 0 || self.voters[partition as usize].contains(&node)
+    }
+
+    pub(super) fn replica(&self, node: u64) -> u64 {
+        replica_id(node, self.fingerprint.into())
+    }
+
+    /// Returns the replica that leads the first term.
+    pub(super) fn leader(&self, partition: u32) -> u64 {
+        let voters = &self.voters[partition as usize];
+        self.replica(voters[partition as usize % voters.len()])
+    }
+
+    pub(super) fn membership(&self, partition: u32) -> Result<Membership, Error> {
+        let voters = self.voters[partition as usize].iter().map(|node| self.replica(*node)).collect();
+        let members = self.members.iter().filter(|member| self.has_replica(partition, member.node));
+        let members: BTreeMap<u64, Member> = members.map(|it| (self.replica(it.node), it.clone())).collect();
+        Membership::new(vec![voters], members).map_err(|error| Error::Raft(error.to_string()))
+    }
+}
