@@ -25,7 +25,6 @@ mod gift;
 mod notification;
 mod payment;
 mod product;
-mod replicas;
 pub mod sale;
 mod shop;
 pub mod steps;

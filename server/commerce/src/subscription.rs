@@ -17,8 +17,6 @@ use node::replica::record_watchers::Waiting;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
-use crate::replicas;
-
 /// The time after which the leader answers a query although the record has not changed.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// The pause after a query has failed.
@@ -55,7 +53,7 @@ impl Subscription {
 
     /// Returns whether this node has a replica of the record.
     pub fn is_local(&self) -> bool {
-        replicas::complete(&self.partition).is_some()
+        self.partition.complete().is_some()
     }
 
     /// Waits until the record may have changed since the previous call.

@@ -7,7 +7,7 @@ use node::call::Call;
 use node::cluster::at::Query;
 use node::error::Error;
 use node::metrics::gauges;
-use node::partition::Replica;
+use node::partition::{Partition, Replica};
 use node::validate::Violations;
 use node::wire::moment_of;
 use proto::gift::v1;
@@ -16,7 +16,6 @@ use rpc::pagination::{Page, next_page};
 use scheduler::time::Timestamp;
 
 use super::GiftHandler;
-use crate::replicas;
 
 /// The number of gifts per read.
 const CHUNK: usize = 1_000;
@@ -118,7 +117,7 @@ pub fn figures(page: &mut gauges::Page, node: &Node) {
         "bosingak_gifts_total",
         "Gifts by the final state of their sending, on every replica. Labels: namespace, partition, state.",
     );
-    for partition in node.partitions().iter().filter_map(replicas::complete) {
+    for partition in node.partitions().iter().filter_map(Partition::complete) {
         for topic in partition.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {
             for (state, count) in
                 partition.find_local(|rows| gift::send_outcomes(rows, &topic.namespace)).unwrap_or_default()

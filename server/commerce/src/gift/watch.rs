@@ -15,7 +15,6 @@ use rpc::calls::Lead;
 
 use super::manage::of_sender;
 use super::{GiftHandler, convert};
-use crate::replicas;
 use crate::subscription::Subscription;
 use crate::watch::{Watched, changes};
 
@@ -56,7 +55,7 @@ impl GiftHandler {
     /// Reads the gift from the local replica, or from the leader if this node does not have it.
     async fn read_gift(self, request: v1::GetGiftRequest, call: Call) -> Result<v1::Gift, Error> {
         let partition = self.node.partition_of(&request.namespace, &request.gift_id);
-        if let Some(replica) = replicas::complete(partition) {
+        if let Some(replica) = partition.complete() {
             let found = replica.read_local(|rows| gift::get(rows, &request.namespace, &request.gift_id))?;
             if let Ok(gift) = of_sender(partition, found, &request.sender_id) {
                 return Ok(convert::shown(gift));

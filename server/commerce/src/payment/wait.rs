@@ -8,8 +8,6 @@ use node::error::Error;
 use node::partition::Partition;
 use node::replica::record_watchers::Waiting;
 
-use crate::replicas;
-
 /// The time before the call's deadline at which waiting ends, so that the response still arrives.
 const ANSWER_MARGIN: Duration = Duration::from_millis(300);
 
@@ -27,7 +25,7 @@ pub(crate) async fn settled<T>(
     let read = || {
         let found = read();
         let moved = || Error::OutcomeUnknown { reason: "the partition has left this node during the payment".into() };
-        replicas::complete(partition).ok_or_else(moved).and(found)
+        partition.complete().ok_or_else(moved).and(found)
     };
     let wait = async {
         loop {

@@ -17,8 +17,6 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 pub(crate) use convert::shown;
 
-use crate::replicas;
-
 /// The handler of the calls about products.
 #[derive(Clone)]
 pub(crate) struct ProductHandler {
@@ -107,7 +105,7 @@ impl ProductHandler {
         id: &str,
         call: Call,
     ) -> Result<product::Product, Error> {
-        if let Some(replica) = replicas::complete(self.node.partition_of(namespace, id))
+        if let Some(replica) = self.node.partition_of(namespace, id).complete()
             && let Ok(Some(found)) = replica.find_local(|rows| product::get(rows, namespace, id))
             && found.on_sale
         {

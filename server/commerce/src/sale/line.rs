@@ -18,7 +18,6 @@ use scheduler::time::Timestamp;
 use super::SaleHandler;
 use super::convert::{self, count, maybe_at};
 use super::token::Holder;
-use crate::replicas;
 
 /// The rate limit per token and node. It allows for a user with two tabs open.
 const POLLS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2).expect("not 0");
@@ -117,7 +116,7 @@ impl SaleHandler {
         let partition = self.node.partition_of(namespace, &request.sale_id);
         let look = |rows: &dyn Read| sale::standing(rows, namespace, &request.sale_id, &holder.user);
         let has_it = |found: &Standing| found.place.as_ref().is_some_and(|place| place.made >= holder.made);
-        let (now, here) = match replicas::complete(partition) {
+        let (now, here) = match partition.complete() {
             _ if holder.made == 0 => (Timestamp::MIN, None),
             Some(replica) => (replica.log_time(), replica.find_local(look).ok().flatten()),
             // A forwarded request would be counted against the token's quota at the leader too.

@@ -15,7 +15,6 @@ use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::{Read, StoreError};
 
 use super::{SaleHandler, convert};
-use crate::replicas;
 
 impl Lead<v1::PlaceOrderRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::PlaceOrderRequest) -> Result<v1::PlaceOrderResponse, Error> {
@@ -182,7 +181,7 @@ impl SaleHandler {
         let partition = self.node.partition_of(&token.namespace, sale_id);
         // An order's user never changes, so a stale read is enough.
         let look = |rows: &dyn Read| sale::order(rows, &token.namespace, sale_id, order_id);
-        let buyer = match replicas::complete(partition).map(|replica| replica.find_local(look)) {
+        let buyer = match partition.complete().map(|replica| replica.find_local(look)) {
             Some(Ok(Some(order))) => order.user,
             _ => {
                 let request = v1::GetOrderRequest {

@@ -10,7 +10,6 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
 use super::figures::SALES_MAX;
-use crate::replicas;
 
 /// 1 if the partition of a sale has a leader, by `namespace` and `sale`.
 const HAS_LEADER: &str = "bosingak_sale_has_leader";
@@ -26,7 +25,7 @@ pub async fn readiness(page: &mut Page, node: &Node) {
         HAS_LEADER,
         "1 if a sale's partition has a leader, from ten minutes before the opening. Labels: namespace, sale.",
     );
-    for partition in node.partitions().iter().filter_map(replicas::complete).collect::<Vec<_>>() {
+    for partition in node.partitions().iter().filter_map(Partition::complete).collect::<Vec<_>>() {
         // A replica that is being opened cannot be read, and is skipped.
         let near = partition.read_local(|rows| near(rows, node.present(), room)).unwrap_or_default();
         room -= near.len();

@@ -16,7 +16,6 @@ use tonic::{Request, Response, Status};
 
 use super::line::Asked;
 use super::{SaleHandler, convert};
-use crate::replicas;
 use crate::subscription::Subscription;
 use crate::watch::{Watched, changes};
 
@@ -78,7 +77,7 @@ impl SaleHandler {
 
     async fn read_order(self, request: v1::GetOrderRequest, call: Call) -> Result<v1::Order, Error> {
         let v1::GetOrderRequest { namespace, sale_id, order_id } = &request;
-        if let Some(replica) = replicas::complete(self.node.partition_of(namespace, sale_id)) {
+        if let Some(replica) = self.node.partition_of(namespace, sale_id).complete() {
             // Use log time, and read it before the rows. With a time that is ahead of the rows, an order that was paid
             // in time could appear to have failed.
             let now = replica.feed().watermark();
