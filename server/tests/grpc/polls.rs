@@ -1,17 +1,16 @@
-//! Polls and credit with many partitions, and through nodes that lead only some of them.
+//! Polls and credit with many partitions, and through nodes that have only some of them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use node::config::{Origin, Values};
+use node::time::clock::Clock;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
-use server::dev::{Cluster, Options};
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::support::{One, Work, after, channel, reason, request, success, until, within};
+use crate::support::{One, Work, after, reason, request, success, until, within};
 
 async fn poll(channel: &Channel, max: u32, wait_seconds: i64) -> Vec<v1::Delivery> {
     let wait = Some(prost_types::Duration { seconds: wait_seconds, nanos: 0 });
@@ -70,29 +69,37 @@ async fn polls_open_no_sessions_in_partitions_without_work() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_waiting_poll_gets_the_work_of_other_nodes() {
+async fn workers_reach_partitions_that_their_node_does_not_have() {
     let dir = tempfile::tempdir().expect("a directory");
-    let options = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
-    let mut values = Values::defaults();
-    values.set("storage.free_space_min", "0B".into(), Origin::Flag);
-    values.set("cluster.partitions", "6".into(), Origin::Flag);
-    let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
-    within(cluster.ready()).await;
-    let channel = channel(&cluster.servers()[2].addresses().client.to_string());
-    let mut client = ExecutorServiceClient::new(channel.clone());
-    for tag in 0..12 {
+    let one = One::placed(dir, Clock::real(), |config| config.partitions = 4).await;
+    let mut remote = None;
+    for tag in 0..8 {
         let tag = tag.to_string();
-        let (taken, ()) = tokio::join!(poll(&channel, 1, 50), schedule(&channel, &tag, 1));
-        assert_eq!(taken[0].id, format!("{{{tag}}}-0"));
-        let outcomes = vec![success(&taken[0])];
-        let complete = v1::CompleteRequest { executor: "w".into(), outcomes, omit_receipts: true };
-        until(async || {
-            let results = client.complete(complete.clone()).await.ok()?.into_inner().results;
-            (results[0].verdict() != v1::OutcomeVerdict::Error).then_some(())
-        })
-        .await;
+        let (taken, ()) = tokio::join!(poll(&one.channel, 1, 50), schedule(&one.channel, &tag, 1));
+        let job = &taken[0];
+        assert_eq!(job.id, format!("{{{tag}}}-0"));
+        let (id, generation, token, attempt) = (job.id.clone(), job.generation, job.token, job.attempt);
+        let leases = vec![v1::HeldLease { id, generation, token, attempt, ..Default::default() }];
+        let extend = v1::ExtendLeasesRequest { executor: "w".into(), leases, ..Default::default() };
+        let extended = within(one.executor().extend_leases(extend)).await.expect("a response").into_inner();
+        assert_eq!(extended.extended.len(), 1);
+        let complete = v1::CompleteRequest { executor: "w".into(), outcomes: vec![success(job)], omit_receipts: true };
+        let completed = within(one.executor().complete(complete)).await.expect("a response").into_inner();
+        assert_eq!(completed.results[0].verdict(), v1::OutcomeVerdict::Accepted);
+        if job.partition != 0 {
+            remote = Some((tag, job.partition));
+        }
     }
-    cluster.shutdown().await;
+
+    let (tag, partition) = remote.expect("some tags are in other partitions");
+    let mut work = Work::open(one.executor(), "e", "streamed", partition, Vec::new()).await;
+    let trigger = after(&format!("{{{tag}}}-streamed"), "streamed", Duration::ZERO);
+    within(one.scheduler().schedule(trigger)).await.expect("scheduled");
+    let job = work.deliveries().await.remove(0);
+    work.report(vec![success(&job)]).await;
+    assert_eq!(work.results().await[0].verdict(), v1::OutcomeVerdict::Accepted);
+    drop(work);
+    one.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
