@@ -316,7 +316,16 @@ impl NodeInner {
             return self.call(node, request).map_err(CallError::Refused);
         }
         let member = self.members().into_iter().find(|m| m.node == node);
-        let member = member.ok_or(CallError::UnknownNode(node))?;
+        self.call_at(&member.ok_or(CallError::UnknownNode(node))?, request, deadline).await
+    }
+
+    /// Sends a request to the call handler of another node.
+    pub(crate) async fn call_at(
+        &self,
+        member: &Member,
+        request: Bytes,
+        deadline: Duration,
+    ) -> Result<Bytes, CallError> {
         let call = Body::Call(wire::Call { request });
         match self.ask(member.node, &member.peer_endpoint, 0, call, deadline).await? {
             Body::CallReply(wire::CallReply { outcome: Some(outcome) }) => match outcome {

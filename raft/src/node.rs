@@ -292,6 +292,11 @@ impl<M: StateMachine> Node<M> {
         self.within(self.inner.send_call(node, request, deadline)).await
     }
 
+    /// Like [`call`](Self::call), to another node that need not be a member yet.
+    pub async fn call_at(&self, to: &Member, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
+        self.within(self.inner.call_at(to, request, deadline)).await
+    }
+
     /// Sends a request to [`CallHandler::query`] of another node, over a connection that heartbeats do not use. The
     /// request and the response may have almost 64 MiB each. There is no timeout: drop the future to cancel.
     ///
