@@ -18,6 +18,7 @@
 //! - [`start`]: starts and stops a server. [`dev`] starts several in one process.
 //! - `router`: the routes of the client port. `reflection` describes them.
 //! - `admin_port`, `scrape`: health checks and metrics.
+//! - `placement`: decides which nodes have the replicas of each partition.
 //! - `admin`: the calls about the cluster.
 //! - `backup`, [`verify`], [`restore`]: backups, and the offline commands.
 //! - [`logs`], [`signals`], [`systemd`]: the process and its environment.
@@ -30,6 +31,7 @@ pub mod dev;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod logs;
+mod placement;
 mod reflection;
 pub mod restore;
 pub mod router;

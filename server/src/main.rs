@@ -59,6 +59,10 @@ enum Command {
         /// The number of nodes.
         #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=9))]
         nodes: u32,
+        /// The number of nodes that store each partition (default: 3), or 0 for all. Short for --set
+        /// cluster.replicas=N.
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=9))]
+        replicas: Option<u32>,
         /// The kind of clock. A virtual clock stands still until `bosingak clock advance` moves it.
         #[arg(long, default_value = "real", value_parser = ["real", "virtual"])]
         clock: String,
@@ -179,11 +183,15 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             logs::start(&config)?;
             runtime()?.block_on(serve(config, ready_file.as_deref()))
         }
-        Command::Dev { nodes, clock, secure, data, port, hosts, set, ready_file } => {
+        Command::Dev { nodes, replicas, clock, secure, data, port, hosts, set, ready_file } => {
             let mut values = Values::defaults();
             values.set("log.filter", "warn,openraft=error".into(), Origin::Default);
+            values.set("cluster.replicas", "3".into(), Origin::Default);
             values.read_environment(std::env::vars())?;
             set.iter().try_for_each(|text| values.read_flag(text))?;
+            if let Some(replicas) = replicas {
+                values.set("cluster.replicas", replicas.to_string(), Origin::Flag);
+            }
             if !hosts.is_empty() {
                 let hosts = [values.list("api.dev_hosts")?, hosts].concat();
                 values.set("api.dev_hosts", hosts.join(","), Origin::Flag);

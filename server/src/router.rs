@@ -18,7 +18,7 @@ use tonic_health::pb::health_server::HealthServer;
 use utoipa::openapi::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::admin::{self, AdminHandler};
+use crate::admin::{self, AdminHandler, Mover};
 use crate::{admin_port, reflection};
 
 /// Returns all routes of the client port, behind authentication. `sockets` tracks the open WebSockets.
@@ -29,7 +29,7 @@ pub(crate) fn router(
     metrics: PrometheusHandle,
     sockets: TaskTracker,
 ) -> Router {
-    let admin = AdminHandler { node: node.clone(), fences: commerce.fences() };
+    let admin = AdminHandler { node: node.clone(), fences: commerce.fences(), mover: Mover::new(&scheduling.calls()) };
     let calls = [scheduling.calls(), commerce.calls(), admin.calls()].concat();
     let gateway = Gateway::new(node.clone(), commerce.customers(), calls);
 

@@ -9,7 +9,7 @@
 use commerce::Commerce;
 use node::leadership::canary;
 use node::metrics::gauges::Page;
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 use node::{Node, metrics as m};
 use scheduler::read;
 use scheduler::store::Read;
@@ -25,7 +25,7 @@ pub async fn page(node: &Node) -> String {
     node.ports().figures(&mut page);
     partitions(&mut page, node);
     canaries(&mut page, &led);
-    forecast(&mut page, &led, node.clock().wall());
+    forecast(&mut page, &node.led(), node.clock().wall());
     dead_letters(&mut page, &led);
     process(&mut page, node);
     Scheduling::write_metrics(&mut page, node, &led).await;
@@ -40,7 +40,7 @@ fn partitions(page: &mut Page, node: &Node) {
         page.value(&[("partition", status.partition.to_string())], status.led.into());
     }
     page.gauge(m::PENDING, "Triggers that wait for their due time. Labels: partition.");
-    by_partition(page, node.partitions(), |partition| Some(partition.feed().pending() as f64));
+    by_partition(page, node.partitions(), |partition| Some(partition.complete()?.feed().pending() as f64));
     page.gauge(m::CLOCK_HELD, "1 while the partition's time is held after a clock jump. Labels: partition.");
     by_partition(page, node.partitions(), |partition| Some(partition.clock_hold().is_some().into()));
 }
@@ -55,10 +55,10 @@ fn canaries(page: &mut Page, led: &[&Partition]) {
     by_partition(page, led.iter().copied(), |partition| Some(partition.canary_age_max()?.as_secs_f64()));
 }
 
-fn forecast(page: &mut Page, led: &[&Partition], now: Timestamp) {
+fn forecast(page: &mut Page, led: &[Replica], now: Timestamp) {
     let mut hours = [0; 24];
-    for partition in led {
-        let counts = partition.feed().due_by_hour(now);
+    for replica in led {
+        let counts = replica.feed().due_by_hour(now);
         hours.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
     }
     page.gauge(
@@ -73,11 +73,12 @@ fn forecast(page: &mut Page, led: &[&Partition], now: Timestamp) {
 fn dead_letters(page: &mut Page, led: &[&Partition]) {
     page.gauge(m::DEAD_LETTERS, "Dead letters in partitions that this node leads. Labels: partition.");
     by_partition(page, led.iter().copied(), |partition| {
-        let topics = partition.feed().topics();
+        let replica = partition.local()?;
+        let topics = replica.feed().topics();
         let own = topics.iter().filter(|topic| !canary::is_own(topic));
         let count = |rows: &dyn Read| own.map(|topic| read::dead_letter_count(rows, topic.id)).sum::<Result<u64, _>>();
         // A replica that is still opening is left out.
-        Some(partition.read_local(count).ok()? as f64)
+        Some(replica.read_local(count).ok()? as f64)
     });
 }
 

@@ -11,6 +11,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::placement::bootstrap;
 use crate::{admin_port, router};
 
 /// The ports of a node. They are bound first, so that port 0 is resolved before the addresses are advertised.
@@ -98,16 +99,9 @@ impl Server {
 
         let server = Server { node: node.clone(), commerce, addresses, serving, working };
         if !node.config().join {
-            server.found(me).await?;
+            bootstrap::run(&node, me).await?;
         }
         Ok(server)
-    }
-
-    /// Bootstraps the cluster, unless the data directory already belongs to one.
-    async fn found(&self, me: raft::Member) -> anyhow::Result<()> {
-        let given = &self.node.config().members;
-        let members = if given.is_empty() { vec![me] } else { given.clone() };
-        Ok(self.node.raft().init(&members).await?)
     }
 
     pub fn node(&self) -> &Node {

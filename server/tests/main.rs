@@ -12,6 +12,7 @@
 //! - `series`, `zone_moves`: recurring schedules, and updates of time zone data.
 //! - `gift`, `sale`: the business domains.
 //! - `access`, `secure`, `namespaces`: API keys and users, TLS, quotas and encrypted payloads.
+//! - `placement`: replica counts and rebalancing.
 //! - `golden`, `retention_on_disk`, `verify`: stored data.
 
 mod access;
@@ -20,6 +21,7 @@ mod golden;
 mod grpc;
 mod http;
 mod namespaces;
+mod placement;
 mod reference;
 mod remote_reads;
 mod retention_on_disk;

@@ -259,3 +259,16 @@ pub async fn page(address: std::net::SocketAddr, path: &str) -> String {
     within(connection.read_to_string(&mut page)).await.expect("reads");
     page
 }
+
+/// Starts several nodes in the test's process, and waits until they are ready. `settings` apply to all of them, as in
+/// `cluster.replicas=1`. A directory that was used before continues its cluster.
+pub async fn cluster(dir: &std::path::Path, nodes: u32, settings: &[&str]) -> server::dev::Cluster {
+    let mut values = node::config::Values::defaults();
+    for setting in ["storage.free_space_min=0B"].iter().chain(settings) {
+        values.read_flag(setting).expect("an option");
+    }
+    let options = server::dev::Options { nodes, virtual_clock: false, data: dir.into(), port: 0 };
+    let cluster = within(server::dev::Cluster::start(&options, &values)).await.expect("starts");
+    within(cluster.ready()).await;
+    cluster
+}

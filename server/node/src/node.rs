@@ -15,6 +15,7 @@ use crate::cluster::clocks::{Clocks, Verdict};
 use crate::cluster::drained::Drained;
 use crate::cluster::feature_levels::Levels;
 use crate::cluster::forward::{self, Forwarder};
+use crate::cluster::layout::Layout;
 use crate::cluster::pins::Pins;
 use crate::cluster::quota::Quotas;
 use crate::cluster::reports::Reports;
@@ -75,6 +76,7 @@ struct Shared {
     gift_vault: Option<Vault>,
     drained: Drained,
     pins: Pins,
+    layout: Layout,
     clocks: Clocks,
     /// Cancelled when a shutdown begins. Streams continue until `stopping`.
     leaving: CancellationToken,
@@ -136,6 +138,7 @@ impl Node {
             keys,
             drained,
             pins: Pins::open(&config.data, config.partitions),
+            layout: Layout::open(&config.data),
             clocks: Clocks::default(),
             leaving: CancellationToken::new(),
             stopping: CancellationToken::new(),
@@ -389,6 +392,11 @@ impl Node {
         &self.0.pins
     }
 
+    /// Returns the cluster's replica count and the zones of the nodes.
+    pub fn layout(&self) -> &Layout {
+        &self.0.layout
+    }
+
     /// Returns the measured offsets of the other nodes' clocks.
     pub(crate) fn clocks(&self) -> &Clocks {
         &self.0.clocks
@@ -456,6 +464,7 @@ fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport) 
         },
         log: raft::LogConfig { segment_bytes: config.log_segment_bytes, ..Default::default() },
         sync_delay: config.sync_delay,
+        snapshot_bytes_per_second: config.move_bytes_per_second,
         store: raft::StoreConfig {
             memory_bytes: usize::try_from(config.cache_bytes + config.write_buffer_bytes).unwrap_or(usize::MAX),
             write_buffer_bytes: usize::try_from(config.write_buffer_bytes).unwrap_or(usize::MAX),

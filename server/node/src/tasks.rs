@@ -46,6 +46,7 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     tasks.extend([
         peers::ask(node.clone()).boxed(),
         node.pins().clone().run(node.raft().clone()).boxed(),
+        node.layout().clone().run(node.raft().clone()).boxed(),
         feature_levels::ask(node.raft().clone(), node.levels().clone(), node.partitions().to_vec()).boxed(),
         warnings::exchange(node.clone()).boxed(),
         quota::report(node.quotas().clone(), node.raft().clone()).boxed(),

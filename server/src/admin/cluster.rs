@@ -19,13 +19,13 @@ use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::admin::v1::cluster_service_server::ClusterService;
 use rpc::calls::Anywhere;
 use scheduler::machine::FEATURE_LEVEL;
-use scheduler::read;
+use scheduler::read::TopicCounts;
 use scheduler::time::{Delay, Timestamp};
 use tonic::{Request, Response, Status};
 
-use super::AdminHandler;
+use super::{AdminHandler, counts, remote_status};
 
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The number of late triggers in a response if the request sets no limit.
 const LATE_DEFAULT: u32 = 100;
@@ -71,8 +71,15 @@ impl ClusterService for AdminHandler {
         let member =
             raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
         self.check_member_has_data(&member, call).await?;
-        self.members_changed(move |node| async move { node.raft().add_node(member).await }).await?;
-        Ok(Response::new(v1::AddNodeResponse { partitions: self.partitions().await? }))
+        if self.node.layout().replicas().is_some() {
+            self.members_changed(move |node| async move { node.raft().join(member).await }).await?;
+            self.node.layout().publish(self.node.raft()).await;
+            // A missing replica is a greater risk than a copy before a peak.
+            self.move_all(v1::RebalanceRequest { repair_only: true, force: true, ..Default::default() }).await?;
+        } else {
+            self.members_changed(move |node| async move { node.raft().add_node(member).await }).await?;
+        }
+        Ok(Response::new(v1::AddNodeResponse { partitions: self.partitions().await }))
     }
 
     async fn remove_node(
@@ -81,19 +88,26 @@ impl ClusterService for AdminHandler {
     ) -> Result<Response<v1::RemoveNodeResponse>, Status> {
         let node = request.into_inner().node;
         self.known(node)?;
-        let has_no_other_voter = |partition: &Partition| {
-            let replicas = partition.group().status().replicas;
-            replicas.iter().filter(|replica| replica.voter).map(|replica| replica.node).eq([node])
+        let is_placed = self.node.layout().replicas().is_some();
+        let is_last_voter = match is_placed {
+            true => self.node.raft().members().len() == 1,
+            false => self.node.raft().status().iter().any(|group| report::members(group, true) == [node]),
         };
-        if self.node.partitions().iter().any(has_no_other_voter) {
+        if is_last_voter {
             return Err(Error::invalid(
                 "node",
                 format!("expected a node other than the last voter: add a node before you remove node {node}"),
             )
             .into());
         }
+        if is_placed {
+            let survey = report::survey(&self.node, Call::within(report::PATIENT), report::PATIENT).await;
+            if !has_lost_data(&survey, node) {
+                self.move_all(v1::RebalanceRequest { without: node, ..Default::default() }).await?;
+            }
+        }
         self.members_changed(move |this| async move { this.raft().remove_node(node).await }).await?;
-        Ok(Response::new(v1::RemoveNodeResponse { partitions: self.partitions().await? }))
+        Ok(Response::new(v1::RemoveNodeResponse { partitions: self.partitions().await }))
     }
 
     async fn drain_node(
@@ -132,13 +146,13 @@ impl Anywhere<v1::AcceptClockRequest> for AdminHandler {
 
 impl Anywhere<v1::StatusRequest> for AdminHandler {
     async fn anywhere(&self, _: &str, _: v1::StatusRequest, call: Call) -> Result<v1::StatusResponse, Error> {
-        let (own, survey) =
-            tokio::join!(self.partitions_and_executors(), report::survey(&self.node, call, report::QUICK));
-        let (mut partitions, executors) = own?;
-        for partition in &mut partitions {
-            add_leader_report(partition, &survey);
-        }
         let me = self.node.raft().id();
+        if call.is_forwarded() {
+            // Another node needs the partitions that this one leads. It has its own survey.
+            let (partitions, _) = self.local_status().await;
+            return Ok(v1::StatusResponse { node: me, partitions, ..Default::default() });
+        }
+        let (partitions, executors, survey) = self.complete_status(call).await;
         let unreachable = report::unreachable(&self.node, &survey);
         let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
             node: member.node,
@@ -153,6 +167,8 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
                 true => FEATURE_LEVEL,
                 false => self.node.levels().of(member.node).unwrap_or(0),
             },
+            zone: self.node.layout().zone(member.node).unwrap_or_default(),
+            lost_data: has_lost_data(&survey, member.node),
         });
         Ok(v1::StatusResponse {
             cluster: self.node.config().cluster.clone(),
@@ -162,25 +178,47 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
             partitions,
             warnings: [
                 node::health::warnings::of_survey(&survey),
+                node::health::placement::warnings(&self.node, &survey),
                 node::health::warnings::of(&self.node, scheduling::series::warnings(&self.node).await),
             ]
             .concat(),
             alarms: alarms::of_cluster(&self.node, &survey),
             executors,
+            replicas: self.node.layout().replicas().unwrap_or(0),
         })
     }
 }
 
 impl AdminHandler {
-    pub(super) async fn partitions(&self) -> Result<Vec<v1::PartitionStatus>, Error> {
-        Ok(self.partitions_and_executors().await?.0)
+    pub(super) async fn partitions(&self) -> Vec<v1::PartitionStatus> {
+        match self.node.layout().replicas() {
+            Some(_) => self.complete_status(Call::within(report::PATIENT)).await.0,
+            None => self.local_status().await.0,
+        }
     }
 
-    async fn partitions_and_executors(&self) -> Result<(Vec<v1::PartitionStatus>, Vec<v1::ExecutorStatus>), Error> {
+    /// Returns the status of the partitions with what the other nodes know, this node's executors, and the survey.
+    async fn complete_status(&self, call: Call) -> (Vec<v1::PartitionStatus>, Vec<v1::ExecutorStatus>, Survey) {
+        let (own, survey, remote) = tokio::join!(
+            self.local_status(),
+            report::survey(&self.node, call, report::QUICK),
+            remote_status::fetch(&self.node, call)
+        );
+        let (mut partitions, executors) = own;
+        remote_status::fill(&self.node, &mut partitions, &remote, &survey);
+        for partition in &mut partitions {
+            add_leader_report(partition, &survey);
+        }
+        (partitions, executors, survey)
+    }
+
+    async fn local_status(&self) -> (Vec<v1::PartitionStatus>, Vec<v1::ExecutorStatus>) {
         let (mut partitions, mut executors) = (Vec::new(), Vec::new());
-        let standings = futures::future::join_all(self.node.partitions().iter().map(backlog::standing)).await;
-        for (partition, dispatching) in self.node.partitions().iter().zip(standings) {
-            let mut status = partition_status(partition, dispatching.as_ref(), self.node.clock().wall())?;
+        let asked =
+            self.node.partitions().iter().map(|it| futures::future::join(backlog::standing(it), counts::of(it)));
+        let found = futures::future::join_all(asked).await;
+        for (partition, (dispatching, counts)) in self.node.partitions().iter().zip(found) {
+            let mut status = partition_status(partition, dispatching.as_ref(), counts, self.node.clock().wall());
             // The balancer ignores a pin to a node that was removed.
             status.pinned_to =
                 self.node.pins().of(status.partition).filter(|to| status.voters.contains(to)).unwrap_or(0);
@@ -198,7 +236,7 @@ impl AdminHandler {
                 }
             }));
         }
-        Ok((partitions, executors))
+        (partitions, executors)
     }
 
     /// Rejects a node that is a member already but lacks its replicas: adding it would succeed and repair nothing.
@@ -207,11 +245,15 @@ impl AdminHandler {
         if !self.known(node).is_ok_and(|known| known.peer_endpoint == member.peer_endpoint) {
             return Ok(());
         }
-        let reason = match report::survey(&self.node, call, report::PATIENT).await.remove(&node) {
-            Some(Ok(report)) => match alarms::lost_replicas(&self.node.raft().status(), node, &report).as_slice() {
-                [] => return Ok(()),
-                lost => format!("has no data of {}. Run", partition_list(lost)),
-            },
+        let survey = report::survey(&self.node, call, report::PATIENT).await;
+        let reason = match survey.get(&node) {
+            Some(Ok(report)) if self.node.layout().replicas().is_some() && !report.is_empty() => return Ok(()),
+            Some(Ok(report)) => {
+                match alarms::lost_replicas(&report::groups(&self.node, &survey), node, report).as_slice() {
+                    [] => return Ok(()),
+                    lost => format!("has no data of {}. Run", partition_list(lost)),
+                }
+            }
             Some(Err(report::Missing::OlderBuild)) | None => return Ok(()),
             Some(Err(_)) => {
                 "does not answer. Start it. If its data is lost, start it with cluster.join = true and run".to_owned()
@@ -294,6 +336,11 @@ impl Anywhere<v1::ListLateRequest> for AdminHandler {
     }
 }
 
+/// Returns whether a member runs with an empty data directory.
+pub(super) fn has_lost_data(survey: &Survey, member: u64) -> bool {
+    matches!(survey.get(&member), Some(Ok(report)) if report.is_empty())
+}
+
 /// Fills in the fields that only the leader knows, if another node leads and has reported them.
 fn add_leader_report(partition: &mut v1::PartitionStatus, survey: &Survey) {
     let report = survey.get(&partition.leader).and_then(|report| report.as_ref().ok());
@@ -310,39 +357,28 @@ fn add_leader_report(partition: &mut v1::PartitionStatus, survey: &Survey) {
 fn partition_status(
     partition: &Partition,
     dispatching: Option<&Standing>,
+    counts: Option<TopicCounts>,
     now: Timestamp,
-) -> Result<v1::PartitionStatus, Error> {
+) -> v1::PartitionStatus {
     let status = partition.group().status();
+    let replica = partition.local();
     let backlog =
-        dispatching.map(|standing| Backlog::of_partition(partition, &standing.status, now)).unwrap_or_default();
-    let mut counts = None;
-    let mut watermark = Timestamp::MIN;
-    if status.health == raft::Health::Running {
-        let found = partition.read_local(|rows| {
-            let mut sum = read::TopicCounts::default();
-            for topic in read::topics(rows)?.iter().filter(|topic| !canary::is_own(topic)) {
-                let own = read::topic_counts(rows, topic.id)?;
-                sum.scheduled += own.scheduled;
-                sum.fired += own.fired + own.retrying;
-                sum.dead_lettered += own.dead_lettered;
-                sum.completed_total += own.completed_total;
-            }
-            Ok(sum)
-        });
-        // A partition that is not open has no counts, but the rest of its status is still returned.
-        counts = found.ok();
-        watermark = partition.feed().watermark();
-    }
+        replica.as_ref().zip(dispatching).map(|(it, standing)| Backlog::of_partition(it, &standing.status, now));
+    let (backlog, progress) = (backlog.unwrap_or_default(), replica.map(|it| *it.feed().progress().borrow()));
+    let is_running = status.health == raft::Health::Running;
+    // A partition that is not open has no counts, but the rest of its status is still returned.
+    let counts = counts.filter(|_| is_running);
+    let watermark = progress.map_or(Timestamp::MIN, |progress| progress.watermark);
     let of = |voter: bool| status.replicas.iter().filter(move |it| it.voter == voter).map(|it| it.node).collect();
     let known = [
-        (REPLICA_FIELDS, status.health == raft::Health::Running),
+        (REPLICA_FIELDS, is_running),
         (COUNT_FIELDS, counts.is_some()),
         (DISPATCHER_FIELDS, dispatching.is_some()),
         (REPORTED_FIELDS, status.leadership.we_lead),
     ];
     let unknown = known.into_iter().filter(|(_, is_known)| !is_known).flat_map(|(fields, _)| fields);
     let counts = counts.unwrap_or_default();
-    Ok(v1::PartitionStatus {
+    v1::PartitionStatus {
         partition: status.partition,
         leader: status.leadership.leader.as_ref().filter(|_| status.led).map_or(0, |leader| leader.node),
         term: status.leadership.term,
@@ -355,7 +391,7 @@ fn partition_status(
         voters: of(true),
         learners: of(false),
         scheduled: counts.scheduled,
-        fired: counts.fired,
+        fired: counts.fired + counts.retrying,
         dead_lettered: counts.dead_lettered,
         in_flight: backlog.held as u64,
         lag: report::lag(&status),
@@ -369,10 +405,10 @@ fn partition_status(
             counts: standing.lateness.counts().into(),
         }),
         health: health(&status.health).into(),
-        feature_level: partition.feed().progress().borrow().level,
+        feature_level: progress.map_or(0, |progress| progress.level),
         pinned_to: 0,
         unknown: unknown.map(|field| (*field).to_owned()).collect(),
-    })
+    }
 }
 
 fn health(health: &raft::Health) -> v1::ReplicaHealth {

@@ -108,7 +108,7 @@ impl AdminHandler {
                 format!("the change lasts only until node {node} restarts: its data directory failed: {error}");
             return Err(wrong_state(0, reason).into());
         }
-        Ok(v1::DrainNodeResponse { partitions: self.partitions().await? })
+        Ok(v1::DrainNodeResponse { partitions: self.partitions().await })
     }
 
     /// Rejects a request about a node that does not answer. Clients do not retry this error.
@@ -124,13 +124,13 @@ impl AdminHandler {
         let survey = report::survey(&self.node, call, report::PATIENT).await;
         let voters = |group: raft::GroupStatus| {
             let voters: Vec<u64> = match group.replicas.is_empty() {
-                // The replica here is halted or absent. Outside a change of members, all members vote.
+                // No replica that responds knows the voters. Any member may be one.
                 true => survey.keys().copied().collect(),
                 false => group.replicas.iter().filter(|it| it.voter).map(|it| it.node).collect(),
             };
             (group.partition, voters)
         };
-        let voters: Vec<_> = self.node.raft().status().into_iter().map(voters).collect();
+        let voters: Vec<_> = report::groups(&self.node, &survey).into_iter().map(voters).collect();
         match drain::objection(node, &voters, &survey) {
             Some(reason) => Err(wrong_state(0, format!("{reason}. Use --force to drain it anyway"))),
             None => Ok(()),
@@ -139,7 +139,7 @@ impl AdminHandler {
 
     /// Returns whether every member respects pins. An older balancer would move the leader back again and again.
     fn all_keep_pins(&self, partition: &Partition, survey: &Survey) -> bool {
-        let in_force = partition.feed().progress().borrow().level;
+        let in_force = partition.local().map_or(0, |replica| replica.feed().progress().borrow().level);
         survey.iter().all(|(node, report)| match report {
             Ok(report) => !report.older_build,
             Err(Missing::OlderBuild) => false,
@@ -159,7 +159,11 @@ fn target(status: &raft::GroupStatus, me: u64, to: u64, survey: &Survey) -> Resu
             .max_by_key(|replica| (is_fit(replica.node), replica.matched))
             .map(|replica| replica.node)
             .ok_or_else(|| wrong_state(status.partition, "there is no other voter".into()))?,
-        to if status.replicas.iter().any(|replica| replica.node == to) => to,
+        to if voters().any(|replica| replica.node == to) => to,
+        to if survey.contains_key(&to) => {
+            let reason = format!("node {to} is not a voter of partition {}", status.partition);
+            return Err(wrong_state(status.partition, reason));
+        }
         to => return Err(Error::UnknownNode { node: to }),
     };
     match unfit(target) {

@@ -1,9 +1,13 @@
-//! The operator's calls about the cluster: status, members, leaders, clocks and recovery.
+//! The operator's calls about the cluster: status, members, replicas, leaders, clocks and recovery.
 
 mod cluster;
+mod counts;
 mod health;
 pub(crate) mod http;
 mod leadership;
+mod peak;
+mod rebalance;
+mod remote_status;
 mod skip_entry;
 mod virtual_clock;
 
@@ -12,11 +16,14 @@ use std::sync::Arc;
 use commerce::steps::fences::Fences;
 use node::Node;
 
+pub(crate) use rebalance::Mover;
+
 /// Answers the calls about the cluster.
 #[derive(Clone)]
 pub(crate) struct AdminHandler {
     pub(crate) node: Node,
     pub(crate) fences: Arc<Fences>,
+    pub(crate) mover: Arc<Mover>,
 }
 
 rpc::handler!(AdminHandler: ClusterService, RecoveryService);

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use leader::dues::NextEntry;
 use node::error::Error;
 use node::leadership::dispatch::Standing;
-use node::partition::{Partition, backlog};
+use node::partition::{Replica, backlog};
 use node::validate::Violations;
 use node::wire::{self, Range};
 use proto::admin::v1;
@@ -89,10 +89,8 @@ impl AdminHandler {
     }
 
     /// Returns the leader replicas among the nodes that share the clock.
-    fn leading(&self) -> Vec<Partition> {
-        let nodes = self.node.companions();
-        let all = nodes.iter().flat_map(|node| node.partitions());
-        all.filter(|partition| partition.proposer().is_leading()).cloned().collect()
+    fn leading(&self) -> Vec<Replica> {
+        self.node.companions().iter().flat_map(node::Node::led).collect()
     }
 
     /// Waits until everything due has fired and no work is in progress. Returns the present time and the next stop.
@@ -116,7 +114,7 @@ impl AdminHandler {
         if leading.len() != self.node.partitions().len() {
             return None;
         }
-        let standings = futures::future::join_all(leading.iter().map(backlog::standing)).await;
+        let standings = futures::future::join_all(leading.iter().map(|replica| backlog::standing(replica))).await;
         let shares_at = node::peers::shares::settle(&self.node, &leading).await?.into_iter().min();
         // Work in one partition can schedule work in another, so no entry may have been applied since any report.
         let states = leading.iter().zip(standings).map(|(partition, standing)| {

@@ -154,6 +154,9 @@ impl Cluster {
         let mut set = |section: &'static str, line: String| sections.entry(section).or_default().push(line);
         set("node", format!("id = {id}"));
         set("node", format!("data = {:?}", node.data()));
+        if let Some(zone) = self.options.zones.iter().cycle().nth(id as usize - 1) {
+            set("node", format!("zone = {zone:?}"));
+        }
         set("cluster", format!("partitions = {}", self.options.partitions));
         set("cluster", membership.to_owned());
         set("listen", format!("client = \"{}\"", node.client));

@@ -2,8 +2,8 @@
 
 use clap::Subcommand;
 use proto::admin::v1::{
-    AcceptClockRequest, AddNodeRequest, DrainNodeRequest, ListLateRequest, PartitionStatus, RemoveNodeRequest,
-    SkipEntryRequest, StatusResponse, TransferLeaderRequest, UnpinLeaderRequest,
+    AcceptClockRequest, DrainNodeRequest, ListLateRequest, PartitionStatus, SkipEntryRequest, StatusResponse,
+    TransferLeaderRequest, UnpinLeaderRequest,
 };
 
 use crate::common::confirm::Confirm;
@@ -14,6 +14,7 @@ use crate::common::output::remark;
 use crate::common::plural::plural;
 use crate::common::table::{Table, clean};
 use crate::common::timestamp;
+use crate::operations::rebalance;
 use crate::scheduling::backlog;
 use crate::scheduling::executor;
 
@@ -65,24 +66,25 @@ pub enum Verb {
         /// The partition's number.
         partition: u32,
     },
-    /// Adds a running, empty node to every partition.
+    /// Adds a running, empty node to the cluster.
+    ///
+    /// If the cluster has a replica count, the node gets only replicas that are missing, and `rebalance` gives it its
+    /// share. Otherwise it gets every partition.
     AddNode {
         /// The node's number.
         node: u64,
-        /// The node's address for clients.
-        #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port)]
-        endpoint: String,
-        /// The node's address for other nodes.
-        #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port)]
-        peer_endpoint: String,
-    },
-    /// Removes a node from every partition.
-    RemoveNode {
-        /// The node's number.
-        node: u64,
         #[command(flatten)]
-        confirm: Confirm,
+        addresses: rebalance::Addresses,
     },
+    /// Removes a node. If the cluster has a replica count, the node's replicas move to other nodes first.
+    RemoveNode(rebalance::Remove),
+    /// Replaces a lost node with a running, empty one. If it is interrupted, run it again.
+    ReplaceNode(rebalance::Replace),
+    /// Spreads the replicas evenly over the nodes and zones, or changes their number.
+    ///
+    /// Replicas move one at a time while the cluster serves. If the command is interrupted, the current move finishes,
+    /// and running it again continues.
+    Rebalance(rebalance::Options),
     /// Moves leadership off a node so that it can be stopped. Lasts until `undrain`, also across restarts.
     Drain {
         /// The node's number.
@@ -135,17 +137,10 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             };
             context.out.print(&answer, &text)?;
         }
-        Verb::AddNode { node, endpoint, peer_endpoint } => {
-            let answer = context.patient().add_node(AddNodeRequest { node, endpoint, peer_endpoint }).await?;
-            let text = format!("node {node} votes in {}", plural(answer.partitions.len(), "partition"));
-            context.out.print(&answer, &text)?;
-        }
-        Verb::RemoveNode { node, confirm } => {
-            confirm.ask(&format!("removing node {node}"))?;
-            let answer = context.patient().remove_node(RemoveNodeRequest { node }).await?;
-            let text = format!("node {node} is removed from {}", plural(answer.partitions.len(), "partition"));
-            context.out.print(&answer, &text)?;
-        }
+        Verb::AddNode { node, addresses } => rebalance::add(context, node, addresses).await?,
+        Verb::RemoveNode(options) => rebalance::remove(context, options).await?,
+        Verb::ReplaceNode(options) => rebalance::replace(context, options).await?,
+        Verb::Rebalance(options) => rebalance::run(context, options).await?,
         Verb::Drain { node, force } => {
             let answer = context.patient().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
             let text = format!("node {node} leads {}", plural(led(&answer.partitions, node), "partition"));
@@ -164,15 +159,6 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
     }
     Ok(0)
-}
-
-/// Parses `HOST:PORT`, also from a URL.
-fn host_and_port(text: &str) -> Result<String, String> {
-    let address = text.strip_prefix("http://").or(text.strip_prefix("https://")).unwrap_or(text).trim_end_matches('/');
-    let valid = address.rsplit_once(':').is_some_and(|(host, port)| {
-        !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok_and(|port| port != 0)
-    });
-    if valid { Ok(address.to_string()) } else { Err("expected HOST:PORT, as in 10.0.0.4:7300".into()) }
 }
 
 fn led(partitions: &[PartitionStatus], node: u64) -> usize {
@@ -236,10 +222,11 @@ fn troubles(status: &StatusResponse) -> String {
 }
 
 fn nodes(status: &StatusResponse) -> Table {
-    let mut table = Table::new(&["NODE", "ENDPOINT", "PEERS", "STATE", "LEADS", "LEVEL"]);
+    let mut table = Table::new(&["NODE", "ENDPOINT", "PEERS", "STATE", "LEADS", "LEVEL", "VOTES", "ZONE"]);
     for node in &status.nodes {
         let state = match (node.reachable, node.draining) {
             (false, _) => "UNREACHABLE",
+            (true, _) if node.lost_data => "EMPTY",
             (true, true) => "DRAINING",
             (true, false) => "UP",
         };
@@ -250,6 +237,8 @@ fn nodes(status: &StatusResponse) -> Table {
             state.to_owned(),
             led(&status.partitions, node.node).to_string(),
             level(status, node.feature_level),
+            rebalance::votes(&status.partitions, node.node).to_string(),
+            node.zone.clone(),
         ]);
     }
     table

@@ -1,4 +1,5 @@
-//! Commands that set up and operate a cluster. Each module is one command; `backup` is `cluster backup`.
+//! Commands that set up and operate a cluster. Each module is one command; `backup` and `rebalance` have
+//! subcommands of `cluster`.
 
 pub mod alert;
 pub mod api_key;
@@ -6,5 +7,6 @@ pub mod audit;
 pub mod backup;
 pub mod clock;
 pub mod cluster;
+pub mod rebalance;
 pub mod setup;
 pub mod top;

@@ -70,6 +70,8 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("cluster unpin-leader", &["0"], 0, "/wasPinnedTo"),
     ("cluster add-node", &["4", "--endpoint", "http://n:7300", "--peer-endpoint", "http://n:7301"], 0, "/partitions"),
     ("cluster remove-node", &["3", "-y"], 0, "/partitions"),
+    ("cluster replace-node", &["3", "--with=4", "--endpoint=n:1", "--peer-endpoint=n:2", "-y"], 0, "/partitions"),
+    ("cluster rebalance", &["--plan"], 0, "/moves/0/to"),
     // A node did not answer.
     ("cluster late", &[], 5, "/triggers/0/cause"),
     ("cluster drain", &["3"], 0, "/partitions"),

@@ -23,6 +23,27 @@ fn setup_reads_addresses_as_they_are_typed() {
 }
 
 #[test]
+fn setup_writes_zones_replicas_and_partitions() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let folder = dir.path().to_str().expect("text");
+    let setup = |line: &str| run(&["setup", folder].into_iter().chain(line.split(' ')).collect::<Vec<_>>());
+    for _ in 0..2 {
+        assert!(setup("--node 1=a --node 2=b --node 3=c --zone 1=KR-1").status.success());
+    }
+    for wrong in ["--zone 1=KR-2", "--zone 2=KR-2", "--zone 9=KR-1", "--node 4=d --zone 4=a/b", "--replicas 5"] {
+        assert_eq!(setup(wrong).status.code(), Some(2), "{wrong}");
+    }
+    assert!(text(&setup("--node 4=d --zone 4=KR-2").stdout).contains("cluster rebalance --apply"));
+    for (node, zone) in [(1, Some("KR-1")), (2, None), (4, Some("KR-2"))] {
+        let config = std::fs::read_to_string(dir.path().join(format!("node-{node}/bosingakd.toml"))).expect("written");
+        let config = config.parse::<toml::Table>().expect("TOML");
+        assert_eq!(config["node"].get("zone").and_then(toml::Value::as_str), zone);
+        assert_eq!(config["cluster"]["replicas"].as_integer(), Some(3));
+        assert_eq!(config["cluster"]["partitions"].as_integer(), Some(16));
+    }
+}
+
+#[test]
 fn only_a_shop_key_is_bound_to_a_shop() {
     let new = |role, shop| run(&["api-key", "new", "till-1", "--role", role, "--shop", shop]);
     assert!(text(&new("shop", " 종로점 ").stdout).ends_with("role = \"shop\"\nshop = \"종로점\"\n"));

@@ -4,6 +4,7 @@
 //! - `at`: queries, which read a partition wherever its replicas are.
 //! - `clocks`, `feature_levels`, `reports`: the clock, the build and the key files of each node.
 //! - `drained`, `pins`: the operator's choices of where leaders run.
+//! - `layout`: the number of replicas of each partition, and the zone of each node.
 //! - `forward`: connections that carry calls to a leader.
 //! - `quota`, `shares`, `reserved_topics`: limits that span all partitions.
 
@@ -12,8 +13,9 @@ pub(crate) mod clocks;
 pub mod drained;
 pub(crate) mod feature_levels;
 pub mod forward;
+pub mod layout;
 pub(crate) mod pins;
-pub(crate) mod protocol;
+pub mod protocol;
 pub mod quota;
 pub mod reports;
 pub(crate) mod reserved_topics;

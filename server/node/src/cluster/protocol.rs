@@ -37,8 +37,12 @@ pub(crate) const TELL_SHARE_REPORTS: u8 = b'w';
 /// Followed by orders that change shares of limits, for the leaders of their partitions. The response is empty. Since
 /// feature level 3.
 pub(crate) const TELL_SHARE_ORDERS: u8 = b'o';
+/// Followed by the sender's replica count. The response is empty.
+pub(crate) const TELL_REPLICAS: u8 = b'R';
+/// Requests the options that the initial members of a cluster must agree on.
+pub const ASK_FOUNDER: u8 = b'F';
 /// The start of the error for an unknown request. It is the same in every release.
-pub(crate) const UNKNOWN_QUESTION: &str = "unknown question";
+pub const UNKNOWN_QUESTION: &str = "unknown question";
 
 /// Encodes a request that asks the leader of a partition to propose topic settings.
 pub fn set_topic(partition: u32, command: &SetTopic) -> Bytes {

@@ -21,6 +21,9 @@ pub use ports::PortLimits;
 pub use source::{Origin, Values};
 pub use tls::{PairFiles, TlsConfig};
 
+/// The highest number of replicas of a partition.
+pub const REPLICAS_MAX: u32 = 9;
+
 /// An invalid configuration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
@@ -56,14 +59,22 @@ pub struct Config {
     pub node: u64,
     /// `node.data`.
     pub data: PathBuf,
+    /// `node.zone`; empty if it is unset.
+    pub zone: String,
     /// `cluster.name`.
     pub cluster: String,
     /// `cluster.partitions`.
     pub partitions: u32,
+    /// `cluster.replicas`; `None` is every node. The count in force is that of the node's `Layout`.
+    pub replicas: Option<u32>,
     /// `cluster.members`.
     pub members: Vec<raft::Member>,
     /// `cluster.join`.
     pub join: bool,
+    /// `rebalance.bandwidth`.
+    pub move_bytes_per_second: u64,
+    /// `rebalance.peak_per_minute`.
+    pub peak_per_minute: u64,
     /// `listen.client`.
     pub listen_client: SocketAddr,
     /// `listen.peers`.
@@ -251,10 +262,14 @@ impl Config {
         Ok(Config {
             node,
             data: values.text("node.data")?.into(),
+            zone: zone(values)?,
             cluster,
             partitions: u32::try_from(values.integer("cluster.partitions")?).unwrap_or(u32::MAX),
+            replicas: Some(values.integer("cluster.replicas")? as u32).filter(|count| *count > 0),
             members,
             join,
+            move_bytes_per_second: values.size("rebalance.bandwidth")?,
+            peak_per_minute: values.integer("rebalance.peak_per_minute")?,
             listen_client: values.address("listen.client")?,
             listen_peers: values.address("listen.peers")?,
             listen_admin: values.address("listen.admin")?,
@@ -330,6 +345,14 @@ impl Config {
 
 fn path(values: &Values, key: &str) -> Result<Option<PathBuf>, Error> {
     Ok(Some(values.text(key)?).filter(|text| !text.is_empty()).map(PathBuf::from))
+}
+
+fn zone(values: &Values) -> Result<String, Error> {
+    let zone = values.text("node.zone")?.trim().to_owned();
+    if zone.len() > 64 || !zone.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
+        return Err(values.refuse("node.zone", "up to 64 characters of [A-Za-z0-9._-]".into()));
+    }
+    Ok(zone)
 }
 
 fn alerts_namespace(values: &Values) -> Result<Option<String>, Error> {
@@ -544,6 +567,8 @@ mod tests {
         let error = config("[clock]\nkind = \"virtual\"\nbehind = \"1h\"\n").expect_err("refused").to_string();
         assert!(error.contains("clock.behind") && error.contains("0ms when clock.kind is"), "{error}");
         assert_eq!(config("[clock]\nbehind = \"1h\"\n").expect("allowed").clock_behind, Duration::from_secs(3_600));
+        let error = config("[node]\nzone = \"rack 1\"\n").expect_err("refused").to_string();
+        assert!(error.contains("node.zone") && error.contains("[A-Za-z0-9._-]"), "{error}");
         let error = config("[node]\nid = 0\n").expect_err("refused").to_string();
         assert!(error.contains("from 1 to 2147483647"), "{error}");
         let error = config("[node\n").expect_err("refused").to_string();

@@ -71,6 +71,14 @@ pub const OPTIONS: &[Opt] = &[
         default: "./data",
     },
     Opt {
+        key: "node.zone",
+        meaning: "Failure domain of this node, such as its rack or availability zone: up to 64 characters of \
+                  [A-Za-z0-9._-]. The replicas of a partition are spread over the zones. If empty, the node is a zone \
+                  of its own.",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
         key: "cluster.name",
         meaning: "Name of the cluster, 1 to 64 characters. Nodes and data directories with another name are rejected.",
         kind: Kind::Text,
@@ -81,6 +89,14 @@ pub const OPTIONS: &[Opt] = &[
         meaning: "Number of partitions. After the cluster is created, only `bosingakd restore` can raise it.",
         kind: Kind::Integer(1, 1_024),
         default: "4",
+    },
+    Opt {
+        key: "cluster.replicas",
+        meaning: "Number of nodes that store each partition of a new or restored cluster. With 0, every node stores \
+                  every partition. Give all initial members the same value. An existing cluster changes only with \
+                  `bosingak cluster rebalance`.",
+        kind: Kind::Integer(0, super::REPLICAS_MAX as u64),
+        default: "0",
     },
     Opt {
         key: "cluster.members",
@@ -96,6 +112,19 @@ pub const OPTIONS: &[Opt] = &[
                   `cluster.members` must then be empty.",
         kind: Kind::OneOf(&["false", "true"]),
         default: "false",
+    },
+    Opt {
+        key: "rebalance.bandwidth",
+        meaning: "Bytes per second at which this node sends snapshots to new replicas.",
+        kind: Kind::Size(64 * KIB, 1024 * GIB),
+        default: "64MiB",
+    },
+    Opt {
+        key: "rebalance.peak_per_minute",
+        meaning: "Number of triggers due in one minute that counts as a peak. In the two hours before a peak, \
+                  replicas move only with --force, or to replace a lost node. Give all nodes the same value.",
+        kind: Kind::Integer(1, 1_000_000_000),
+        default: "10000",
     },
     Opt {
         key: "listen.client",

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::report::{Missing, Report, Survey, unreachable};
+use super::report::{Missing, Report, Survey, groups, unreachable};
 use crate::cluster::{add_command, partition_list, replace_commands};
 use crate::node::{Node, SILENT_MAX};
 
@@ -21,13 +21,17 @@ pub fn of(node: &Node) -> Vec<String> {
 pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
     let mut alarms: Vec<String> =
         node.overdue_canaries().into_iter().map(|(partition, age)| canary(partition, age)).collect();
-    let (groups, members, unreachable) = (node.raft().status(), node.raft().members(), unreachable(node, survey));
-    alarms.extend(groups.iter().filter_map(|status| without_leader(status, &unreachable)));
-    alarms.extend(vacant(&groups));
+    let (groups, members, unreachable) = (groups(node, survey), node.raft().members(), unreachable(node, survey));
+    // A node that lacks partition 0 is not a member, and knows nothing about the others.
+    let is_placed = node.layout().replicas().is_some() && groups[0].health != raft::Health::Vacant;
+    alarms.extend(groups.iter().filter_map(|status| without_leader(status, &unreachable, is_placed)));
+    if !is_placed {
+        alarms.extend(vacant(&groups));
+    }
     alarms.extend(unreachable.iter().map(|node| format!("node {node} is unreachable")));
     for member in &members {
         let report = survey.get(&member.node).and_then(|report| report.as_ref().ok());
-        alarms.extend(cannot_vote(&groups, member, report));
+        alarms.extend(cannot_vote(&groups, member, report, is_placed));
     }
     for (id, report) in survey.iter().filter(|(id, _)| !unreachable.contains(id)) {
         match report {
@@ -81,10 +85,21 @@ pub fn lost_replicas(groups: &[raft::GroupStatus], node: u64, report: &Report) -
     listed.map(|group| group.partition).filter(|it| report.replica(*it).is_some_and(|it| it.vacant)).collect()
 }
 
-/// Returns the alarm for a member that has lost its data, or that was not completely added or removed.
-fn cannot_vote(groups: &[raft::GroupStatus], member: &raft::Member, report: Option<&Report>) -> Option<String> {
+/// Returns the alarm for a member that has lost its data, or that was not completely added or removed. With
+/// `is_placed`, a member votes only in some partitions.
+fn cannot_vote(
+    groups: &[raft::GroupStatus],
+    member: &raft::Member,
+    report: Option<&Report>,
+    is_placed: bool,
+) -> Option<String> {
     let node = member.node;
-    let lost = report.map(|report| lost_replicas(groups, node, report)).unwrap_or_default();
+    let mut lost = report.map(|report| lost_replicas(groups, node, report)).unwrap_or_default();
+    if is_placed && !report.is_some_and(Report::is_empty) {
+        // The reports are not of the same instant, so a replica that is moving would seem lost. Its leader raises an
+        // alarm if it stays silent.
+        lost.clear();
+    }
     if !lost.is_empty() {
         let (lost, commands) = (partition_list(&lost), replace_commands(member));
         return Some(format!("node {node} cannot vote: it has no data of {lost}. Run {commands}"));
@@ -92,15 +107,17 @@ fn cannot_vote(groups: &[raft::GroupStatus], member: &raft::Member, report: Opti
     let known = groups.iter().filter(|group| !group.replicas.is_empty());
     let without = known.filter(|group| !group.replicas.iter().any(|it| it.node == node && it.voter));
     let partitions: Vec<u32> = without.map(|group| group.partition).collect();
-    (!partitions.is_empty()).then(|| {
+    (!is_placed && !partitions.is_empty()).then(|| {
         let (partitions, add) = (partition_list(&partitions), add_command(member));
         format!("node {node} cannot vote in {partitions}. Unless a change is in progress, run {add} or remove the node")
     })
 }
 
-/// Returns the alarm for a partition without a leader. It mentions a lost majority.
-fn without_leader(status: &raft::GroupStatus, unreachable: &[u64]) -> Option<String> {
-    if status.led || status.health != raft::Health::Running {
+/// Returns the alarm for a partition without a leader. It mentions a lost majority. With `is_placed`, it also covers
+/// the partitions of other nodes.
+fn without_leader(status: &raft::GroupStatus, unreachable: &[u64], is_placed: bool) -> Option<String> {
+    let is_elsewhere = is_placed && status.health == raft::Health::Vacant;
+    if status.led || !(is_elsewhere || status.health == raft::Health::Running) {
         return None;
     }
     let partition = status.partition;
@@ -183,13 +200,15 @@ mod tests {
     #[test]
     fn nobody_leads() {
         use raft::Health::{Halted, Running};
-        let said = |health, led, unreachable: &[u64]| without_leader(&group(7, health, led), unreachable);
+        let said = |health, led, unreachable: &[u64]| without_leader(&group(7, health, led), unreachable, false);
         assert_eq!(said(Running, true, &[2, 3]), None);
         assert_eq!(said(Running, false, &[]).unwrap(), "partition 7 has no leader");
         assert_eq!(said(Running, false, &[2, 4]).unwrap(), "partition 7 has no leader");
         let lost = said(Running, false, &[2, 3, 4]).unwrap();
         assert_eq!(lost, "partition 7 has no leader: 2 of its 3 voters are unreachable");
         assert_eq!(said(Halted("odd".into()), false, &[]), None, "said by the replica's own alarm");
+        let elsewhere = |is_placed| without_leader(&group(7, raft::Health::Vacant, false), &[2, 3], is_placed);
+        assert_eq!((elsewhere(false), elsewhere(true)), (None, Some(lost)));
     }
 
     /// Fails if a node that lacks all or some of its replicas raises no alarm.
@@ -211,10 +230,11 @@ mod tests {
         let member = |node| raft::Member { node, endpoint: "a:1".into(), peer_endpoint: "a:2".into() };
         let replicas = [false, true].map(|vacant| Replica { vacant, ..Replica::default() });
         let report = Report { replicas: replicas.into(), ..Report::default() };
-        assert_eq!(cannot_vote(&groups, &member(3), None), None);
-        let lost = cannot_vote(&groups, &member(3), Some(&report)).unwrap();
+        assert_eq!(cannot_vote(&groups, &member(3), None, false), None);
+        assert_eq!(cannot_vote(&groups, &member(4), None, true), None);
+        let lost = cannot_vote(&groups, &member(3), Some(&report), false).unwrap();
         assert!(lost.contains("no data of partition 1") && lost.contains("remove-node 3"), "{lost}");
-        let learner = cannot_vote(&groups, &member(4), None).unwrap();
+        let learner = cannot_vote(&groups, &member(4), None, false).unwrap();
         assert!(learner.contains("in partitions 0, 1") && learner.contains("add-node 4 --endpoint a:1"), "{learner}");
     }
 

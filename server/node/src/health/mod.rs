@@ -2,5 +2,6 @@
 
 pub mod alarms;
 pub mod drain;
+pub mod placement;
 pub mod report;
 pub mod warnings;

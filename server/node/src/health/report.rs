@@ -10,6 +10,7 @@ use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 
 use super::alarms;
 use crate::call::Call;
+use crate::cluster::layout::ReplicaCount;
 use crate::cluster::protocol::{ASK_HEALTH, ASK_LEVEL, UNKNOWN_QUESTION};
 use crate::node::Node;
 
@@ -58,6 +59,13 @@ pub struct Report {
     /// The report was derived from the status of a build that has no reports.
     #[prost(bool, tag = "7")]
     pub older_build: bool,
+    /// Its id, which shows whether another node has taken over a member's address. 0 from an older build.
+    #[prost(uint64, tag = "8")]
+    pub node: u64,
+    #[prost(string, tag = "9")]
+    pub zone: String,
+    #[prost(message, optional, tag = "10")]
+    pub replica_count: Option<ReplicaCount>,
 }
 
 /// One partition on the reporting node.
@@ -77,6 +85,13 @@ pub struct Replica {
     pub lag: BTreeMap<u64, u64>,
     #[prost(string, tag = "5")]
     pub clock_hold: String,
+    #[prost(uint64, tag = "6")]
+    pub term: u64,
+    /// The members of the partition as this replica knows them.
+    #[prost(uint64, repeated, tag = "7")]
+    pub voters: Vec<u64>,
+    #[prost(uint64, repeated, tag = "8")]
+    pub learners: Vec<u64>,
 }
 
 impl Report {
@@ -90,6 +105,9 @@ impl Report {
             led: group.led,
             lag: lag(group),
             clock_hold: partition.clock_hold().unwrap_or_default(),
+            term: group.leadership.term,
+            voters: members(group, true),
+            learners: members(group, false),
         });
         let drained = node.drained().contains(me);
         let reasons = [
@@ -107,6 +125,9 @@ impl Report {
             unfit: reasons.into_iter().find(|(applies, _)| *applies).map_or("", |(_, reason)| reason).to_owned(),
             gift_key_alarms: super::warnings::gift_key_alarms(node),
             older_build: false,
+            node: me,
+            zone: node.config().zone.clone(),
+            replica_count: node.layout().count(),
         }
     }
 
@@ -126,6 +147,9 @@ impl Report {
             led: partition.leader != 0,
             lag: partition.lag,
             clock_hold: partition.clock_hold,
+            term: partition.term,
+            voters: partition.voters,
+            learners: partition.learners,
         };
         let drained = status.nodes.iter().any(|it| it.node == node && it.draining);
         Report {
@@ -134,14 +158,49 @@ impl Report {
             unreachable: status.nodes.iter().filter(|it| !it.reachable).map(|it| it.node).collect(),
             drained,
             unfit: if drained { "it is drained".to_owned() } else { String::new() },
-            gift_key_alarms: Vec::new(),
             older_build: true,
+            ..Report::default()
         }
     }
 
     pub fn replica(&self, partition: u32) -> Option<&Replica> {
         self.replicas.get(partition as usize)
     }
+
+    /// Returns whether the node has no data at all. Every member has partition 0.
+    pub fn is_empty(&self) -> bool {
+        self.replica(0).is_some_and(|replica| replica.vacant)
+    }
+}
+
+/// Returns the voters of a group, or its learners.
+pub fn members(group: &raft::GroupStatus, voters: bool) -> Vec<u64> {
+    group.replicas.iter().filter(|replica| replica.voter == voters).map(|replica| replica.node).collect()
+}
+
+/// Returns the status of every group. If nodes have only some partitions, the members of each group are taken from the
+/// report that knows them best.
+pub fn groups(node: &Node, survey: &Survey) -> Vec<raft::GroupStatus> {
+    let mut groups = node.raft().status();
+    if node.layout().replicas().is_none() {
+        return groups;
+    }
+    for group in groups.iter_mut().filter(|group| !group.leadership.we_lead) {
+        let views = survey.values().flatten().filter_map(|report| report.replica(group.partition));
+        // Only a leader reports the lag.
+        let best = views.filter(|it| !it.voters.is_empty()).max_by_key(|it| (it.term, !it.lag.is_empty(), it.led));
+        let Some(best) = best else { continue };
+        let replica = |node: &u64| raft::ReplicaStatus {
+            node: *node,
+            endpoint: String::new(),
+            peer_endpoint: String::new(),
+            voter: best.voters.contains(node),
+            matched: None,
+            silent: None,
+        };
+        group.replicas = best.voters.iter().chain(&best.learners).map(replica).collect();
+    }
+    groups
 }
 
 /// Returns the entries that each replica lacks. Only a leader knows them.
@@ -161,13 +220,21 @@ pub async fn survey(node: &Node, call: Call, within: Duration) -> Survey {
     });
     let mut survey: Survey = futures::future::join_all(asked).await.into_iter().collect();
     survey.insert(me, Ok(Report::of(node)));
+    for (member, report) in &survey {
+        if let Ok(report) = report {
+            node.layout().learn(*member, &report.zone, report.replica_count);
+        }
+    }
     survey
 }
 
 async fn ask(node: &Node, member: &raft::Member, call: Call, within: Duration) -> Result<Report, Missing> {
     let deadline = tokio::time::Instant::now() + within;
     match node.raft().call(member.node, Bytes::from_static(&[ASK_HEALTH]), within).await {
-        Ok(answer) => Report::decode(answer).map_err(|error| Missing::NoAnswer(error.to_string())),
+        Ok(answer) => match Report::decode(answer) {
+            Ok(report) if report.node != member.node => Err(Missing::Unreachable),
+            decoded => decoded.map_err(|error| Missing::NoAnswer(error.to_string())),
+        },
         Err(raft::CallError::Refused(reason)) if reason.starts_with(UNKNOWN_QUESTION) => {
             let status = tokio::time::timeout_at(deadline, Box::pin(older_status(node, member, call))).await;
             status.ok().flatten().map(Report::of_older_build).ok_or(Missing::OlderBuild)
@@ -225,7 +292,16 @@ mod tests {
     /// Nodes of different builds exchange these bytes, so they must not change.
     #[test]
     fn the_encoding_is_stable() {
-        let replica = Replica { vacant: true, votes: true, led: true, lag: [(2, 9)].into(), clock_hold: "c".into() };
+        let replica = Replica {
+            vacant: true,
+            votes: true,
+            led: true,
+            lag: [(2, 9)].into(),
+            clock_hold: "c".into(),
+            term: 5,
+            voters: vec![1],
+            learners: vec![2],
+        };
         let report = Report {
             alarms: vec!["a".into()],
             replicas: vec![replica],
@@ -234,9 +310,13 @@ mod tests {
             unfit: "u".into(),
             gift_key_alarms: vec!["g".into()],
             older_build: false,
+            node: 4,
+            zone: "z".into(),
+            replica_count: Some(ReplicaCount { term: 1, sequence: 2, replicas: 3 }),
         };
-        let bytes = b"\x0a\x01a\x12\x0f\x08\x01\x10\x01\x18\x01\x22\x04\x08\x02\x10\x09\x2a\x01c\
-                      \x1a\x01\x03\x20\x01\x2a\x01u\x32\x01g";
+        let bytes = b"\x0a\x01a\x12\x17\x08\x01\x10\x01\x18\x01\x22\x04\x08\x02\x10\x09\x2a\x01c\
+                      \x30\x05\x3a\x01\x01\x42\x01\x02\x1a\x01\x03\x20\x01\x2a\x01u\x32\x01g\
+                      \x40\x04\x4a\x01z\x52\x06\x08\x01\x10\x02\x18\x03";
         assert_eq!(report.encode_to_vec(), bytes);
     }
 }

@@ -16,8 +16,8 @@ use scheduler::time::{Delay, Timestamp};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::cluster::protocol::{
-    ASK_APPLIED, ASK_CLOCK, ASK_HEALTH, ASK_LEVEL, ASK_REPORT, ASK_SET_NAMESPACE, ASK_SET_TOPIC, DRAINED, TELL_PINS,
-    TELL_SCHEDULED, TELL_SHARE_ORDERS, TELL_SHARE_REPORTS, UNKNOWN_QUESTION,
+    ASK_APPLIED, ASK_CLOCK, ASK_FOUNDER, ASK_HEALTH, ASK_LEVEL, ASK_REPORT, ASK_SET_NAMESPACE, ASK_SET_TOPIC, DRAINED,
+    TELL_PINS, TELL_REPLICAS, TELL_SCHEDULED, TELL_SHARE_ORDERS, TELL_SHARE_REPORTS, UNKNOWN_QUESTION,
 };
 use crate::health::report::Report;
 use crate::node::{Node, WeakNode};
@@ -51,6 +51,8 @@ impl raft::CallHandler for Responder {
             Some((&TELL_SHARE_ORDERS, rest)) => shares::receive_orders(node, rest),
             Some((&ASK_HEALTH, _)) => Ok(Report::of(node).encode_to_vec().into()),
             Some((&TELL_PINS, rest)) => node.pins().receive(node.raft(), rest).map(|()| Bytes::new()),
+            Some((&TELL_REPLICAS, rest)) => node.layout().receive(rest).map(|()| Bytes::new()),
+            Some((&ASK_FOUNDER, _)) => Ok(node.layout().founder(node.config()).encode_to_vec().into()),
             _ => Err(format!("{UNKNOWN_QUESTION} of {} bytes", request.len())),
         }
     }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use crate::cluster::protocol::{TELL_SHARE_ORDERS, TELL_SHARE_REPORTS};
 use crate::leadership::dispatch::{Event, Handle, ShareReports};
 use crate::node::Node;
-use crate::partition::Partition;
+use crate::partition::{Partition, Replica};
 use crate::time::clock::{delay, sleep_until_some};
 
 /// The delay before a message that may have been lost is sent again.
@@ -207,7 +207,7 @@ fn accept_orders(node: &Node, mut orders: Vec<Order>) {
 
 /// For a virtual clock: brings the coordinator up to date with the `leaders` of all partitions, which run in this
 /// process. Returns `None` while shares are moving, and otherwise the times at which they may move next.
-pub async fn settle(node: &Node, leaders: &[Partition]) -> Option<Vec<Timestamp>> {
+pub async fn settle(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> {
     let mut found = Vec::new();
     for partition in leaders {
         // Advancing the clock takes many steps, and most clusters have no limits.
@@ -222,7 +222,7 @@ pub async fn settle(node: &Node, leaders: &[Partition]) -> Option<Vec<Timestamp>
     }
     let coordinator = node.companions().into_iter().find(|node| node.partitions()[0].leads())?;
     // The nodes of one process have the same build, so the level is about to rise.
-    if !leaders.iter().all(lends) {
+    if !leaders.iter().all(|leader| lends(leader)) {
         return None;
     }
     accept_reports(&coordinator, reports).ok()?;

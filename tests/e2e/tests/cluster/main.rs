@@ -3,7 +3,7 @@
 //! - Triggers: `life`, `errors`, `races`, `pause`, `executors`, `series`.
 //! - Faults: `failover`, `restart`, `load_limits`, `data_directory`.
 //! - Monitoring: `health`, `canary`, `late`, `idle`, `top`.
-//! - Operations: `setup`, `membership`, `upgrade`, `migrate`, `reload`, `rerun`, `stop`.
+//! - Operations: `setup`, `membership`, `scaling`, `upgrade`, `migrate`, `reload`, `rerun`, `stop`.
 //! - Clients and tools: `cli`, `output`, `python`, `loadtest`.
 //! - Commands in the docs: `tutorial`, `manual`.
 
@@ -29,6 +29,7 @@ mod races;
 mod reload;
 mod rerun;
 mod restart;
+mod scaling;
 mod series;
 mod setup;
 mod stop;

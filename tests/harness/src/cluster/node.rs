@@ -12,6 +12,8 @@ use crate::process::Process;
 pub struct Options {
     pub nodes: u64,
     pub partitions: u32,
+    /// The zones, which the nodes get in turn. The setting `cluster.replicas` gives the number of replicas.
+    pub zones: Vec<String>,
     /// Further options of the configuration file, as `("section.key", toml value)`.
     pub settings: Vec<(String, String)>,
     /// The parent of the cluster's directory. Default: the system's temporary directory.
@@ -29,6 +31,7 @@ impl Default for Options {
         Self {
             nodes: 3,
             partitions: 4,
+            zones: Vec::new(),
             settings: Vec::new(),
             within: None,
             server: "bosingakd".into(),

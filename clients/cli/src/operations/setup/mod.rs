@@ -26,6 +26,15 @@ pub struct Options {
     /// the next two ports are for peers and metrics. Can be repeated.
     #[arg(long = "node", value_name = "N=HOST[:PORT][,NAME...]", value_parser = Node::parse)]
     nodes: Vec<Node>,
+    /// A node's number and its zone, such as a rack or an availability zone. Can be repeated.
+    #[arg(long = "zone", value_name = "N=ZONE", value_parser = node::parse_zone)]
+    zones: Vec<(u64, String)>,
+    /// The number of nodes that store each partition (default: 3).
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=9))]
+    replicas: Option<u32>,
+    /// The number of partitions (default: 16). Only a restore can change it later.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_024))]
+    partitions: Option<u32>,
     /// The name of the cluster (default: the name of the folder).
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
@@ -72,6 +81,9 @@ pub fn run(out: &mut Output, options: Options) -> Result<(), Failure> {
             ));
         }
         folder.write(config, &plan.config(node))?;
+    }
+    if plan.needs_rebalance() {
+        next.push(format!("{operator} cluster rebalance --apply"));
     }
     if options.renew {
         folder.renew_access(&addresses)?;

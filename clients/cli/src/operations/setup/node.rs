@@ -18,6 +18,20 @@ pub struct Node {
     pub port: u16,
     /// Whether the node was added after the cluster's bootstrap.
     pub joins: bool,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub zone: String,
+}
+
+/// Parses `N=ZONE`.
+pub fn parse_zone(text: &str) -> Result<(u64, String), String> {
+    let text = input::text::plain(text);
+    let (id, zone) = text.split_once('=').ok_or("expected N=ZONE, as in 1=seoul-a")?;
+    let id = id.trim().parse().map_err(|_| format!("expected the number of a node before =, got {id:?}"))?;
+    let (zone, is_allowed) = (zone.trim(), |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    if !(1..=64).contains(&zone.len()) || !zone.bytes().all(is_allowed) {
+        return Err(format!("expected a zone of 1 to 64 characters of [A-Za-z0-9._-], got {zone:?}"));
+    }
+    Ok((id, zone.to_owned()))
 }
 
 impl Node {
@@ -35,7 +49,7 @@ impl Node {
             _ => (first, PORT),
         };
         let hosts = [first].into_iter().chain(hosts).map(|host| host.trim_matches(['[', ']', '.']).to_owned());
-        let node = Node { id, hosts: hosts.collect(), port, joins: false };
+        let node = Node { id, hosts: hosts.collect(), port, joins: false, zone: String::new() };
         node.check().map(|()| node)
     }
 

@@ -12,12 +12,22 @@ use crate::common::failure::Failure;
 
 /// The name of the plan's file in the folder.
 pub const FILE: &str = "setup.toml";
+/// The default of `--replicas`.
+const REPLICAS: u32 = 3;
+/// The default of `--partitions`.
+const PARTITIONS: u32 = 16;
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
     cluster: String,
     link_base: String,
+    /// Absent in a folder of release 0.2.0, whose nodes all have every partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    replicas: Option<u32>,
+    /// Absent in a folder of release 0.2.0, whose nodes use the default of `cluster.partitions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    partitions: Option<u32>,
     pub nodes: Vec<Node>,
     /// Whether an earlier run has created the keys. The plan is written after them, so its file proves this.
     #[serde(skip)]
@@ -61,11 +71,22 @@ impl Plan {
                 return Err(Failure::usage(argument, format!("expected {kept:?}, as in the first run"), hint));
             }
         }
+        if options.replicas.is_some_and(|given| Some(given) != plan.replicas) {
+            let hint = "`bosingak cluster rebalance --apply --replicas N` on the running cluster";
+            return Err(Failure::usage("--replicas", "expected the number of the first run", hint));
+        }
+        if options.partitions.is_some_and(|given| Some(given) != plan.partitions) {
+            let hint = format!("before the first start, change it in {FILE} and in the bosingakd.toml of each node");
+            return Err(Failure::usage("--partitions", "expected the number of the first run", hint));
+        }
         for node in &options.nodes {
             if options.nodes.iter().filter(|other| other.id == node.id).count() > 1 {
                 return Err(Failure::usage("--node", format!("expected node {} once", node.id), EXAMPLE));
             }
             plan.add(node, options.renew)?;
+        }
+        for (id, zone) in &options.zones {
+            plan.set_zone(*id, zone)?;
         }
         Ok(plan)
     }
@@ -80,6 +101,8 @@ impl Plan {
             cluster: cluster
                 .map_or_else(|| cluster_name(&folder.file_name().unwrap_or_default().to_string_lossy()), Ok)?,
             link_base: link_base.unwrap_or_else(|| format!("https://{}/g/", first.client())),
+            replicas: Some(options.replicas.unwrap_or(REPLICAS)),
+            partitions: Some(options.partitions.unwrap_or(PARTITIONS)),
             nodes: Vec::new(),
             has_secrets: false,
             added: Vec::new(),
@@ -97,7 +120,7 @@ impl Plan {
                 self.added.push(node.id);
                 self.nodes.push(Node { joins: self.has_secrets, ..node.clone() });
             }
-            Some(known) if renew => *known = Node { joins: known.joins, ..node.clone() },
+            Some(known) if renew => *known = Node { joins: known.joins, zone: known.zone.clone(), ..node.clone() },
             Some(known) if (&known.hosts, known.port) == (&node.hosts, node.port) => {}
             Some(known) => {
                 let message =
@@ -106,6 +129,25 @@ impl Plan {
             }
         }
         Ok(())
+    }
+
+    /// Sets the zone of a node that this run adds. The configuration of an earlier node is not written again.
+    fn set_zone(&mut self, id: u64, zone: &str) -> Result<(), Failure> {
+        let Some(node) = self.nodes.iter_mut().find(|node| node.id == id) else {
+            return Err(Failure::usage("--zone", format!("expected a node of --node, got {id}"), EXAMPLE));
+        };
+        if node.zone != zone && !(node.zone.is_empty() && self.added.contains(&id)) {
+            let message = format!("expected one zone for node {id}, in the run that adds the node");
+            return Err(Failure::usage("--zone", message, format!("set node.zone in the bosingakd.toml of node {id}")));
+        }
+        zone.clone_into(&mut node.zone);
+        Ok(())
+    }
+
+    /// Returns whether this run adds a node that gets replicas only from a rebalance.
+    pub fn needs_rebalance(&self) -> bool {
+        let has_more_nodes = self.replicas.is_some_and(|replicas| self.nodes.len() > replicas as usize);
+        self.has_secrets && !self.added.is_empty() && has_more_nodes
     }
 
     pub fn ids(&self) -> Vec<u64> {
@@ -134,17 +176,20 @@ impl Plan {
         let data = if shares_machine { format!("data-{id}") } else { "data".into() };
         let (advertise_client, advertise_peers) = (node.client(), node.peers());
         let (cluster, link_base) = (Value::from(self.cluster.as_str()), Value::from(self.link_base.as_str()));
+        let zone = if node.zone.is_empty() { String::new() } else { format!("zone = {}\n", Value::from(&*node.zone)) };
+        let replicas = self.replicas.map(|replicas| format!("replicas = {replicas}\n")).unwrap_or_default();
+        let partitions = self.partitions.map(|count| format!("partitions = {count}\n")).unwrap_or_default();
         let [ca, certificate, private_key] = TLS_FILES.map(|(_, file)| file);
         format!(
             r#"# `bosingakd options` lists all options.
 [node]
 id = {id}
-# In the working directory, which is /var/lib/bosingak for the service.
+{zone}# In the working directory, which is /var/lib/bosingak for the service.
 data = "{data}"
 
 [cluster]
 name = {cluster}
-{membership}
+{partitions}{replicas}{membership}
 
 [listen]
 client = "{client}"

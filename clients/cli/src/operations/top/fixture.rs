@@ -25,9 +25,11 @@ pub fn status(node: u64) -> StatusResponse {
                 reachable: true,
                 draining: false,
                 feature_level: 1,
+                ..NodeStatus::default()
             })
             .collect(),
         partitions: (0..).zip(leaders).map(|(number, leader)| partition(number, leader, node)).collect(),
+        replicas: 0,
         warnings: Vec::new(),
         alarms: Vec::new(),
         executors: (0..)

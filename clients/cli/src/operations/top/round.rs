@@ -245,7 +245,11 @@ impl Round {
         best.into_values()
             .map(|(node, status)| {
                 let halted = halted.contains(&status.partition);
-                let is_running = matches!(status.health(), ReplicaHealth::Running | ReplicaHealth::Unspecified);
+                // A node without a replica passes on the leader's counts, or marks them as unknown.
+                let is_running = matches!(
+                    status.health(),
+                    ReplicaHealth::Running | ReplicaHealth::Unspecified | ReplicaHealth::Vacant
+                );
                 let has = |field: &str| !status.unknown.iter().any(|unknown| unknown == field);
                 let is_current = status.leader != 0 && is_running && has("scheduled");
                 Partition {

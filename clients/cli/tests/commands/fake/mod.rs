@@ -459,6 +459,7 @@ impl ClusterService for Fake {
             reachable,
             draining: false,
             feature_level: if reachable { 1 } else { 0 },
+            ..NodeStatus::default()
         };
         ok(StatusResponse {
             cluster: "demo".into(),
@@ -478,6 +479,7 @@ impl ClusterService for Fake {
                 canary_overdue: true,
                 ..PartitionStatus::default()
             }],
+            replicas: 0,
             warnings: Vec::new(),
             alarms: vec!["node 3 is unreachable".into()],
             executors: vec![ExecutorStatus {
@@ -523,6 +525,11 @@ impl ClusterService for Fake {
 
     async fn remove_node(&self, _: Request<RemoveNodeRequest>) -> Answer<RemoveNodeResponse> {
         ok(RemoveNodeResponse::default())
+    }
+
+    async fn plan_rebalance(&self, _: Request<PlanRebalanceRequest>) -> Answer<PlanRebalanceResponse> {
+        let moves = vec![ReplicaMove { partition: 0, from: 3, to: 4, voters: vec![1, 2, 4] }];
+        ok(PlanRebalanceResponse { replicas: 3, moves, objection: String::new() })
     }
 
     async fn drain_node(&self, _: Request<DrainNodeRequest>) -> Answer<DrainNodeResponse> {

@@ -1,0 +1,84 @@
+//! Warnings about where the replicas are: too few of them, too many in one zone, or none on a node.
+
+use std::collections::BTreeMap;
+
+use super::report::{self, Survey};
+use crate::cluster::partition_list;
+use crate::node::Node;
+
+const REBALANCE: &str = "run `bosingak cluster rebalance --apply`";
+
+/// Returns the warnings about the layout of the cluster.
+pub fn warnings(node: &Node, survey: &Survey) -> Vec<String> {
+    let voters: Vec<_> = report::groups(node, survey).iter().map(|group| report::members(group, true)).collect();
+    let zones = survey.keys().map(|member| (*member, node.layout().zone(*member))).collect();
+    of_layout(node.layout().replicas(), &voters, &zones)
+}
+
+/// `voters` is empty for a partition whose members are unknown. `zones` has every member, with `None` if its zone is
+/// unknown.
+fn of_layout(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<u64, Option<String>>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    // A single node promises no redundancy.
+    if zones.len() <= 1 {
+        return warnings;
+    }
+    let partitions_where = |holds: &dyn Fn(&[u64]) -> bool| -> Vec<u32> {
+        (0..).zip(voters).filter(|(_, voters)| !voters.is_empty() && holds(voters)).map(|(number, _)| number).collect()
+    };
+    if let Some(replicas) = replicas.map(|count| count as usize) {
+        let short = partitions_where(&|voters| voters.len() < replicas);
+        if !short.is_empty() {
+            let remedy = if zones.len() < replicas { "add a node" } else { REBALANCE };
+            warnings.push(format!("fewer than {replicas} nodes store {}; {remedy}", partition_list(&short)));
+        }
+        if voters.iter().all(|voters| !voters.is_empty()) && voters.len() * replicas >= zones.len() {
+            let idle = zones.keys().filter(|node| !voters.iter().any(|voters| voters.contains(node)));
+            warnings.extend(idle.map(|node| format!("node {node} votes in no partition; {REBALANCE}")));
+        }
+    }
+    let mut by_zone: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    for (node, zone) in zones.iter().filter_map(|(node, zone)| Some((*node, zone.as_deref()?))) {
+        by_zone.entry(zone).or_default().push(node);
+    }
+    if let Some(unset) = by_zone.remove("").filter(|_| !by_zone.is_empty()) {
+        warnings.extend(unset.iter().map(|node| format!("node {node} has no node.zone, although other nodes have")));
+    }
+    for (zone, nodes) in &by_zone {
+        let exposed = partitions_where(&|voters| {
+            let inside = voters.iter().filter(|voter| nodes.contains(voter)).count();
+            inside > 1 && inside * 2 >= voters.len()
+        });
+        if !exposed.is_empty() {
+            let remedy = if by_zone.len() < 3 { "use three zones" } else { REBALANCE };
+            warnings.push(format!("losing zone {zone} would stop {}; {remedy}", partition_list(&exposed)));
+        }
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(replicas: Option<u32>, voters: &[&[u64]], zones: &[&str]) -> Vec<String> {
+        let voters: Vec<_> = voters.iter().map(|voters| voters.to_vec()).collect();
+        of_layout(replicas, &voters, &(1..).zip(zones.iter().map(|zone| Some((*zone).to_owned()))).collect())
+    }
+
+    #[test]
+    fn a_sound_layout_has_no_warning() {
+        assert!(of(Some(3), &[&[1, 2, 3], &[2, 3, 4], &[]], &["a", "b", "c", "a"]).is_empty());
+        assert!(of(Some(3), &[&[1]], &["a"]).is_empty());
+        assert!(of(None, &[&[1, 2]], &["", ""]).is_empty());
+    }
+
+    #[test]
+    fn each_weakness_has_a_warning_with_its_remedy() {
+        assert_eq!(of(Some(3), &[&[1, 2]], &["", ""]), ["fewer than 3 nodes store partition 0; add a node"]);
+        assert_eq!(of(Some(2), &[&[1, 2], &[1, 2]], &[""; 3]), [format!("node 3 votes in no partition; {REBALANCE}")]);
+        let crowded = of(Some(3), &[&[1, 2, 3], &[1, 2, 4]], &["a", "b", "c", "a"]);
+        assert_eq!(crowded, [format!("losing zone a would stop partition 1; {REBALANCE}")]);
+        assert_eq!(of(None, &[&[1, 2, 3]], &["a", "b", ""]), ["node 3 has no node.zone, although other nodes have"]);
+    }
+}

@@ -1,0 +1,245 @@
+//! The calls that move replicas.
+//!
+//! No plan is stored. Each call plans from the groups' members and the nodes' zones, and makes at most one move. The
+//! leader of partition 0 answers all such calls, so that callers share one move instead of starting several.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use node::call::Call;
+use node::cluster::{partition_list, wrong_state};
+use node::config::REPLICAS_MAX;
+use node::error::Error;
+use node::health::report::{self, Missing};
+use proto::admin::v1;
+use proto::calls::Request;
+use rpc::calls::{Anywhere, At, Lead, Served};
+use scheduler::upgrade::LEVEL_CONTROL;
+use tokio::sync::Mutex;
+
+use super::cluster::{CHANGE_TIMEOUT, change_error, has_lost_data};
+use super::{AdminHandler, peak};
+use crate::placement::planner::{self, Goal, Host};
+
+/// How long after the last call of a removal other plans are rejected. They would move replicas back to the node.
+const REMOVAL_LASTS: Duration = Duration::from_secs(15);
+/// How long a move waits before it reports that its partition is busy with another change.
+const BUSY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The moves that this node has started.
+pub(crate) struct Mover {
+    forecast: Arc<Served>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    latest: Option<(v1::ReplicaMove, Outcome)>,
+    /// The node whose replicas are moving away, and the time of the last call for that.
+    removal: Option<(u64, Instant)>,
+}
+
+/// Resolves to true when the move has finished, and to false if its partition is busy with another change.
+type Outcome = Shared<BoxFuture<'static, Result<bool, Error>>>;
+
+struct Plan {
+    replicas: u32,
+    moves: Vec<v1::ReplicaMove>,
+    /// Whether the plan replaces the replicas of a lost node.
+    is_urgent: bool,
+}
+
+impl Mover {
+    /// Creates the mover. `calls` must include `Forecast`.
+    pub(crate) fn new(calls: &[Arc<Served>]) -> Arc<Mover> {
+        let forecast = calls.iter().find(|served| served.call.path == proto::v1::ForecastRequest::CALL.path);
+        Arc::new(Mover { forecast: forecast.expect("a declared call").clone(), state: Mutex::default() })
+    }
+}
+
+impl Anywhere<v1::PlanRebalanceRequest> for AdminHandler {
+    async fn anywhere(
+        &self,
+        _: &str,
+        message: v1::PlanRebalanceRequest,
+        call: Call,
+    ) -> Result<v1::PlanRebalanceResponse, Error> {
+        let plan = self.plan(message, call).await?;
+        let objection = self.objection(&plan, call).await?.unwrap_or_default();
+        Ok(v1::PlanRebalanceResponse { replicas: plan.replicas, moves: plan.moves, objection })
+    }
+}
+
+impl Lead<v1::RebalanceRequest> for AdminHandler {
+    fn level_needed(_: &v1::RebalanceRequest) -> u32 {
+        LEVEL_CONTROL
+    }
+
+    async fn lead(&self, at: At<'_>, message: v1::RebalanceRequest) -> Result<v1::RebalanceResponse, Error> {
+        let v1::RebalanceRequest { replicas, without, repair_only, force } = message;
+        let mut state = self.mover.state.lock().await;
+        if let Some((node, since)) = state.removal
+            && (node != without && (without != 0 || !repair_only))
+            && since.elapsed() < REMOVAL_LASTS
+            && self.known(node).is_ok()
+        {
+            return Err(Error::MembershipBusy { reason: format!("node {node} is being removed") });
+        }
+        // Look before planning. A plan that was made while a move ended would start that move again.
+        let running = state.latest.clone().filter(|(_, outcome)| outcome.clone().now_or_never().is_none());
+        let plan = self.plan(v1::PlanRebalanceRequest { replicas, without, repair_only }, at.call).await?;
+        let is_new_count = self.node.layout().replicas() != Some(plan.replicas);
+        if !force
+            && (running.is_none() || is_new_count)
+            && let Some(objection) = self.objection(&plan, at.call).await?
+        {
+            return Err(wrong_state(0, format!("{objection}. Wait until it has passed, or use --force")));
+        }
+        if is_new_count {
+            let term = at.partition.group().status().leadership.term;
+            tracing::info!(replicas = plan.replicas, "an operator changed the number of replicas");
+            self.node.layout().change(self.node.raft(), term, plan.replicas).await;
+        }
+        if without != 0 {
+            state.removal = Some((without, Instant::now()));
+        }
+        let current = running.or_else(|| plan.moves.first().map(|next| (next.clone(), self.start(next.clone()))));
+        state.latest.clone_from(&current);
+        drop(state);
+
+        let mut answer = v1::RebalanceResponse { replicas: plan.replicas, moves: plan.moves, finished: None };
+        let Some((current, outcome)) = current else { return Ok(answer) };
+        answer.moves.retain(|planned| *planned != current);
+        if tokio::time::timeout(at.call.left() / 2, outcome).await.unwrap_or(Ok(false))? {
+            answer.finished = Some(current);
+        } else {
+            answer.moves.insert(0, current);
+        }
+        Ok(answer)
+    }
+}
+
+impl AdminHandler {
+    /// Makes moves until none is left.
+    pub(super) async fn move_all(&self, request: v1::RebalanceRequest) -> Result<(), Error> {
+        let begun = Instant::now();
+        while begun.elapsed() < CHANGE_TIMEOUT {
+            // Boxing keeps the future of the caller small.
+            let step = Box::pin(self.ask(request, Call::within(self.node.config().call_timeout)));
+            if step.await?.moves.is_empty() {
+                return Ok(());
+            }
+        }
+        Err(Error::MembershipBusy { reason: "replicas are still moving; repeat the call to continue".into() })
+    }
+
+    /// Starts a move. It continues if the caller disconnects.
+    fn start(&self, next: v1::ReplicaMove) -> Outcome {
+        let node = self.node.clone();
+        let task = tokio::spawn(async move {
+            let v1::ReplicaMove { partition, from, to, voters } = next;
+            tracing::info!(partition, from, to, "moving a replica");
+            match node.raft().place(partition, &voters).await {
+                Ok(()) => Ok(true),
+                // An earlier leader of partition 0 may have started the same move.
+                Err(raft::ChangeError::Busy) => {
+                    tokio::time::sleep(BUSY_PAUSE).await;
+                    Ok(false)
+                }
+                Err(error) => {
+                    tracing::warn!(partition, from, to, %error, "cannot move a replica");
+                    Err(change_error(partition, error))
+                }
+            }
+        });
+        task.map(|ended| ended.unwrap_or_else(|panic| Err(Error::Internal(panic.to_string())))).boxed().shared()
+    }
+
+    /// Returns the reason why the moves of a plan should wait.
+    async fn objection(&self, plan: &Plan, call: Call) -> Result<Option<String>, Error> {
+        if plan.is_urgent || plan.moves.is_empty() {
+            return Ok(None);
+        }
+        peak::find(&self.mover.forecast, self.node.config().peak_per_minute, call).await
+    }
+
+    async fn plan(&self, request: v1::PlanRebalanceRequest, call: Call) -> Result<Plan, Error> {
+        let v1::PlanRebalanceRequest { replicas, without, repair_only } = request;
+        if replicas > REPLICAS_MAX {
+            return Err(Error::invalid("replicas", format!("expected 1 to {REPLICAS_MAX}, got {replicas}")));
+        }
+        if without != 0 {
+            self.known(without)?;
+        }
+        let goal = if repair_only || without != 0 { Goal::Repair } else { Goal::Balance };
+        // The survey also updates this node's replica count.
+        let survey = report::survey(&self.node, call, report::PATIENT.min(call.left() / 2)).await;
+        let in_force = self.node.layout().replicas();
+        let replicas = Some(replicas).filter(|count| *count > 0).or(in_force).or(self.node.config().replicas);
+        let replicas = replicas.ok_or_else(|| {
+            Error::invalid("replicas", "expected a number such as 3, because this cluster has no replica count yet")
+        })?;
+        // The first rebalance has to know that every member supports it.
+        let needs_all = goal == Goal::Balance || in_force.is_none();
+        let mut hosts = Vec::new();
+        for (node, report) in survey.iter().filter(|(node, _)| **node != without) {
+            let available = match report {
+                Ok(report) if !report.older_build => !report.is_empty(),
+                Ok(_) | Err(Missing::OlderBuild) => {
+                    return Err(wrong_state(0, format!("node {node} runs an older release: upgrade all nodes first")));
+                }
+                Err(_) => false,
+            };
+            if needs_all && !available {
+                let remedy = format!("Start it, or run `bosingak cluster replace-node {node}`");
+                return Err(wrong_state(0, format!("node {node} does not respond, or has lost its data. {remedy}")));
+            }
+            hosts.push(Host { node: *node, zone: self.node.layout().zone(*node).unwrap_or_default(), available });
+        }
+
+        let placement = (0..).zip(self.node.raft().placement().await);
+        let placement = placement.map(|(partition, found)| found.map_err(|error| change_error(partition, error)));
+        let placement: Vec<raft::Placement> = placement.collect::<Result<_, _>>()?;
+        let planning = tokio::task::spawn_blocking(move || {
+            let current: Vec<Vec<u64>> = placement.iter().map(|members| members.voters.clone()).collect();
+            let wanted = planner::layout(&hosts, &current, replicas, goal);
+            (planner::moves(&hosts, &current, &wanted), wanted, placement)
+        });
+        let (moves, wanted, placement) = planning.await.map_err(|panic| Error::Internal(panic.to_string()))?;
+
+        let is_empty = has_lost_data(&survey, without);
+        let shrinks = |partition: &u32| {
+            let (before, after) = (placement[*partition as usize].voters.len(), wanted[*partition as usize].len());
+            // An empty node's replica is lost already.
+            after == 0 || (after < before.min(replicas as usize) && !is_empty)
+        };
+        let short: Vec<u32> = (0..wanted.len() as u32).filter(shrinks).collect();
+        if !short.is_empty() {
+            return Err(wrong_state(
+                0,
+                format!(
+                    "without node {without}, fewer than {replicas} nodes could store {}. Add a node first, use \
+                     `bosingak cluster replace-node`, or lower the count with --replicas",
+                    partition_list(&short)
+                ),
+            ));
+        }
+        let mut moves: Vec<_> = moves.into_iter().map(to_message).collect();
+        // An interrupted move may have left a learner that the plan does not need.
+        for (partition, members) in (0..).zip(placement).skip(1) {
+            if let Some(from) = members.learners.first().copied()
+                && !moves.iter().any(|planned| planned.partition == partition)
+            {
+                moves.push(v1::ReplicaMove { partition, from, to: 0, voters: members.voters });
+            }
+        }
+        Ok(Plan { replicas, moves, is_urgent: is_empty || matches!(survey.get(&without), Some(Err(_))) })
+    }
+}
+
+fn to_message(planned: planner::Move) -> v1::ReplicaMove {
+    let planner::Move { partition, add, remove, voters } = planned;
+    v1::ReplicaMove { partition, from: remove.unwrap_or(0), to: add.unwrap_or(0), voters }
+}

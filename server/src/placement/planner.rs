@@ -1,0 +1,202 @@
+//! Calculates where replicas belong. The result depends only on the arguments, so every node gets the same.
+//!
+//! The layout is a flow of minimum cost: each replica flows from its partition through a zone to a node. The result is
+//! optimal, so after any move of a plan the next plan is shorter. A caller can therefore keep no state, and plan again
+//! before each move.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+
+/// A node that may have replicas.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Host {
+    pub node: u64,
+    /// Empty if it is unset or unknown. The node is then a zone of its own.
+    pub zone: String,
+    /// If false, the node may keep its replicas but gets no new ones.
+    pub available: bool,
+}
+
+/// The goal of a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Goal {
+    /// In this order: spread each partition over the zones, give the nodes equal shares, and copy little.
+    Balance,
+    /// Copy only the replicas that are missing. Zones and shares decide where they go.
+    Repair,
+}
+
+/// One change of a partition's voters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    pub partition: u32,
+    pub add: Option<u64>,
+    pub remove: Option<u64>,
+    /// The voters afterwards, sorted.
+    pub voters: Vec<u64>,
+}
+
+/// The cost of each fault of a layout. Each is larger than any possible sum of the smaller ones.
+struct Costs {
+    copy: i64,
+    load: i64,
+    crowded_zone: i64,
+}
+
+impl Goal {
+    fn costs(self) -> Costs {
+        match self {
+            Goal::Balance => Costs { crowded_zone: 1 << 42, load: 1 << 16, copy: 2 },
+            Goal::Repair => Costs { copy: 1 << 46, crowded_zone: 1 << 26, load: 1 },
+        }
+    }
+}
+
+/// Returns the best voters of each partition, sorted. `hosts` must be sorted by node. A node that is not among them
+/// loses its replicas, and a partition gets fewer than `replicas` only if there are too few hosts.
+pub fn layout(hosts: &[Host], current: &[Vec<u64>], replicas: u32, goal: Goal) -> Vec<Vec<u64>> {
+    let costs = goal.costs();
+    // With at most this many replicas in each zone, a majority survives the loss of any zone.
+    let zone_share = ((i64::from(replicas) - 1) / 2).max(1);
+    let mut zones: Vec<Vec<usize>> = Vec::new();
+    for (at, host) in hosts.iter().enumerate() {
+        match zones.iter_mut().find(|zone| share_zone(&hosts[zone[0]], host)) {
+            Some(zone) => zone.push(at),
+            None => zones.push(vec![at]),
+        }
+    }
+    // The first vertices are the hosts.
+    let mut network = Network { edges: Vec::new(), outgoing: vec![Vec::new(); hosts.len()] };
+    let mut loads = vec![0; hosts.len()];
+    let mut choices = Vec::new();
+    for voters in current {
+        let partition = network.add_vertex();
+        let mut edges = Vec::new();
+        for members in &zones {
+            let zone = network.add_vertex();
+            for nth in (1..=i64::from(replicas)).take(members.len()) {
+                network.add_edge(partition, zone, costs.crowded_zone * (nth - zone_share).max(0));
+            }
+            for at in members {
+                let cost = match (voters.contains(&hosts[*at].node), hosts[*at].available) {
+                    (true, true) => 0,
+                    // Of surplus replicas, those that do not respond are removed first.
+                    (true, false) => costs.copy / 2,
+                    (false, true) => costs.copy,
+                    (false, false) => continue,
+                };
+                edges.push((hosts[*at].node, network.add_edge(zone, *at, cost)));
+            }
+        }
+        for _ in 0..replicas {
+            let paths = network.cheapest_paths(partition);
+            let ends = loads.iter().enumerate().filter_map(|(at, load)| Some((paths[at]?.0 + load * costs.load, at)));
+            let Some((_, end)) = ends.min() else { break };
+            network.send(&paths, partition, end);
+            loads[end] += 1;
+        }
+        choices.push(edges);
+    }
+    let chosen = |mut edges: Vec<(u64, usize)>| {
+        edges.sort_unstable();
+        edges.into_iter().filter(|(_, edge)| !network.edges[*edge].is_free).map(|(node, _)| node).collect()
+    };
+    choices.into_iter().map(chosen).collect()
+}
+
+/// Returns the moves from one layout to another, in the order in which they must run. No move puts more replicas of a
+/// partition into a zone than it has at the start or at the end.
+pub fn moves(hosts: &[Host], current: &[Vec<u64>], wanted: &[Vec<u64>]) -> Vec<Move> {
+    let host = |node: u64| hosts.iter().find(|host| host.node == node);
+    let are_neighbours = |a: u64, b: u64| host(a).zip(host(b)).is_some_and(|(a, b)| share_zone(a, b));
+    let mut moves = Vec::new();
+    for ((partition, current), wanted) in (0..).zip(current).zip(wanted) {
+        let mut voters = current.clone();
+        loop {
+            let surplus: Vec<u64> = voters.iter().copied().filter(|node| !wanted.contains(node)).collect();
+            let missing = wanted.iter().copied().filter(|node| !voters.contains(node));
+            let add = missing.min_by_key(|node| !surplus.iter().any(|other| are_neighbours(*node, *other)));
+            let remove = surplus.iter().copied().min_by_key(|node| {
+                let is_replaced = add.is_some_and(|add| are_neighbours(add, *node));
+                let neighbours = voters.iter().filter(|other| are_neighbours(**other, *node)).count();
+                (!is_replaced, host(*node).is_some_and(|host| host.available), Reverse(neighbours))
+            });
+            if add.is_none() && remove.is_none() {
+                break;
+            }
+            voters.retain(|node| Some(*node) != remove);
+            voters.extend(add);
+            voters.sort_unstable();
+            moves.push(Move { partition, add, remove, voters: voters.clone() });
+        }
+    }
+    moves
+}
+
+fn share_zone(a: &Host, b: &Host) -> bool {
+    !a.zone.is_empty() && a.zone == b.zone
+}
+
+/// A graph whose edges each carry one replica. Edge `e ^ 1` is the reverse of edge `e`, and takes the replica back.
+struct Network {
+    edges: Vec<Edge>,
+    outgoing: Vec<Vec<usize>>,
+}
+
+struct Edge {
+    to: usize,
+    cost: i64,
+    is_free: bool,
+}
+
+/// The cost and the last edge of the cheapest path to each vertex, or `None` if there is no path.
+type Paths = Vec<Option<(i64, usize)>>;
+
+impl Network {
+    fn add_vertex(&mut self) -> usize {
+        self.outgoing.push(Vec::new());
+        self.outgoing.len() - 1
+    }
+
+    fn add_edge(&mut self, from: usize, to: usize, cost: i64) -> usize {
+        let edge = self.edges.len();
+        self.edges.extend([Edge { to, cost, is_free: true }, Edge { to: from, cost: -cost, is_free: false }]);
+        self.outgoing[from].push(edge);
+        self.outgoing[to].push(edge ^ 1);
+        edge
+    }
+
+    /// Runs the Bellman-Ford algorithm. It ends because replicas are sent only along cheapest paths, which leaves no
+    /// cycle of negative cost.
+    fn cheapest_paths(&self, start: usize) -> Paths {
+        let mut paths = vec![None; self.outgoing.len()];
+        paths[start] = Some((0, 0));
+        let mut queue = VecDeque::from([(start, 0)]);
+        while let Some((from, so_far)) = queue.pop_front() {
+            if paths[from].is_some_and(|(known, _)| known < so_far) {
+                continue;
+            }
+            for number in &self.outgoing[from] {
+                let Edge { to, cost, is_free } = self.edges[*number];
+                if is_free && paths[to].is_none_or(|(known, _)| so_far + cost < known) {
+                    paths[to] = Some((so_far + cost, *number));
+                    queue.push_back((to, so_far + cost));
+                }
+            }
+        }
+        paths
+    }
+
+    fn send(&mut self, paths: &Paths, start: usize, end: usize) {
+        let mut at = end;
+        while let Some((_, edge)) = paths[at].filter(|_| at != start) {
+            self.edges[edge].is_free = false;
+            self.edges[edge ^ 1].is_free = true;
+            at = self.edges[edge ^ 1].to;
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "planner_tests.rs"]
+mod tests;

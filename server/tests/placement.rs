@@ -1,0 +1,114 @@
+//! Bootstrap with a replica count, the status of a node that has only some partitions, and the rules of a rebalance.
+
+use std::time::Duration;
+
+use client::Client;
+use node::config::Config;
+use node::time::clock::Clock;
+use proto::admin::v1::{
+    PlanRebalanceRequest, RebalanceRequest, RemoveNodeRequest, ReplicaHealth, StatusResponse, TransferLeaderRequest,
+};
+use server::dev::Cluster;
+use server::start::{Listeners, Server};
+
+use crate::support::{PATIENCE, after, cluster, page, until, within};
+
+fn client(cluster: &Cluster, node: usize) -> Client {
+    let endpoint = format!("http://{}", cluster.servers()[node - 1].addresses().client);
+    Client::builder().endpoints([endpoint]).timeout(PATIENCE).attempt_timeout(PATIENCE).connect_lazy().expect("valid")
+}
+
+/// Waits until the cluster has no alarm and no warning, and every partition has this many voters.
+async fn sound(client: &Client, voters: usize) -> StatusResponse {
+    until(async || {
+        let status = client.cluster_status().await.ok()?;
+        let is_placed = status.partitions.iter().all(|partition| partition.voters.len() == voters);
+        (is_placed && status.alarms.is_empty() && status.warnings.is_empty()).then_some(status)
+    })
+    .await
+}
+
+async fn rebalance(client: &Client, request: RebalanceRequest) {
+    while !within(client.send(request)).await.expect("moves").moves.is_empty() {}
+}
+
+fn assert_rejected<T: std::fmt::Debug>(result: Result<T, client::Error>, words: &str) {
+    let error = result.expect_err(words).to_string();
+    assert!(error.contains(words), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_reports_the_partitions_of_the_others() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = cluster(dir.path(), 4, &["cluster.replicas=1"]).await;
+    for number in 0..20 {
+        client(&nodes, 1).send(after(&format!("t-{number}"), "mail", Duration::from_secs(600))).await.expect("new");
+    }
+    for node in 1..=4 {
+        let client = client(&nodes, node);
+        sound(&client, 1).await;
+        let status = until(async || {
+            let status = client.cluster_status().await.ok()?;
+            (status.partitions.iter().map(|partition| partition.scheduled).sum::<u64>() == 20).then_some(status)
+        })
+        .await;
+        let here = status.partitions.iter().filter(|partition| partition.health() != ReplicaHealth::Vacant).count();
+        assert_eq!((status.replicas, here), (1, if node == 1 { 1 } else { 2 }));
+        let admin = nodes.servers()[node - 1].addresses().admin;
+        assert_eq!(page(admin, "/metrics").await.matches("\nbosingak_triggers_pending").count(), here);
+        assert!(page(admin, "/readyz").await.starts_with("HTTP/1.1 200"));
+    }
+    let transfer = client(&nodes, 1).transfer_leader(TransferLeaderRequest { partition: 0, to: 2 }).await;
+    assert_rejected(transfer, "node 2 is not a voter of partition 0");
+    nodes.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_existing_cluster_changes_only_by_a_rebalance_and_not_before_a_peak() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = cluster(dir.path(), 3, &["cluster.partitions=3"]).await;
+    assert_rejected(client(&nodes, 1).send(PlanRebalanceRequest::default()).await, "no replica count");
+    nodes.shutdown().await;
+    let nodes = cluster(dir.path(), 3, &["cluster.partitions=3", "cluster.replicas=2", "rebalance.peak_per_minute=1"]);
+    let nodes = nodes.await;
+    let (first, second) = (client(&nodes, 1), client(&nodes, 2));
+    assert_eq!(sound(&first, 3).await.replicas, 0);
+    assert_rejected(first.send(RebalanceRequest { replicas: 10, ..Default::default() }).await, "1 to 9");
+
+    first.send(after("later", "mail", Duration::from_secs(3 * 3_600))).await.expect("new");
+    let plan = second.send(PlanRebalanceRequest::default()).await.expect("a plan");
+    assert_eq!((plan.replicas, plan.moves.len(), plan.objection.as_str()), (2, 3, ""));
+    until(async || first.send(RebalanceRequest::default()).await.expect("a move").finished).await;
+    first.send(after("soon", "mail", Duration::from_secs(3_600))).await.expect("new");
+    assert_rejected(second.send(RebalanceRequest::default()).await, "a peak is due within two hours");
+
+    let forced = RebalanceRequest { force: true, ..Default::default() };
+    tokio::join!(rebalance(&first, forced), rebalance(&second, forced));
+    assert_eq!(sound(&second, 2).await.replicas, 2);
+    rebalance(&second, RebalanceRequest { replicas: 3, ..forced }).await;
+    assert_rejected(first.remove_node(RemoveNodeRequest { node: 3 }).await, "fewer than 3 nodes could store");
+    assert_eq!(sound(&first, 3).await.replicas, 3);
+    nodes.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn initial_members_with_different_counts_do_not_bootstrap() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut bound, mut members) = (Vec::new(), Vec::new());
+    for node in 1..=2 {
+        let config =
+            Config { node, replicas: Some(node as u32), ..Config::for_tests(dir.path().join(node.to_string())) };
+        let listeners = Listeners::bind(&config).await.expect("free ports");
+        let addresses = listeners.addresses().expect("bound");
+        let (endpoint, peer_endpoint) = (addresses.client.to_string(), addresses.peers.to_string());
+        members.push(raft::Member { node, endpoint, peer_endpoint });
+        bound.push((config, listeners));
+    }
+    let starting = bound.into_iter().map(|(config, listeners)| {
+        Server::start(Config { members: members.clone(), ..config }, listeners, Clock::real())
+    });
+    for started in within(futures::future::join_all(starting)).await {
+        let error = started.err().expect("rejected").to_string();
+        assert!(error.contains("cluster.replicas differs"), "{error}");
+    }
+}
