@@ -7,16 +7,19 @@ use clap::Parser;
 
 use crate::drill::Runbook;
 use crate::faults::Fault;
+use crate::moves::{Interruption, Party, REPLICAS};
 
 /// The average duration of a fault, from before its injection until the cluster has recovered.
 const FAULT_LASTS: Duration = Duration::from_secs(5);
 /// The average duration of a crash at a crash point, including the restart.
 const CRASH_LASTS: Duration = Duration::from_secs(3);
+/// The average duration of an interrupted move.
+const MOVE_LASTS: Duration = Duration::from_secs(5);
 
 /// Injects faults into a real cluster under load, and reports which guarantees held.
 ///
-/// Runs three nodes, each with its own network namespace and ext4 file system. Needs root, TUN and loop devices. Clock
-/// faults also need a C compiler.
+/// Each node has its own network namespace and ext4 file system. Needs root, TUN and loop devices. Clock faults
+/// also need a C compiler.
 ///
 /// Exit code 0: every guarantee held and every fault was injected.
 ///
@@ -31,6 +34,9 @@ pub struct Arguments {
     /// Duration of fault injection, in minutes. Every fault runs at least once, which takes about 2.5 minutes.
     #[arg(long, default_value_t = 10.0, value_parser = minutes)]
     pub minutes: f64,
+    /// Number of nodes, 3 to 7. With more than 3, each of 8 partitions has replicas on 3 of them.
+    #[arg(long, default_value_t = REPLICAS, value_parser = clap::value_parser!(u8).range(3..=7))]
+    pub nodes: u8,
     /// Random seed that selects the order, targets and durations of the faults.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -44,12 +50,19 @@ pub struct Arguments {
     ///
     /// A node is killed or loses power at each point at least once, however short --minutes is. Each further pass
     /// switches between the two. Needs the program bosingakd-next, which `./dev chaos` builds.
-    #[arg(long, conflicts_with_all = ["only", "allow_skip", "lie_about_syncs"])]
+    #[arg(long, conflicts_with_all = ["nodes", "only", "allow_skip", "lie_about_syncs"])]
     pub crash_points: bool,
+    /// Crash each party of a move at these comma-separated steps (default: all) instead of injecting faults.
+    ///
+    /// The parties are the leader, the new replica, the leaving one, and the node that requests the move. Needs more
+    /// than 3 nodes, and the program bosingakd-next.
+    #[arg(long, value_name = "STEP", num_args = 0.., value_delimiter = ',', value_parser = raft::crash::MOVE_STEPS)]
+    #[arg(conflicts_with_all = ["crash_points", "only", "allow_skip", "lie_about_syncs"])]
+    pub moves: Option<Vec<String>>,
     /// Run the commands of these runbooks (default: all) against a cluster on loopback, instead of injecting faults.
     /// Does not need root.
     #[arg(long, value_name = "NAME", num_args = 0.., value_delimiter = ',', ignore_case = true)]
-    #[arg(conflicts_with_all = ["minutes", "seed", "only", "allow_skip", "crash_points", "lie_about_syncs", "report", "is_permitted"])]
+    #[arg(conflicts_with_all = ["minutes", "nodes", "moves", "seed", "only", "allow_skip", "crash_points", "lie_about_syncs", "report", "is_permitted"])]
     pub drill: Option<Vec<Runbook>>,
     /// Disable fsync on the nodes, to show that a run can fail: a power cut must then violate a guarantee. Runs without
     /// gifts and sales.
@@ -81,11 +94,38 @@ fn fault(text: &str) -> Result<Fault, String> {
 }
 
 impl Arguments {
+    /// Returns whether a partition has replicas on only some nodes.
+    #[must_use]
+    pub fn is_placed(&self) -> bool {
+        self.nodes > REPLICAS
+    }
+
+    /// Fails if the arguments ask for moves in a cluster that has no node to move a replica to.
+    pub fn check(&self) -> Result<(), String> {
+        if !self.is_placed() && (self.moves.is_some() || self.only.contains(&Fault::KillDuringMove)) {
+            return Err(format!("--nodes {}: moves need more than {REPLICAS} nodes", self.nodes));
+        }
+        Ok(())
+    }
+
+    /// Returns the interruptions of moves that this run must make.
+    #[must_use]
+    pub fn interruptions(&self) -> Vec<Interruption> {
+        let Some(named) = &self.moves else { return Vec::new() };
+        let steps = raft::crash::MOVE_STEPS.into_iter();
+        let steps = steps.filter(|step| named.is_empty() || named.iter().any(|name| name == step));
+        steps.flat_map(|step| Party::ALL.map(|party| Interruption { step, party })).collect()
+    }
+
     /// Returns the faults that this run must inject.
     #[must_use]
     pub fn listed(&self) -> Vec<Fault> {
         let listed = |fault: &Fault| self.only.is_empty() || self.only.contains(fault);
-        Fault::ALL.into_iter().filter(|fault| !self.crash_points && listed(fault)).collect()
+        let is_possible = |fault: &Fault| self.is_placed() || *fault != Fault::KillDuringMove;
+        Fault::ALL
+            .into_iter()
+            .filter(|it| !self.crash_points && self.moves.is_none() && is_possible(it) && listed(it))
+            .collect()
     }
 
     /// Returns the approximate duration of the fault injection.
@@ -93,6 +133,8 @@ impl Arguments {
     pub fn length(&self) -> Duration {
         let (each, once) = if self.crash_points {
             (CRASH_LASTS, raft::crash::POINTS.len())
+        } else if self.moves.is_some() {
+            (MOVE_LASTS, self.interruptions().len())
         } else {
             (FAULT_LASTS, self.listed().len())
         };
@@ -119,6 +161,22 @@ mod tests {
     fn only_some_faults_can_be_listed() {
         let some = read(&["--only", "pause,kill-all"]).unwrap();
         assert_eq!(some.listed(), [Fault::KillAll, Fault::Pause]);
-        assert_eq!(read(&[]).unwrap().listed(), Fault::ALL);
+        assert_eq!(read(&["--nodes", "5"]).unwrap().listed(), Fault::ALL);
+        assert!(!read(&[]).unwrap().listed().contains(&Fault::KillDuringMove));
+    }
+
+    #[test]
+    fn moves_need_a_node_without_a_replica() {
+        assert!(read(&["--moves"]).unwrap().check().unwrap_err().contains("--nodes 3"));
+        assert!(read(&["--only", "kill-during-move"]).unwrap().check().is_err());
+        assert!(read(&["--nodes", "5", "--moves", "move-far"]).is_err());
+        for (words, count) in [(&["--nodes", "5", "--moves"][..], 32), (&["--nodes", "5", "--moves", "move-joint"], 4)]
+        {
+            let arguments = read(words).unwrap();
+            assert_eq!(
+                (arguments.check(), arguments.interruptions().len(), arguments.listed()),
+                (Ok(()), count, vec![])
+            );
+        }
     }
 }

@@ -12,7 +12,7 @@ use harness::{Error, Result, wait};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-use crate::nemesis::{Attempt, MEMBERS, World, others};
+use crate::nemesis::{Attempt, World};
 
 /// The server build that has crash points.
 pub const SERVER: &str = "bosingakd-next";
@@ -124,13 +124,13 @@ impl World {
             (true, How::PowerCut) => {
                 // Cut the power now, before the kernel writes back unsynced data. The other nodes would cover for the
                 // loss on one node, so cut all of them where an acknowledgement may have preceded a sync.
-                let off = if answers(crash.point) { &MEMBERS[..] } else { &[node] };
+                let off = if answers(crash.point) { self.members.clone() } else { vec![node] };
                 self.start_missing()?;
-                self.cut_power(off).await?;
+                self.cut_power(&off).await?;
                 if off.len() == 1 {
                     self.progress("without the node that died").await?;
                 }
-                self.restore_power(off).await?;
+                self.restore_power(&off).await?;
                 Attempt::Survived
             }
             (false, _) => {
@@ -146,7 +146,7 @@ impl World {
 
     /// Starts the members that are not running.
     fn start_missing(&mut self) -> Result<()> {
-        for node in MEMBERS {
+        for &node in &self.members {
             if self.cluster.node(node.into()).pid().is_none() {
                 self.cluster.spawn(node.into())?;
             }
@@ -154,7 +154,7 @@ impl World {
         Ok(())
     }
 
-    fn disarm(&self, node: u8) -> Result<()> {
+    pub(crate) fn disarm(&self, node: u8) -> Result<()> {
         match std::fs::remove_file(order_file(&self.orders, node)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
             _ => Ok(()),
@@ -189,7 +189,7 @@ impl World {
                 Ok(false)
             }
             Way::Absence | Way::AbsenceOfAnother => {
-                let others = others(node);
+                let others = self.others(node);
                 let other = others[self.dice.random_range(0..others.len())];
                 let (away, sender) = if way(crash.point) == Way::Absence { (node, None) } else { (other, Some(node)) };
                 // Try several times, because another node with a longer log may lead in the meantime.
@@ -213,27 +213,29 @@ impl World {
     /// Kills a node, and writes until the entries that it missed are purged from a leader's log (that of `sender`, if
     /// given). The leader must then send it a snapshot.
     pub(crate) async fn leave_behind(&mut self, node: u8, sender: Option<u8>) -> Result<()> {
-        let before = self.purged(None).await?;
+        let before = self.purged(node, None).await?;
         let ends: BTreeMap<u32, u64> = before.into_iter().map(|(partition, (last, _))| (partition, last)).collect();
         self.cluster.kill(node.into())?;
         self.workload.fill_log().await?;
         wait::until("log that is cut", LEFT_BEHIND_WITHIN, || async {
-            let now = self.purged(sender).await.map_err(|error| error.to_string())?;
+            let now = self.purged(node, sender).await.map_err(|error| error.to_string())?;
             let behind = now.iter().any(|(partition, (_, purged))| ends.get(partition).is_some_and(|end| purged > end));
             if behind { Ok(()) } else { Err(format!("logs ended at {ends:?}; ends and cuts now {now:?}")) }
         })
         .await
     }
 
-    /// Returns the last and the purged log index of each partition, as its leader reports them. With `of`, only that
-    /// node's partitions are included.
-    async fn purged(&self, of: Option<u8>) -> Result<BTreeMap<u32, (u64, u64)>> {
+    /// Returns the last and the purged log index of each partition that has a replica on `holder`, as its leader
+    /// reports them. With `of`, only the partitions that this node leads are included.
+    async fn purged(&self, holder: u8, of: Option<u8>) -> Result<BTreeMap<u32, (u64, u64)>> {
         let mut found = BTreeMap::new();
-        for node in MEMBERS.into_iter().filter(|node| of.is_none_or(|of| of == *node)) {
+        for node in self.members.iter().copied().filter(|node| of.is_none_or(|of| of == *node)) {
             // One of the nodes is down.
             let Ok(status) = self.cluster.status(node.into()).await else { continue };
             for partition in status.partitions.iter().filter(|partition| partition.leader == u64::from(node)) {
-                found.insert(partition.partition, (partition.last_log_index, partition.purged_index));
+                if partition.voters.iter().chain(&partition.learners).any(|it| *it == u64::from(holder)) {
+                    found.insert(partition.partition, (partition.last_log_index, partition.purged_index));
+                }
             }
         }
         if found.is_empty() { Err(Error::new("nobody leads anything")) } else { Ok(found) }

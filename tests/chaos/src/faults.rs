@@ -41,10 +41,12 @@ pub enum Fault {
     KillDuringRemove,
     /// A node dies while it receives a snapshot.
     KillDuringSnapshot,
+    /// A party of a move dies. Only a cluster with more nodes than replicas has this fault.
+    KillDuringMove,
 }
 
 impl Fault {
-    pub const ALL: [Fault; 18] = [
+    pub const ALL: [Fault; 19] = [
         Fault::KillLeader,
         Fault::KillFollower,
         Fault::KillAll,
@@ -63,6 +65,7 @@ impl Fault {
         Fault::KillDuringAdd,
         Fault::KillDuringRemove,
         Fault::KillDuringSnapshot,
+        Fault::KillDuringMove,
     ];
 
     /// Returns the name used on the command line and in the result table.
@@ -87,6 +90,7 @@ impl Fault {
             Fault::KillDuringAdd => "kill-during-add",
             Fault::KillDuringRemove => "kill-during-remove",
             Fault::KillDuringSnapshot => "kill-during-snapshot",
+            Fault::KillDuringMove => "kill-during-move",
         }
     }
 

@@ -5,14 +5,12 @@ use std::process::Command;
 use harness::cluster::Cluster;
 use harness::{Error, Result, binary};
 
-use crate::nemesis::MEMBERS;
-
 /// Stops all members, and returns the damage that the program `server` finds in their data. Fails if a member does not
 /// stop or its data cannot be checked.
-pub fn verify(cluster: &mut Cluster, server: &str) -> Result<Vec<String>> {
+pub fn verify(cluster: &mut Cluster, members: &[u8], server: &str) -> Result<Vec<String>> {
     let verifier = binary::find(server)?;
     let mut wrong = Vec::new();
-    for node in MEMBERS {
+    for &node in members {
         cluster.terminate(node.into())?;
         let said =
             Command::new(&verifier).arg("verify").arg("--data").arg(cluster.node(node.into()).data()).output()?;

@@ -1,5 +1,5 @@
-//! Chaos tests on real processes. Three `bosingakd` nodes, each with its own network namespace and disk, serve
-//! triggers, gifts and sales while a nemesis injects one fault after another.
+//! Chaos tests on real processes. Three or more `bosingakd` nodes, each with its own network namespace and disk,
+//! serve triggers, gifts and sales while a nemesis injects one fault after another.
 //!
 //! Every fault is injected, held for a while, and healed. At the end, the checkers verify the history that callers and
 //! executors recorded. If a listed fault was never injected, the verdict is NOT PROVEN.
@@ -10,6 +10,7 @@
 //! - [`faults`], [`nemesis`]: the list of faults, and their injection.
 //! - [`overlap`]: background faults that overlap the main one.
 //! - [`crashes`]: crashes at the crash points of the Raft layer.
+//! - [`moves`]: crashes while replicas move between nodes.
 //! - [`workload`], `gifts`, [`sales`]: the load.
 //! - [`network`], [`switch`], [`disks`], [`clocks`], [`os`]: the environment of each node.
 //! - [`leftovers`], `threads`: the final check of the data directories, and thread dumps of stuck nodes.
@@ -23,6 +24,7 @@ pub mod drill;
 pub mod faults;
 pub mod gifts;
 pub mod leftovers;
+pub mod moves;
 pub mod nemesis;
 pub mod network;
 pub mod os;

@@ -19,6 +19,10 @@ fn main() -> ExitCode {
         eprintln!("error: --dir {}: expected a directory that is there", arguments.dir.display());
         return EXIT_USAGE.into();
     }
+    if let Err(error) = arguments.check() {
+        eprintln!("error: {error}");
+        return EXIT_USAGE.into();
+    }
     if let Some(runbooks) = &arguments.drill {
         return match until_signal(chaos::drill::run(runbooks, &arguments.dir)) {
             Ok(()) => ExitCode::SUCCESS,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use harness::caller::{self, Caller};
+use harness::caller;
 use harness::cluster::Cluster;
 use harness::{Error, Result, wait};
 use proto::admin::v1 as admin;
@@ -18,8 +18,6 @@ use crate::network::{CALLERS, Network};
 use crate::switch::Line;
 use crate::workload::Workload;
 
-/// The initial members. Other nodes are added and removed during a run.
-pub const MEMBERS: [u8; 3] = [1, 2, 3];
 /// The number of successful calls that counts as progress.
 const PROGRESS: usize = 40;
 /// The time limit for progress while a majority is healthy, including elections and reconnects.
@@ -32,6 +30,10 @@ const SLOW: Line = Line { cut: false, delay: Duration::from_millis(150), jitter:
 /// The system under test, with everything that faults act on.
 pub struct World {
     pub cluster: Cluster,
+    /// The initial members. Other nodes are added and removed during a run.
+    pub members: Vec<u8>,
+    /// The member that loses a replica in the next move, if it has one.
+    pub leaving: u8,
     pub workload: Workload,
     pub network: Network,
     /// One disk for each node, including those that join later.
@@ -77,23 +79,24 @@ impl World {
                 self.restore_power(&[node]).await?
             }
             Fault::PowerCutAll => {
-                self.cut_power(&MEMBERS).await?;
-                self.restore_power(&MEMBERS).await?
+                let members = self.members.clone();
+                self.cut_power(&members).await?;
+                self.restore_power(&members).await?
             }
             Fault::TornTail => self.tear_tail().await?,
             Fault::DeafLeader => {
                 let leader = self.leader().await?;
-                self.cut(leader, &others(leader), &[]);
+                self.cut(leader, &self.others(leader), &[]);
                 self.hold_cut("while the old leader hears nobody").await?
             }
             Fault::CutLeader => {
                 let leader = self.leader().await?;
-                self.cut(leader, &others(leader), &others(leader));
+                self.cut(leader, &self.others(leader), &self.others(leader));
                 self.hold_cut("while the old leader is cut off").await?
             }
             Fault::CutFollower => {
                 let follower = self.follower().await?;
-                let everybody: Vec<u8> = others(follower).into_iter().chain([CALLERS]).collect();
+                let everybody: Vec<u8> = self.others(follower).into_iter().chain([CALLERS]).collect();
                 self.cut(follower, &everybody, &everybody);
                 self.hold_cut("while a follower is cut off").await?
             }
@@ -104,6 +107,7 @@ impl World {
             Fault::KillDuringAdd => self.change_members(true, false).await?,
             Fault::KillDuringRemove => self.change_members(false, true).await?,
             Fault::KillDuringSnapshot => self.kill_during_snapshot().await?,
+            Fault::KillDuringMove => self.kill_during_move().await?,
         };
         self.healed().await?;
         Ok(attempt)
@@ -125,7 +129,7 @@ impl World {
     /// Returns the number of partitions that each member leads. Fails unless all members agree.
     async fn leaders(&self) -> Result<BTreeMap<u8, usize>, String> {
         let mut agreed: Option<Vec<u64>> = None;
-        for node in MEMBERS {
+        for &node in &self.members {
             let status = self.cluster.status(node.into()).await.map_err(|status| format!("node {node}: {status}"))?;
             let leaders: Vec<u64> = status.partitions.iter().map(|partition| partition.leader).collect();
             if leaders.is_empty() || leaders.contains(&0) || agreed.as_ref().is_some_and(|others| *others != leaders) {
@@ -133,7 +137,7 @@ impl World {
             }
             agreed = Some(leaders);
         }
-        let mut counts: BTreeMap<u8, usize> = MEMBERS.into_iter().map(|node| (node, 0)).collect();
+        let mut counts: BTreeMap<u8, usize> = self.members.iter().map(|node| (*node, 0)).collect();
         for leader in agreed.unwrap_or_default() {
             // A node that joined later is never chosen as a target.
             if let Some(count) = u8::try_from(leader).ok().and_then(|leader| counts.get_mut(&leader)) {
@@ -145,12 +149,17 @@ impl World {
 
     pub(crate) async fn follower(&mut self) -> Result<u8> {
         let leader = self.leader().await?;
-        let others = others(leader);
+        let others = self.others(leader);
         Ok(others[self.dice.random_range(0..others.len())])
     }
 
     pub(crate) fn anyone(&mut self) -> u8 {
-        MEMBERS[self.dice.random_range(0..MEMBERS.len())]
+        self.members[self.dice.random_range(0..self.members.len())]
+    }
+
+    /// Returns the initial members other than `node`.
+    pub(crate) fn others(&self, node: u8) -> Vec<u8> {
+        self.members.iter().copied().filter(|other| *other != node).collect()
     }
 
     /// Waits until more calls have succeeded. Fails after 30 seconds.
@@ -178,7 +187,7 @@ impl World {
 
     fn kill_all(&mut self) -> Result<Attempt> {
         self.cluster.kill_all()?;
-        MEMBERS.iter().try_for_each(|node| self.cluster.spawn((*node).into()))?;
+        self.members.iter().try_for_each(|node| self.cluster.spawn((*node).into()))?;
         Ok(Attempt::Survived)
     }
 
@@ -264,8 +273,8 @@ impl World {
             jitter: Duration::from_millis(self.dice.random_range(0..20)),
             loss_per_mille: self.dice.random_range(1..30),
         };
-        for from in MEMBERS {
-            others(from).into_iter().for_each(|to| self.network.switch().set(from, to, line));
+        for &from in &self.members {
+            self.others(from).into_iter().for_each(|to| self.network.switch().set(from, to, line));
         }
         self.hold(3_000, 6_000).await;
         let went_on = self.progress("over a bad network").await;
@@ -346,13 +355,10 @@ impl World {
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        let endpoints: Vec<String> = MEMBERS.map(|node| self.cluster.node(node.into()).endpoint()).into();
-        let mut caller = Caller::new(&endpoints)?;
-        caller.attempt_within = Duration::from_secs(20);
-        caller.call_within = Duration::from_secs(60);
+        let caller = self.admin()?;
         let leader = self.leader().await?;
         let after = Duration::from_millis(self.dice.random_range(5..250));
-        let dies = die && MEMBERS.contains(&leader);
+        let dies = die && self.members.contains(&leader);
         let (changed, killed) = tokio::join!(caller.call(&ask), async {
             if dies {
                 tokio::time::sleep(after).await;
@@ -385,7 +391,7 @@ impl World {
             if seen.is_err() {
                 continue;
             }
-            for other in others(node) {
+            for other in self.others(node) {
                 self.network.switch().set(other, node, SLOW);
             }
             self.cluster.spawn(node.into())?;
@@ -402,11 +408,6 @@ impl World {
         self.cluster.spawn(node.into())?;
         Ok(seen.map_or_else(|error| Attempt::Skipped(error.to_string()), |()| Attempt::Survived))
     }
-}
-
-/// Returns the initial members other than `node`.
-pub(crate) fn others(node: u8) -> Vec<u8> {
-    MEMBERS.into_iter().filter(|other| *other != node).collect()
 }
 
 /// Returns whether any partition is receiving a snapshot.

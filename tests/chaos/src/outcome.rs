@@ -40,8 +40,8 @@ pub struct Outcome {
     pub seed: u64,
     /// The counts for every listed fault.
     pub faults: BTreeMap<Fault, Tally>,
-    /// The counts for every crash point. Empty without `--crash-points`.
-    pub crashes: BTreeMap<&'static str, Tally>,
+    /// The counts for every crash point. With `--moves`, those for every step and party.
+    pub crashes: BTreeMap<String, Tally>,
     /// The number of times that each background fault was active.
     pub beside: BTreeMap<Beside, u32>,
     /// The faults that may be skipped.
@@ -77,10 +77,10 @@ const ENOUGH: usize = 200;
 impl Outcome {
     /// Returns the required faults that were never injected, and the crash points that no node reached.
     #[must_use]
-    pub fn missing(&self) -> Vec<&'static str> {
+    pub fn missing(&self) -> Vec<&str> {
         let faults = self.faults.iter().filter(|(fault, _)| !self.allowed.contains(fault));
         let all = faults.map(|(fault, tally)| (fault.name(), tally));
-        let all = all.chain(self.crashes.iter().map(|(place, tally)| (*place, tally)));
+        let all = all.chain(self.crashes.iter().map(|(place, tally)| (place.as_str(), tally)));
         all.filter(|(_, tally)| tally.survived == 0).map(|(name, _)| name).collect()
     }
 
@@ -106,7 +106,7 @@ impl Outcome {
         let faults: serde_json::Map<String, serde_json::Value> =
             self.faults.iter().map(|(fault, tally)| (fault.name().to_owned(), value(tally))).collect();
         let crashes: serde_json::Map<String, serde_json::Value> =
-            self.crashes.iter().map(|(place, tally)| ((*place).to_owned(), value(tally))).collect();
+            self.crashes.iter().map(|(place, tally)| (place.clone(), value(tally))).collect();
         let beside: serde_json::Map<String, serde_json::Value> =
             self.beside.iter().map(|(beside, times)| (beside.name().to_owned(), (*times).into())).collect();
         let checked = self.verdict.as_ref().map(|verdict| verdict.checked);
@@ -154,10 +154,10 @@ impl LastWord {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:<22} {:>8}", "fault", "survived")?;
+        writeln!(f, "{:<26} {:>8}", "fault", "survived")?;
         let faults = self.faults.iter().map(|(fault, tally)| (fault.name(), tally));
-        for (name, tally) in faults.chain(self.crashes.iter().map(|(place, tally)| (*place, tally))) {
-            write!(f, "{name:<22} {:>8}", tally.survived)?;
+        for (name, tally) in faults.chain(self.crashes.iter().map(|(place, tally)| (place.as_str(), tally))) {
+            write!(f, "{name:<26} {:>8}", tally.survived)?;
             match &tally.skipped {
                 Some(why) if tally.survived == 0 => writeln!(f, "  not injected: {why}")?,
                 _ => writeln!(f)?,
@@ -261,9 +261,10 @@ mod tests {
     /// Fails if a crash point that no node reached counts as survived.
     #[test]
     fn a_place_nobody_came_by_is_not_proven() {
-        let died = Outcome { crashes: [("log-synced", Tally { survived: 1, skipped: None })].into(), ..outcome(1) };
+        let died =
+            Outcome { crashes: [("log-synced".into(), Tally { survived: 1, skipped: None })].into(), ..outcome(1) };
         assert_eq!(died.last_word(), LastWord::Proven);
-        let went_on = Outcome { crashes: [("log-synced", Tally::default())].into(), ..outcome(1) };
+        let went_on = Outcome { crashes: [("log-synced".into(), Tally::default())].into(), ..outcome(1) };
         assert_eq!((went_on.last_word(), went_on.missing()), (LastWord::NotProven, vec!["log-synced"]));
     }
 

@@ -8,7 +8,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::faults::Fault;
-use crate::nemesis::{MEMBERS, World, others};
+use crate::nemesis::World;
 use crate::switch::Line;
 
 /// A background fault. No node needs a restart to recover from it.
@@ -18,7 +18,7 @@ pub enum Beside {
     BadWeather,
     /// An executor has died while it held deliveries.
     NoExecutor,
-    /// One member's wall clock is off by up to a minute.
+    /// One member's wall clock is off by up to two minutes.
     WrongClock,
 }
 
@@ -95,8 +95,8 @@ impl World {
     }
 
     fn set_weather(&self, line: Line) {
-        for from in MEMBERS {
-            others(from).into_iter().for_each(|to| self.network.switch().set_weather(from, to, line));
+        for &from in &self.members {
+            self.others(from).into_iter().for_each(|to| self.network.switch().set_weather(from, to, line));
         }
     }
 }
@@ -124,7 +124,7 @@ mod tests {
     fn no_two_clocks_are_wrong_alike() {
         let mut dice = StdRng::seed_from_u64(1);
         let [one, two, three] =
-            MEMBERS.map(|node| (0..500).map(|_| wrong_by(node, &mut dice)).collect::<BTreeSet<i64>>());
+            [1, 2, 3].map(|node| (0..500).map(|_| wrong_by(node, &mut dice)).collect::<BTreeSet<i64>>());
         assert!(one.is_disjoint(&two) && two.is_disjoint(&three) && three.is_disjoint(&one));
         assert!(one.iter().chain(&two).chain(&three).all(|off| (20..60).contains(&off.abs())));
     }

@@ -18,7 +18,8 @@ use crate::disks::Disk;
 use crate::faults::Fault;
 use crate::gifts::{self, Falling, Gifts, Healed};
 use crate::leftovers;
-use crate::nemesis::{Attempt, MEMBERS, World};
+use crate::moves::REPLICAS;
+use crate::nemesis::{Attempt, World};
 use crate::network::{self, Network};
 use crate::outcome::{Outcome, Tally};
 use crate::overlap::Beside;
@@ -28,6 +29,8 @@ use crate::workload::Workload;
 
 /// The number of hosts for nodes that join later, in addition to the initial members.
 const SPARE_HOSTS: u8 = 8;
+/// The number of partitions if each has replicas on only some nodes.
+const PLACED_PARTITIONS: u32 = 8;
 /// The time that all due triggers may take to end after the last fault.
 const SETTLED_WITHIN: Duration = Duration::from_secs(90);
 /// The time by which a delivery may be early when clocks are stepped. Without a majority, a leader's entry time can
@@ -52,7 +55,7 @@ impl Ground {
     /// callers' namespace. If the platform does not allow it, removes what was created and returns an error.
     pub fn prepare(arguments: &Arguments) -> io::Result<Ground> {
         let directory = tempfile::Builder::new().prefix("bosingak-chaos-").tempdir_in(&arguments.dir)?;
-        let hosts = MEMBERS.len() as u8 + SPARE_HOSTS;
+        let hosts = arguments.nodes + SPARE_HOSTS;
         let disks =
             (1..=hosts).map(|node| Disk::make(directory.path(), &format!("disk-{node}"))).collect::<io::Result<_>>()?;
         let network = Network::start(hosts, arguments.seed)?;
@@ -64,12 +67,20 @@ impl Ground {
 /// if the cluster cannot be started.
 pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     let Ground { network, disks, directory } = ground;
-    let clocks = clocks_of(directory.path(), arguments.lie_about_syncs)?;
-    let server = if arguments.crash_points { crashes::SERVER } else { "bosingakd" };
+    let members: Vec<u8> = (1..=arguments.nodes).collect();
+    let clocks = clocks_of(directory.path(), &members, arguments.lie_about_syncs)?;
+    let server = if arguments.crash_points || arguments.moves.is_some() { crashes::SERVER } else { "bosingakd" };
     let mut settings = settings(arguments.crash_points);
     settings.extend(gifts::settings(directory.path())?);
     settings.push(sales::setting());
+    let mut partitions = Options::default().partitions;
+    if arguments.is_placed() {
+        settings.push(("cluster.replicas".to_owned(), REPLICAS.to_string()));
+        partitions = PLACED_PARTITIONS;
+    }
     let cluster = Cluster::prepare(Options {
+        nodes: arguments.nodes.into(),
+        partitions,
         settings,
         server: server.into(),
         within: Some(directory.path().to_owned()),
@@ -77,16 +88,18 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         ..Options::default()
     })?;
     let (cluster, falling, selling) = open(cluster, arguments, directory.path()).await?;
-    let endpoints = MEMBERS.map(|node| cluster.node(node.into()).endpoint()).into();
+    let endpoints = cluster.endpoints();
     let workload = Workload::start(endpoints, arguments.seed).await?;
     let dice = StdRng::seed_from_u64(arguments.seed);
     let orders = directory.path().to_owned();
-    let mut world = World { cluster, workload, network, disks, clocks, orders, dice };
+    let mut world = World { cluster, members, leaving: 1, workload, network, disks, clocks, orders, dice };
     let points = if arguments.crash_points { &raft::crash::POINTS[..] } else { &[] };
+    let interruptions = arguments.interruptions();
+    let crashes = points.iter().map(ToString::to_string).chain(interruptions.iter().map(ToString::to_string));
     let mut outcome = Outcome {
         seed: arguments.seed,
         faults: arguments.listed().into_iter().map(|fault| (fault, Tally::default())).collect(),
-        crashes: points.iter().map(|point| (*point, Tally::default())).collect(),
+        crashes: crashes.map(|name| (name, Tally::default())).collect(),
         beside: BTreeMap::new(),
         allowed: arguments.allow_skip.clone(),
         stuck: None,
@@ -98,6 +111,8 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     };
     let injected = if arguments.crash_points {
         crash_everywhere(&mut world, arguments, &mut outcome.crashes).await
+    } else if arguments.moves.is_some() {
+        interrupt_moves(&mut world, arguments, &mut outcome.crashes).await
     } else {
         inject_all(&mut world, arguments, &mut outcome).await
     };
@@ -131,7 +146,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
                 // The next step stops the nodes.
                 dumps = threads::of_nodes(&world.cluster);
             }
-            match leftovers::verify(&mut world.cluster, server) {
+            match leftovers::verify(&mut world.cluster, &world.members, server) {
                 Ok(damage) => outcome.damage = damage,
                 Err(error) => outcome.stuck = Some(error.to_string()),
             }
@@ -217,7 +232,7 @@ async fn inject_all(world: &mut World, arguments: &Arguments, outcome: &mut Outc
 async fn crash_everywhere(
     world: &mut World,
     arguments: &Arguments,
-    tallies: &mut BTreeMap<&'static str, Tally>,
+    tallies: &mut BTreeMap<String, Tally>,
 ) -> Result<()> {
     let began = Instant::now();
     let until = Duration::from_secs_f64(arguments.minutes * 60.0);
@@ -236,9 +251,39 @@ async fn crash_everywhere(
                 // On a busy machine a node may take longer to reach the point.
                 attempt = world.crash(crash).await.map_err(wrong)?;
             }
-            tallies.entry(crash.point).or_default().count(attempt);
+            tallies.entry(crash.point.to_owned()).or_default().count(attempt);
         }
         deck = deck.into_iter().map(Crash::otherwise).collect();
+        first = false;
+    }
+    Ok(())
+}
+
+/// Interrupts moves at each step and with each party, in an order that the seed selects.
+async fn interrupt_moves(
+    world: &mut World,
+    arguments: &Arguments,
+    tallies: &mut BTreeMap<String, Tally>,
+) -> Result<()> {
+    let began = Instant::now();
+    let until = Duration::from_secs_f64(arguments.minutes * 60.0);
+    let mut deck = arguments.interruptions();
+    let mut first = true;
+    while first || began.elapsed() < until {
+        deck.shuffle(&mut world.dice);
+        for &interruption in &deck {
+            if !first && began.elapsed() >= until {
+                break;
+            }
+            eprintln!("{:>6.1} s  {interruption}", began.elapsed().as_secs_f64());
+            let wrong = |error: Error| Error(format!("{interruption}: {error}"));
+            let mut attempt = world.interrupt_move(interruption).await.map_err(wrong)?;
+            if matches!(attempt, Attempt::Skipped(_)) {
+                // An election may have changed the steps that the move needs.
+                attempt = world.interrupt_move(interruption).await.map_err(wrong)?;
+            }
+            tallies.entry(interruption.to_string()).or_default().count(attempt);
+        }
         first = false;
     }
     Ok(())
@@ -302,9 +347,9 @@ fn keep(world: &World, arguments: &Arguments, directory: &Path, dumps: &[(u64, S
 
 /// Returns a clock for each member. Without a C compiler it returns none, and the run reports the clock fault as
 /// skipped.
-fn clocks_of(directory: &Path, lies: bool) -> Result<Vec<NodeClock>> {
+fn clocks_of(directory: &Path, members: &[u8], lies: bool) -> Result<Vec<NodeClock>> {
     match Shim::compile(directory, lies) {
-        Ok(shim) => MEMBERS.into_iter().map(|node| Ok(NodeClock::new(&shim, directory, node)?)).collect(),
+        Ok(shim) => members.iter().map(|node| Ok(NodeClock::new(&shim, directory, *node)?)).collect(),
         Err(error) if lies => Err(error.into()),
         Err(error) => {
             eprintln!("clocks cannot be stepped: {error}");

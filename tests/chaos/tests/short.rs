@@ -100,6 +100,15 @@ fn a_death_at_every_place() {
     assert!(report["crashes"].as_object().unwrap().len() > 20, "{report:#}");
 }
 
+/// On five nodes, crashes each party of a move between its two membership entries. `--moves` alone takes every step.
+///
+/// Fails if a move cannot be finished, loses a write, or leaves a replica on the node that it left.
+#[test]
+fn a_move_survives_the_crash_of_each_party() {
+    let Some(report) = proven(&["--nodes", "5", "--moves", "move-joint", "--minutes", "0"]) else { return };
+    assert_eq!(report["crashes"].as_object().unwrap().len(), 4, "{report:#}");
+}
+
 /// The commands of one runbook stop a midnight burst. `./dev chaos --drill` runs all runbooks.
 #[test]
 fn the_drill_of_a_pause_passes() {
