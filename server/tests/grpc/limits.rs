@@ -4,20 +4,24 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node::config::{Origin, Values};
+use node::config::{Config, Origin, Values};
+use node::time::clock::Clock;
 use proto::admin::v1 as admin;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::topic_service_client::TopicServiceClient;
+use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_CONTROL;
 use server::dev::{Cluster, Options};
+use server::restore::{self, restore};
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, block_in_place};
 use tonic::transport::Channel;
 
-use crate::support::{after, channel, success, until, within};
+use crate::http::support::Http;
+use crate::support::{One, after, channel, success, until, within};
 
 /// Starts a cluster with four partitions and a virtual clock, so that no lease expires unless the test advances it.
 async fn start(nodes: u32) -> (Cluster, Channel, tempfile::TempDir) {
@@ -170,4 +174,53 @@ async fn one_busy_partition_gets_the_whole_of_each_limit() {
 
     drop(worker);
     within(cluster.shutdown()).await;
+}
+
+/// Every child of a split gets a copy of its parent's stored share, and none may use it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_into_more_partitions_keeps_the_concurrency_limit() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (root, now) = (dir.path().to_owned(), Timestamp::from_millis(crate::world::NOON_BEFORE));
+    let configure = |config: &mut Config, name: &str, partitions: u32| {
+        (config.cluster, config.data, config.partitions) = (name.into(), root.join(name), partitions);
+        // Verifying the zeros in segments of the default size takes many seconds.
+        (config.log_segment_bytes, config.proposer.entry_bytes_max) = (1 << 20, 128 << 10);
+    };
+    let open = async |dir: tempfile::TempDir, now: Timestamp, name: &str, partitions: u32| {
+        let one = One::open(dir, Clock::standing_at(now), |config| configure(config, name, partitions)).await;
+        let is_upgraded = || one.server.node().partitions().iter().all(|one| one.writes_at() >= LEVEL_CONTROL);
+        until(async || is_upgraded().then_some(())).await;
+        // The grace period of the leaders ends.
+        advance(&one.channel, 1).await;
+        one
+    };
+    let old = open(dir, now, "old", 2).await;
+    limit(&old.channel, v1::TopicLimits { max_concurrency: Some(2), ..Default::default() }).await;
+    schedule(&old.channel, (0..24).map(|number| format!("job-{number}"))).await;
+    let (jobs, worker) = work(&old.channel, &Arc::new(Semaphore::new(0)));
+    until_jobs(&jobs, |jobs| jobs.running >= 2).await;
+    drop(worker);
+    let dir = old.stop().await;
+
+    let now = Timestamp::from_millis(now.as_millis() + 60_000);
+    let mut config = Config::for_tests(root.clone());
+    configure(&mut config, "new", 8);
+    let options = restore::Options { partitions: Some(8), ..Default::default() };
+    // A stopped server may keep its directory locked for a moment.
+    until(async || block_in_place(|| restore(&[root.join("old")], &config, options, now)).ok()).await;
+    let new = open(dir, now, "new", 8).await;
+    let resumed = Http::of(&new).await.post("/v1/namespaces/*/resume", serde_json::json!({})).await;
+    assert_eq!(resumed.status, 200, "{resumed:?}");
+    let permits = Arc::new(Semaphore::new(0));
+    let (jobs, worker) = work(&new.channel, &permits);
+    until_jobs(&jobs, |jobs| jobs.running >= 2).await;
+    for done in 1..=24 {
+        permits.add_permits(1);
+        until_jobs(&jobs, |jobs| jobs.done.len() == done).await;
+    }
+    assert_eq!(jobs.lock().unwrap().running_max, 2);
+    assert!(jobs.lock().unwrap().partitions.len() > 4);
+
+    drop(worker);
+    new.stop().await;
 }
