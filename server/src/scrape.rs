@@ -20,12 +20,12 @@ use scheduling::Scheduling;
 pub async fn page(node: &Node) -> String {
     let config = node.config();
     let mut page = Page::new(&[("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
-    let led: Vec<&Partition> = node.partitions().iter().filter(|partition| partition.leads()).collect();
+    let led = node.led();
     node.tls().figures(&mut page);
     node.ports().figures(&mut page);
     partitions(&mut page, node);
     canaries(&mut page, &led);
-    forecast(&mut page, &node.led(), node.clock().wall());
+    forecast(&mut page, &led, node.clock().wall());
     dead_letters(&mut page, &led);
     process(&mut page, node);
     Scheduling::write_metrics(&mut page, node, &led).await;
@@ -40,19 +40,20 @@ fn partitions(page: &mut Page, node: &Node) {
         page.value(&[("partition", status.partition.to_string())], status.led.into());
     }
     page.gauge(m::PENDING, "Triggers that wait for their due time. Labels: partition.");
-    by_partition(page, node.partitions(), |partition| Some(partition.complete()?.feed().pending() as f64));
+    let local: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete).collect();
+    by_partition(page, &local, |partition| Some(partition.feed().pending() as f64));
     page.gauge(m::CLOCK_HELD, "1 while the partition's time is held after a clock jump. Labels: partition.");
-    by_partition(page, node.partitions(), |partition| Some(partition.clock_hold().is_some().into()));
+    by_partition(page, &local, |partition| Some(partition.clock_hold().is_some().into()));
 }
 
-fn canaries(page: &mut Page, led: &[&Partition]) {
+fn canaries(page: &mut Page, led: &[Replica]) {
     page.gauge(
         m::CANARY_AGE,
         "Time since the last completed canary was due, or since this node started. Labels: partition.",
     );
-    by_partition(page, led.iter().copied(), |partition| Some(partition.canary_age()?.as_secs_f64()));
+    by_partition(page, led, |partition| Some(partition.canary_age()?.as_secs_f64()));
     page.gauge(m::CANARY_AGE_MAX, "Age at which a canary is overdue: 3 intervals plus 5 s. Labels: partition.");
-    by_partition(page, led.iter().copied(), |partition| Some(partition.canary_age_max()?.as_secs_f64()));
+    by_partition(page, led, |partition| Some(partition.canary_age_max()?.as_secs_f64()));
 }
 
 fn forecast(page: &mut Page, led: &[Replica], now: Timestamp) {
@@ -70,10 +71,9 @@ fn forecast(page: &mut Page, led: &[Replica], now: Timestamp) {
     }
 }
 
-fn dead_letters(page: &mut Page, led: &[&Partition]) {
+fn dead_letters(page: &mut Page, led: &[Replica]) {
     page.gauge(m::DEAD_LETTERS, "Dead letters in partitions that this node leads. Labels: partition.");
-    by_partition(page, led.iter().copied(), |partition| {
-        let replica = partition.local()?;
+    by_partition(page, led, |replica| {
         let topics = replica.feed().topics();
         let own = topics.iter().filter(|topic| !canary::is_own(topic));
         let count = |rows: &dyn Read| own.map(|topic| read::dead_letter_count(rows, topic.id)).sum::<Result<u64, _>>();
@@ -83,7 +83,7 @@ fn dead_letters(page: &mut Page, led: &[&Partition]) {
 }
 
 /// Writes the current metric for each partition that has a value.
-fn by_partition<'a>(page: &mut Page, all: impl IntoIterator<Item = &'a Partition>, of: fn(&Partition) -> Option<f64>) {
+fn by_partition(page: &mut Page, all: &[Replica], of: fn(&Replica) -> Option<f64>) {
     for partition in all {
         if let Some(value) = of(partition) {
             page.value(&[("partition", partition.number().to_string())], value);

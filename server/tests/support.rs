@@ -112,6 +112,11 @@ impl One {
     }
 }
 
+/// Returns the replica of a partition, which the node must have.
+pub fn replica(partition: &node::partition::Partition) -> node::partition::Replica {
+    partition.local().expect("a replica")
+}
+
 pub fn channel(endpoint: &str) -> Channel {
     Channel::from_shared(format!("http://{endpoint}")).expect("an address").connect_lazy()
 }

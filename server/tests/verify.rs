@@ -385,7 +385,7 @@ async fn a_damaged_row_is_never_answered() {
 /// In a full server, an unreadable row is an error for the caller, and the replica halts so that another node can lead
 /// and deliver.
 ///
-/// Fails if `Partition::read_local` and the dispatcher only return the error.
+/// Fails if `Replica::read_local` and the dispatcher only return the error.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_reads_a_damaged_row_stops_the_replica() {
     let dir = directory().await;

@@ -40,7 +40,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use node::Node;
 use node::metrics::gauges::Page;
-use node::partition::Partition;
+use node::partition::Replica;
 use proto::gift::v1::gift_service_server::GiftServiceServer;
 use proto::sale::v1::sale_service_server::SaleServiceServer;
 use rpc::auth::customers::Customers;
@@ -108,7 +108,7 @@ impl Commerce {
     }
 
     /// Writes the metrics that are read at scrape time. `led` has the partitions that the node leads.
-    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led: &'a [&Partition]) -> BoxFuture<'a, ()> {
+    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led: &'a [Replica]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             gift::figures(page, node);
             sale::figures(page, led);

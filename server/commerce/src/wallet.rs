@@ -6,7 +6,7 @@ use domain::wallet::{self, Command, Cursor, Kind, Movement, Wallet, Wallets};
 use node::Node;
 use node::error::{Error, invalid};
 use node::metrics::gauges::Page;
-use node::partition::Partition;
+use node::partition::Replica;
 use node::partition::commands::require_level;
 use node::validate::Violations;
 use node::wire::moment;
@@ -111,7 +111,7 @@ fn movement(movement: Movement) -> v1::Movement {
 }
 
 /// Writes the total balance of the wallets in the partitions that this node leads.
-pub fn figures(page: &mut Page, led: &[&Partition]) {
+pub fn figures(page: &mut Page, led: &[Replica]) {
     let mut sums = BTreeMap::new();
     for (namespace, won) in led.iter().flat_map(|partition| partition.read_local(wallet::totals).unwrap_or_default()) {
         *sums.entry(namespace).or_insert(0) += won;

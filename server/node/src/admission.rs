@@ -14,27 +14,27 @@ use scheduler::store::{Read, StoreError};
 use crate::cluster::quota::{self, Admission};
 use crate::error::Error;
 use crate::node::Node;
-use crate::partition::Partition;
+use crate::partition::Replica;
 use crate::security::payload_keys::Key;
 
 /// The settings of a namespace, as they apply to one call at the leader of a partition.
 pub struct Intake<'a> {
     node: &'a Node,
-    partition: &'a Partition,
+    partition: &'a Replica,
     namespace: &'a str,
     settings: Option<Arc<NamespaceSettings>>,
 }
 
 impl<'a> Intake<'a> {
     /// Waits until a new leader knows the current settings. Fails if this node stops leading meanwhile.
-    pub async fn of(node: &'a Node, partition: &'a Partition, namespace: &'a str) -> Result<Intake<'a>, Error> {
+    pub async fn of(node: &'a Node, partition: &'a Replica, namespace: &'a str) -> Result<Intake<'a>, Error> {
         partition.catch_up().await?;
         let settings = partition.feed().namespaces().settings(namespace);
         Ok(Intake { node, partition, namespace, settings })
     }
 
     /// Returns true if the call certainly needs no encryption and no checks.
-    pub fn is_needless(node: &Node, partition: &Partition, namespace: &str, topic: &str) -> bool {
+    pub fn is_needless(node: &Node, partition: &Replica, namespace: &str, topic: &str) -> bool {
         partition.has_caught_up()
             && partition.feed().namespaces().settings(namespace).is_none()
             && node.reserved_topics().known(node.partitions(), namespace, topic) == Some(false)

@@ -25,7 +25,7 @@
 //! - [`ports`]: limits on connections and request bodies.
 //! - [`replica`]: the state machine of a partition, and what it keeps in memory.
 //! - [`leadership`]: the tasks of a leader, which propose commands and dispatch triggers.
-//! - [`partition`]: one partition on this node. Handlers read its rows and commit commands through it.
+//! - [`partition`]: one partition. Handlers commit commands through it, and read rows through its local replica.
 //! - [`cluster`]: state that nodes exchange outside the log, such as clocks, feature levels and quotas.
 //! - [`call`]: the deadline and origin of a call.
 //! - [`Node`]: all of the above, composed.

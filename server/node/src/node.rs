@@ -168,7 +168,7 @@ impl Node {
 
     /// Returns the current time for clients: the node's clock, or the newest time in one of its replicas.
     pub fn present(&self) -> Timestamp {
-        let watermarks = self.0.partitions.iter().map(|partition| partition.feed().watermark());
+        let watermarks = self.0.partitions.iter().map(Partition::watermark_here);
         watermarks.fold(self.0.clock.wall(), Timestamp::max)
     }
 

@@ -33,7 +33,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use node::Node;
 use node::metrics::gauges::Page;
-use node::partition::Partition;
+use node::partition::Replica;
 use proto::v1::executor_service_server::ExecutorServiceServer;
 use proto::v1::scheduler_service_server::SchedulerServiceServer;
 use rpc::calls::{Handler, Served};
@@ -89,7 +89,7 @@ impl Scheduling {
     }
 
     /// Writes the metrics that are read at scrape time. `led` has the partitions that the node leads.
-    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led: &'a [&Partition]) -> BoxFuture<'a, ()> {
+    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led: &'a [Replica]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             topics::delivery_metrics::delivery_metrics(page, node).await;
             topics::metrics::write_metrics(page, node).await;

@@ -9,7 +9,7 @@ use domain::{keys, stored};
 use futures::future::try_join_all;
 use node::Node;
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 use node::time::zones::Zones;
 use node::validate::RESERVED;
 use scheduler::command::{Kind, LocalTime, Reschedule, When};
@@ -45,6 +45,8 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 }
 
 async fn until_passed(node: &Node, partition: &Partition) {
+    // Without a replica the term is about to end.
+    let Some(partition) = &partition.local() else { return std::future::pending().await };
     let number = partition.number();
     let mut pass = Pass { node, partition, zones: node.zones(), moved: 0, unresolved: 0 };
     loop {
@@ -74,7 +76,7 @@ async fn until_passed(node: &Node, partition: &Partition) {
 /// idempotent.
 struct Pass<'a> {
     node: &'a Node,
-    partition: &'a Partition,
+    partition: &'a Replica,
     zones: &'a Zones,
     moved: u64,
     unresolved: u64,

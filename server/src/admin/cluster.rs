@@ -361,14 +361,12 @@ fn partition_status(
     now: Timestamp,
 ) -> v1::PartitionStatus {
     let status = partition.group().status();
-    let replica = partition.local();
     let backlog =
-        replica.as_ref().zip(dispatching).map(|(it, standing)| Backlog::of_partition(it, &standing.status, now));
-    let (backlog, progress) = (backlog.unwrap_or_default(), replica.map(|it| *it.feed().progress().borrow()));
+        dispatching.map(|standing| Backlog::of_partition(partition, &standing.status, now)).unwrap_or_default();
     let is_running = status.health == raft::Health::Running;
     // A partition that is not open has no counts, but the rest of its status is still returned.
     let counts = counts.filter(|_| is_running);
-    let watermark = progress.map_or(Timestamp::MIN, |progress| progress.watermark);
+    let watermark = if is_running { partition.watermark_here() } else { Timestamp::MIN };
     let of = |voter: bool| status.replicas.iter().filter(move |it| it.voter == voter).map(|it| it.node).collect();
     let known = [
         (REPLICA_FIELDS, is_running),
@@ -405,7 +403,7 @@ fn partition_status(
             counts: standing.lateness.counts().into(),
         }),
         health: health(&status.health).into(),
-        feature_level: progress.map_or(0, |progress| progress.level),
+        feature_level: partition.level_here(),
         pinned_to: 0,
         unknown: unknown.map(|field| (*field).to_owned()).collect(),
     }

@@ -139,7 +139,7 @@ impl AdminHandler {
 
     /// Returns whether every member respects pins. An older balancer would move the leader back again and again.
     fn all_keep_pins(&self, partition: &Partition, survey: &Survey) -> bool {
-        let in_force = partition.local().map_or(0, |replica| replica.feed().progress().borrow().level);
+        let in_force = partition.level_here();
         survey.iter().all(|(node, report)| match report {
             Ok(report) => !report.older_build,
             Err(Missing::OlderBuild) => false,

@@ -6,7 +6,7 @@ use proto::payment::v1::GetPaymentRequest;
 use proto::payment::v1::payment_outcome::Kind as Paid;
 use proto::payment::v1::payment_service_client::PaymentServiceClient;
 
-use crate::support::{reason, until};
+use crate::support::{reason, replica, until};
 use crate::world::{World, on, party, wish};
 
 const DAY: i64 = 86_400;
@@ -58,7 +58,7 @@ async fn ended_gifts_are_deleted_once_a_retention_is_set() {
             std::ops::ControlFlow::Continue(())
         };
         let table = domain::keys::LINK;
-        partition.read_local(|rows| rows.scan(&[table], &[table + 1], &mut visit)).expect("read");
+        replica(partition).read_local(|rows| rows.scan(&[table], &[table + 1], &mut visit)).expect("read");
         count
     };
     assert_eq!(world.one.server.node().partitions().iter().map(links).sum::<usize>(), 0);

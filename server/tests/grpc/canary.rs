@@ -16,7 +16,7 @@ use tonic::Code;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-use crate::support::{One, Work, after, page, success, until, within};
+use crate::support::{One, Work, after, page, replica, success, until, within};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -39,7 +39,7 @@ async fn comes_through(partition: &Partition) {
 
 /// Pauses or resumes only the canaries of a partition.
 async fn pause(partition: &Partition, paused: bool) {
-    let topics = partition.feed().topics();
+    let topics = replica(partition).feed().topics();
     let topic = topics.iter().find(|topic| topic.name == TOPIC).expect("a canary came through");
     let settings = scheduler::command::TopicSettings { paused, ..topic.settings.clone() };
     let command = SetTopic {
@@ -122,13 +122,13 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
         comes_through(partition).await;
     }
     let started: Vec<_> =
-        one.server.node().partitions().iter().map(|partition| *partition.feed().progress().borrow()).collect();
+        one.server.node().partitions().iter().map(|partition| *replica(partition).feed().progress().borrow()).collect();
     for (partition, started) in one.server.node().partitions().iter().zip(started) {
         for _ in 0..5 {
             comes_through(partition).await;
         }
-        let index = partition.feed().progress().borrow().index;
-        let changes = partition.feed().changes_after(started.index, |_| true).expect("kept");
+        let index = replica(partition).feed().progress().borrow().index;
+        let changes = replica(partition).feed().changes_after(started.index, |_| true).expect("kept");
         let mut told = 0;
         for change in &changes {
             match &change.what {
@@ -144,7 +144,7 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
         // Five canaries completed. On a busy machine several of them were scheduled before the start.
         assert!(told >= 5 && entries <= 4 * canaries + 4, "{entries} entries for {canaries} canaries");
         let query = ListQuery { namespace: NAMESPACE.into(), ..ListQuery::default() };
-        let listed = partition.read_local(|rows| read::list(rows, &query, None)).expect("read").items;
+        let listed = replica(partition).read_local(|rows| read::list(rows, &query, None)).expect("read").items;
         assert!((1..=5).contains(&listed.len()), "{} canaries are kept", listed.len());
     }
     one.stop().await;
@@ -170,7 +170,7 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
                 ..ListQuery::default()
             };
             until(async || {
-                let found = partition.read_local(|rows| read::list(rows, &query, None)).expect("read");
+                let found = replica(partition).read_local(|rows| read::list(rows, &query, None)).expect("read");
                 (!found.items.is_empty()).then_some(())
             })
             .await;
@@ -262,7 +262,7 @@ async fn nobody_sees_canaries_who_does_not_ask_for_them() {
         (!topics(waiting).is_empty()).then_some(())
     })
     .await;
-    assert_eq!(one.server.node().partitions().iter().map(|it| it.feed().pending()).sum::<u64>(), 1);
+    assert_eq!(one.server.node().partitions().iter().map(|it| replica(it).feed().pending()).sum::<u64>(), 1);
 
     let status = one.admin().status(admin::StatusRequest {}).await.expect("answered").into_inner();
     assert!(status.executors.iter().all(|executor| executor.executor == "worker"), "{:?}", status.executors);
@@ -331,7 +331,7 @@ async fn without_canaries_nothing_is_written_and_nothing_told() {
         drop(Work::open(one.executor(), "worker", "t", partition, Vec::new()).await);
     }
     for partition in one.server.node().partitions() {
-        assert!(partition.canary_age().is_none() && partition.feed().topics().is_empty());
+        assert!(partition.canary_age().is_none() && replica(partition).feed().topics().is_empty());
     }
     assert!(page(one.server.addresses().admin, "/canaryz").await.ends_with("off\n"));
     assert_eq!(metric(&one, "bosingak_canary_age_seconds", 0).await, None);

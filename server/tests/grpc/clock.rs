@@ -8,7 +8,7 @@ use proto::v1;
 use proto::v1::topic_service_client::TopicServiceClient;
 use scheduler::time::Timestamp;
 
-use crate::support::{One, Work, after, reason, success, until, within};
+use crate::support::{One, Work, after, reason, replica, success, until, within};
 
 const START_MS: u64 = 1_800_000_000_000;
 const HOUR: i64 = 3_600;
@@ -162,7 +162,7 @@ async fn backlog_with_a_rate() -> One {
     let update = v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() };
     within(TopicServiceClient::new(one.channel.clone()).update_topic(update)).await.expect("updated");
     until(async || {
-        let mut topics = one.server.node().partitions().iter().map(|partition| partition.feed().topics());
+        let mut topics = one.server.node().partitions().iter().map(|partition| replica(partition).feed().topics());
         topics.all(|all| all.iter().any(|it| it.name == "t" && it.settings.rate_milli_per_second > 0)).then_some(())
     })
     .await;

@@ -20,7 +20,7 @@ use tonic_types::StatusExt;
 
 use super::{HOUR, pending_max, update};
 use crate::http::support::{Http, TRIGGERS, in_an_hour};
-use crate::support::{One, Work, after, channel, outcome, reason, success, until, within};
+use crate::support::{One, Work, after, channel, outcome, reason, replica, success, until, within};
 
 fn four_quiet_partitions(config: &mut Config) {
     config.partitions = 4;
@@ -48,7 +48,7 @@ async fn quota_to_the_last() {
     for number in 1..=100 {
         schedule(&one, request(number)).await.unwrap();
     }
-    let index = || one.server.node().partition_of("default", "{tag}").feed().progress().borrow().index;
+    let index = || replica(one.server.node().partition_of("default", "{tag}")).feed().progress().borrow().index;
     let before = index();
     assert_eq!(exceeded(schedule(&one, request(101)).await), "pending_max: 100 of 100");
     assert_eq!(index(), before, "a refusal costs no entry");

@@ -12,7 +12,7 @@ use scheduler::read;
 use scheduler::sealed::{is_sealed, plain_len};
 
 use super::{HOUR, update};
-use crate::support::{One, Work, after, reason, until, within};
+use crate::support::{One, Work, after, reason, replica, until, within};
 
 pub(super) const PHONE: &str = "010-3333-4444";
 
@@ -60,7 +60,7 @@ impl Site {
 
     /// Returns a trigger's payload as it is stored in its row.
     pub(super) fn stored(&self, id: &str) -> Bytes {
-        let view = self.one.server.node().partitions()[0].read_local(|rows| read::get(rows, "default", id));
+        let view = replica(&self.one.server.node().partitions()[0]).read_local(|rows| read::get(rows, "default", id));
         view.unwrap().expect(id).content.unwrap().payload
     }
 }
@@ -91,7 +91,8 @@ async fn callers_and_executors_do_not_notice_sealing() {
     assert_eq!(reason(site.schedule("copy", site.stored("sealed")).await).1, "INVALID_FIELD");
 
     let sent = v1::ScheduleRequest { payload: PHONE.into(), ..after("batch", "t", HOUR) };
-    let first = site.one.server.node().partitions()[0].read_local(|rows| read::first_reply(rows, "default", "batch"));
+    let first =
+        replica(&site.one.server.node().partitions()[0]).read_local(|rows| read::first_reply(rows, "default", "batch"));
     assert_ne!(
         first.unwrap().unwrap().0,
         scheduling::convert::Sent::of(&sent).fingerprint(),

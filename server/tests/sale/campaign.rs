@@ -8,7 +8,7 @@ use proto::sale::v1;
 
 use super::{Three, client, open, order, refused, start};
 use crate::http::support::Http;
-use crate::support::{One, until, within};
+use crate::support::{One, replica, until, within};
 
 /// Fails if one order takes two units, a voucher is used twice, or a duplicate request gets another response on any
 /// node.
@@ -83,8 +83,9 @@ async fn a_thousand_vouchers_end_together_without_a_word() {
         orders.await.into_iter().map(|answer| answer.expect("placed").order.expect("one")).collect();
     let code = |number: usize| orders[number].vouchers[0].code.clone();
 
-    let pending =
-        |one: &One| one.server.node().partitions().iter().map(|partition| partition.feed().pending()).sum::<u64>();
+    let pending = |one: &One| {
+        one.server.node().partitions().iter().map(|partition| replica(partition).feed().pending()).sum::<u64>()
+    };
     let indexes = |one: &One| -> Vec<u64> {
         one.server.node().partitions().iter().map(|partition| partition.group().status().last_index).collect()
     };

@@ -25,7 +25,7 @@ fn column(list: &Value, name: &str) -> Vec<String> {
 
 /// Returns the due time of the stored next date, which is that of the timer.
 fn stored_next(node: &node::Node, id: &str) -> Option<u64> {
-    let found = node.partition_of("default", id).find_local(|rows| series::get(rows, "default", id));
+    let found = node.partition_of("default", id).local()?.find_local(|rows| series::get(rows, "default", id));
     Some(found.ok()??.next?.at)
 }
 

@@ -120,7 +120,7 @@ async fn a_series_lives_over_http() {
     assert!(metrics.lines().any(is_counted), "{metrics}");
 
     let node = one.server.node();
-    let partition = one.server.node().partition_of("default", "nightly");
+    let partition = &node.partition_of("default", "nightly").local().expect("a replica");
     assert!(!scheduling::series::recalculate(node, partition, "default", "nightly").await.expect("calculated"));
 
     assert_eq!(http.send(http.request(reqwest::Method::DELETE, &path)).await.json["deleted"], true);
@@ -178,7 +178,8 @@ async fn on_three_nodes_previews_write_nothing_and_a_put_counts_once() {
     assert!(!answers[0].0 && answers[1..].iter().all(|(replayed, series)| *replayed && *series == answers[0].1));
 
     let applied = || {
-        let replicas = three.cluster.servers().iter().map(|server| server.node().partition_of("default", "job"));
+        let replicas =
+            three.cluster.servers().iter().filter_map(|one| one.node().partition_of("default", "job").local());
         replicas.map(|replica| replica.read_local(scheduler::read::status).expect("read").applied).max()
     };
     let before = applied();

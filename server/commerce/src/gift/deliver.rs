@@ -5,7 +5,7 @@ use domain::gift::{self, Attempt, Gift};
 use futures::future::join_all;
 use node::call::Call;
 use node::error::{Error, not_found};
-use node::partition::Partition;
+use node::partition::Replica;
 use node::wire::{moment, status};
 use proto::gift::v1;
 use rpc::calls::{Anywhere, At, Lead};
@@ -38,7 +38,7 @@ impl GiftHandler {
     /// Starts or resumes a send attempt. `known` is the gift from the local replica, if the caller has already read it.
     async fn turn(
         &self,
-        partition: &Partition,
+        partition: &Replica,
         namespace: &str,
         message: v1::BeginSendRequest,
         known: Option<Gift>,
@@ -119,10 +119,10 @@ impl GiftHandler {
     /// is `None` if its gift cannot be read here; the send attempt then reports the reason.
     fn gifts_here(&self, items: &[v1::BeginSendRequest]) -> Vec<Option<Gift>> {
         let mut known = vec![None; items.len()];
-        let mut places: Vec<(&Partition, usize, String)> = Vec::with_capacity(items.len());
+        let mut places: Vec<(Replica, usize, String)> = Vec::with_capacity(items.len());
         for (place, item) in items.iter().enumerate() {
             if let Ok((namespace, partition)) = self.place(&item.namespace, &item.gift_id)
-                && partition.leads()
+                && let Some(partition) = partition.led_here()
             {
                 places.push((partition, place, namespace));
             }
@@ -167,7 +167,7 @@ impl Anywhere<v1::BatchBeginSendRequest> for GiftHandler {
             let (namespace, partition) = self.place(&item.namespace, &item.gift_id)?;
             match self.node.forward_to_leader(partition, &item, call).await? {
                 Some(answer) => Ok(answer),
-                None => self.turn(partition, &namespace, item, known).await,
+                None => self.turn(&partition.replica()?, &namespace, item, known).await,
             }
         });
         let results = join_all(turns).await.into_iter().map(|turn| {

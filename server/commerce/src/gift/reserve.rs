@@ -5,7 +5,7 @@ use domain::payment::{self, Payment};
 use domain::{Kind, Reason, Reply};
 use node::admission::Intake;
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::Replica;
 use node::validate::Violations;
 use prost::Message;
 use proto::gift::v1;
@@ -106,7 +106,7 @@ fn asks_for(command: &gift::Reserve, gift: &Gift, payment: &Payment) -> bool {
         && command.payment.as_ref().is_some_and(|ask| (&ask.payment_key, &ask.order_id, ask.amount_won) == paid)
 }
 
-fn read(partition: &Partition, namespace: &str, id: &str) -> Result<(Option<Gift>, Option<Payment>), Error> {
+fn read(partition: &Replica, namespace: &str, id: &str) -> Result<(Option<Gift>, Option<Payment>), Error> {
     partition.find_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
 }
 

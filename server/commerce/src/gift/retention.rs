@@ -9,7 +9,7 @@ use domain::gift::{self, DELETE_GIFTS_MAX, Delete, OldGift, Privacy, PrivacyComm
 use domain::ledger::Day;
 use node::call::Call;
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 use proto::gift::v1;
 use rpc::calls::{At, Lead};
 use scheduler::time::Timestamp;
@@ -53,9 +53,7 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     let mut passed: BTreeMap<String, (Day, u32)> = BTreeMap::new();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        if !may_work(&partition) {
-            continue;
-        }
+        let Some(partition) = partition.led_here().filter(may_work) else { continue };
         let settings = handler.node.settings_replica().and_then(|first| first.read_local(gift::retentions));
         let mut has_failed = false;
         for (namespace, keep_days) in settings.unwrap_or_default() {
@@ -79,7 +77,7 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     }
 }
 
-fn may_work(partition: &Partition) -> bool {
+fn may_work(partition: &Replica) -> bool {
     partition.proposer().is_leading() && is_working_hour(partition.present())
 }
 
@@ -103,7 +101,7 @@ impl From<Error> for Stop {
 /// One pass over the gifts of a namespace in a partition.
 struct Pass<'a> {
     handler: &'a GiftHandler,
-    partition: &'a Partition,
+    partition: &'a Replica,
     namespace: &'a str,
     keep_days: u32,
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use domain::sale::{self, Answer};
 use node::metrics::gauges::Page;
-use node::partition::Partition;
+use node::partition::Replica;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
@@ -41,7 +41,7 @@ pub(super) const SALES_MAX: usize = 100;
 const AROUND: Delay = Delay::from_secs(3_600);
 
 /// Writes the metrics of the sales that are open, open soon or closed recently.
-pub fn figures(page: &mut Page, led: &[&Partition]) {
+pub fn figures(page: &mut Page, led: &[Replica]) {
     let mut found = Vec::new();
     page.gauge(
         COUNTDOWN,
@@ -97,7 +97,7 @@ pub fn figures(page: &mut Page, led: &[&Partition]) {
     });
 }
 
-fn countdowns(page: &mut Page, partition: &Partition, found: &[(String, Answer)]) {
+fn countdowns(page: &mut Page, partition: &Replica, found: &[(String, Answer)]) {
     for (namespace, sale) in found.iter().filter_map(|(namespace, answer)| Some((namespace, answer.sale.as_ref()?))) {
         let labels = [
             ("namespace", namespace.clone()),
@@ -130,7 +130,7 @@ fn lines(page: &mut Page, found: &[(String, Answer)]) {
 }
 
 /// Writes the outcomes of order payments, across all sales.
-pub fn payments(page: &mut Page, led: &[&Partition]) {
+pub fn payments(page: &mut Page, led: &[Replica]) {
     page.counter(
         PAYMENTS,
         "Order payments; an unknown one counts again once resolved. Labels: namespace, partition, provider, outcome.",
@@ -157,7 +157,7 @@ pub fn payments(page: &mut Page, led: &[&Partition]) {
 }
 
 /// Writes the number of orders that need manual review, across all sales.
-pub fn attention(page: &mut Page, led: &[&Partition]) {
+pub fn attention(page: &mut Page, led: &[Replica]) {
     let mut waiting = BTreeMap::new();
     for partition in led {
         // A replica that is being opened cannot be read, and is skipped.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use domain::sale::{Command, Kind, Refused, Sales, Tally, TallyOfItem};
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::Replica;
 use rpc::calls::At;
 
 /// The interval between two commits of a sale's counts.
@@ -54,7 +54,7 @@ impl Tallies {
 }
 
 /// Commits a sale's counts until a second passes without any. Uncommitted counts are lost if the node stops.
-async fn tell(tallies: Tallies, partition: Partition, name: Name) {
+async fn tell(tallies: Tallies, partition: Replica, name: Name) {
     loop {
         tokio::time::sleep(TELL_EVERY).await;
         let Some(counted) = tallies.take(&name) else { return };

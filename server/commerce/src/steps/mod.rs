@@ -15,9 +15,8 @@ use domain::triggers::REMOTE;
 use node::Node;
 use node::call::Call;
 use node::error::Error;
-use node::leadership::internal_executor;
 use node::metrics::gauges::Page;
-use node::partition::{Partition, commands};
+use node::partition::{Partition, Replica, commands};
 use prost::Message;
 use proto::admin::v1::{RunStepRequest, RunStepResponse};
 use rpc::calls::{At, Lead};
@@ -47,7 +46,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Sends the steps of a partition whenever this node leads it. Runs until it is dropped.
 pub async fn run(handler: StepHandler, partition: Partition) {
     let work = |namespace, id, payload| carry(handler.clone(), namespace, id, payload);
-    internal_executor::execute(partition.number(), partition.feed(), partition.dispatchers(), REMOTE, work).await;
+    partition.execute(REMOTE, work).await;
 }
 
 async fn carry(handler: StepHandler, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> Done {
@@ -87,7 +86,7 @@ impl Lead<RunStepRequest> for StepHandler {
 }
 
 /// Writes the backlog of each partition.
-pub fn figures(page: &mut Page, led: &[&Partition]) {
+pub fn figures(page: &mut Page, led: &[Replica]) {
     page.gauge(BACKLOG, "Unfinished cross-partition steps, such as wallet debits. Labels: partition.");
     for partition in led {
         let topics = partition.feed().topics();

@@ -19,8 +19,8 @@ const STEP_WITHIN: Duration = Duration::from_secs(10);
 pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        while partition.proposer().is_leading()
-            && let Ok(Some(erasure)) = partition.find_local(|rows| users::due_erasure(rows, partition.present()))
+        while let Some(replica) = partition.led_here()
+            && let Ok(Some(erasure)) = replica.find_local(|rows| users::due_erasure(rows, replica.present()))
         {
             if let Err(error) = pass(handler, partition, &erasure).await {
                 tracing::warn!(user = erasure.user, %error, "erasing a user's gifts failed, and will be retried");

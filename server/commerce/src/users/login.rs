@@ -85,7 +85,7 @@ impl UserHandler {
         command: impl FnOnce(Session) -> Kind,
     ) -> Result<v1::Session, Error> {
         let token = Token::draw(namespace, &user_id);
-        let session = Session { hash: Token::hash(&token), epoch: epoch(partition)?, expires_at: 0 };
+        let session = Session { hash: Token::hash(&token), epoch: epoch(&partition.replica()?)?, expires_at: 0 };
         let user = self.change_user(partition, namespace, &user_id, command(session)).await?.user;
         let expires_at = user.sessions.last().map(|session| moment(Timestamp::from_millis(session.expires_at)));
         Ok(v1::Session { user_id, token, expires_at })

@@ -95,8 +95,9 @@ async fn find(partition: &Partition, namespace: &str, name: &Name) -> Result<Use
 }
 
 fn shown(partition: &Partition, user: User) -> Result<v1::User, Error> {
+    let replica = partition.replica()?;
     Ok(v1::User {
-        sessions: user.open_sessions(epoch(partition)?, partition.present()).count() as u32,
+        sessions: user.open_sessions(epoch(&replica)?, replica.present()).count() as u32,
         id: user.id,
         created: Some(moment(Timestamp::from_millis(user.created))),
         has_password: user.password.is_some(),

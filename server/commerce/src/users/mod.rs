@@ -17,7 +17,7 @@ use std::sync::Arc;
 use domain::users::{Answer, Command, Kind, Users};
 use node::Node;
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 
 use crate::sale::SaleHandler;
 
@@ -79,6 +79,6 @@ impl UserHandler {
 }
 
 /// Returns the cluster epoch.
-fn epoch(partition: &Partition) -> Result<u64, Error> {
+fn epoch(partition: &Replica) -> Result<u64, Error> {
     Ok(partition.find_local(scheduler::read::status)?.epoch)
 }

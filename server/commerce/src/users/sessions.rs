@@ -113,6 +113,7 @@ impl Anywhere<v1::CheckSessionsRequest> for UserHandler {
             return Ok(answer);
         }
         partition.barrier().await?;
+        let partition = &partition.replica()?;
         let (epoch, now) = (epoch(partition)?, partition.present());
         let expires_ms =
             partition.find_local(|rows| message.tokens.iter().map(|text| end_of(rows, text, epoch, now)).collect())?;

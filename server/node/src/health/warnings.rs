@@ -171,7 +171,7 @@ pub fn of_config(config: &Config) -> Vec<String> {
 
 /// Returns the warnings about this node's keys of sealed namespaces.
 fn payload_key_warnings(node: &Node) -> Vec<String> {
-    let Some(first) = node.partitions().first() else { return Vec::new() };
+    let Ok(first) = node.settings_replica() else { return Vec::new() };
     let all = first.feed().namespaces().all();
     let sealed = all.iter().filter(|(_, settings)| !settings.key_hash.is_empty());
     let warning = |namespace: &str, hash: &[u8]| match first.keyring().key_with_hash(namespace, hash) {

@@ -87,7 +87,8 @@ fn first_waiting(lane: &LaneStatus, unread: impl Fn(&LaneStatus) -> Option<Posit
 
 fn first_unread(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
     let end = Position { due: Timestamp::MAX, ..Position::MIN };
-    let found = partition.read_local(|rows| read::due_rows(rows, lane.lane, Position::MIN, end, ROWS, usize::MAX));
+    let found =
+        partition.local()?.read_local(|rows| read::due_rows(rows, lane.lane, Position::MIN, end, ROWS, usize::MAX));
     // A partition that is being opened reports nothing.
     Some(found.ok()?.rows.first()?.position)
 }

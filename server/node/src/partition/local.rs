@@ -1,9 +1,13 @@
 //! The replica of a partition on this node.
 
 use std::ops::Deref;
+use std::sync::Arc;
+
+use scheduler::time::Timestamp;
 
 use super::Partition;
 use crate::error::Error;
+use crate::replica::feed::Feed;
 
 /// A partition that had an open replica on this node when this handle was made. Clones share it.
 ///
@@ -65,6 +69,23 @@ impl Partition {
 }
 
 impl Replica {
+    pub fn feed(&self) -> &Arc<Feed> {
+        &self.0.0.feed
+    }
+
+    /// Returns the timestamp of an entry that is proposed now. On a follower, returns that of the newest applied entry.
+    pub fn present(&self) -> Timestamp {
+        self.time_here()
+    }
+
+    /// Returns the time by which a read of this replica decides that something has ended. Call it before reading the
+    /// rows, or it may be later than a change that they lack.
+    ///
+    /// It is the time of the newest entry here, unless this node leads and a majority has confirmed that just now.
+    pub fn log_time(&self) -> Timestamp {
+        if self.leads() && self.group().lease_valid() { self.present() } else { self.feed().watermark() }
+    }
+
     /// Fails if the replica has been closed since this handle was made. A task that waits for changes calls this after
     /// each notification, because the removal of a replica sends a last one.
     pub fn check_open(&self) -> Result<(), Error> {

@@ -1,4 +1,7 @@
-//! One partition on this node: its Raft group, its command queue, its applied state and its terms as leader.
+//! One partition as this node sees it: its Raft group, its command queue and its terms as leader.
+//!
+//! Every node has a [`Partition`] for each partition, but it has no rows. Only a [`Replica`] reads rows, the feed and
+//! the wheel, and a node has one only for some partitions.
 
 pub mod backlog;
 pub mod commands;
@@ -34,7 +37,7 @@ use crate::time::zones::Zones;
 
 pub use local::Replica;
 
-/// One partition on this node. Clones share it.
+/// One partition, whose replicas may all be on other nodes. Clones share it.
 #[derive(Clone)]
 pub struct Partition(Arc<Shared>);
 
@@ -114,8 +117,14 @@ impl Partition {
         &self.0.group
     }
 
-    pub fn feed(&self) -> &Arc<Feed> {
-        &self.0.feed
+    /// Returns the time of the newest entry on this node, or the earliest time if it has no replica.
+    pub fn watermark_here(&self) -> Timestamp {
+        self.0.feed.watermark()
+    }
+
+    /// Returns the feature level of the newest entry on this node, or 0 if it has no replica.
+    pub fn level_here(&self) -> u32 {
+        self.0.feed.progress().borrow().level
     }
 
     /// Returns the watchers of business records. They are notified only while this node has a replica.
@@ -302,28 +311,20 @@ impl Partition {
         self.0.common_level.set(term, level);
     }
 
-    /// Returns the feature level of an entry that is proposed now.
+    /// Returns the feature level of an entry that is proposed now. Without a replica here, it is the first level.
     pub fn writes_at(&self) -> u32 {
         let term = self.0.group.leadership().borrow().term;
         self.0.common_level.in_term(term).max(self.0.feed.progress().borrow().level)
     }
 
-    /// Returns the timestamp of an entry that is proposed now. On a follower, returns that of the newest applied entry.
-    pub fn present(&self) -> Timestamp {
+    /// See [`Replica::present`].
+    fn time_here(&self) -> Timestamp {
         self.leader_clock().map_or(Timestamp::MIN, |clock| clock.now()).max(self.0.feed.watermark())
-    }
-
-    /// Returns the time by which a read of this replica decides that something has ended. Call it before reading the
-    /// rows, or it may be later than a change that they lack.
-    ///
-    /// It is the time of the newest entry here, unless this node leads and a majority has confirmed that just now.
-    pub fn log_time(&self) -> Timestamp {
-        if self.leads() && self.0.group.lease_valid() { self.present() } else { self.0.feed.watermark() }
     }
 
     /// Returns the current time for estimates. A follower's clock may be wrong, so no state may depend on it.
     pub fn estimated_present(&self) -> Timestamp {
-        if self.leads() { self.present() } else { self.0.clock.wall().max(self.present()) }
+        if self.leads() { self.time_here() } else { self.0.clock.wall().max(self.time_here()) }
     }
 
     fn leader_clock(&self) -> Option<Arc<LeaderClock>> {

@@ -8,7 +8,7 @@ use scheduler::lane::TopicId;
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
 
-use super::Partition;
+use super::{Partition, Replica};
 use crate::error::Error;
 use crate::replica::machine::Rows;
 
@@ -17,20 +17,22 @@ impl Partition {
     /// a majority, or cannot read the rows.
     pub async fn read<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         self.barrier().await?;
-        self.read_local(read)
+        self.replica()?.read_local(read)
     }
 
-    /// Like [`read`](Self::read), for a few rows with known keys. See [`find_local`](Self::find_local).
+    /// Like [`read`](Self::read), for a few rows with known keys. See [`find_local`](Replica::find_local).
     pub async fn find<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         self.barrier().await?;
-        self.find_local(read)
+        self.replica()?.find_local(read)
     }
 
     /// Waits until every write acknowledged so far is readable on this node. Fails unless this node leads.
     pub async fn barrier(&self) -> Result<(), Error> {
         self.0.group.read_barrier().await.map(|_| ()).map_err(|error| read_error(self.0.number, error))
     }
+}
 
+impl Replica {
     /// Reads a snapshot of this replica's rows. Fails if the partition is not open on this node. Unreadable rows halt
     /// the replica.
     pub fn read_local<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
@@ -51,13 +53,13 @@ impl Partition {
     }
 
     fn snapshot(&self) -> Result<raft::Snapshot, Error> {
-        Ok(self.0.group.store().ok_or_else(|| self.not_open())?.snapshot())
+        Ok(self.group().store().ok_or_else(|| self.not_open())?.snapshot())
     }
 
     fn readable<T>(&self, found: Result<T, StoreError>) -> Result<T, Error> {
         found.map_err(|error| {
             // Halt, so that a retry reaches a replica with readable rows.
-            let (group, reason) = (self.0.group.clone(), error.to_string());
+            let (group, reason) = (self.group().clone(), error.to_string());
             tokio::spawn(async move { group.halt(&reason).await });
             Error::Internal(error.to_string())
         })
@@ -78,11 +80,11 @@ impl Partition {
         &self,
         read: impl Fn(&scheduler::wheel::Wheel) -> T,
     ) -> Result<(T, Arc<Vec<Topic>>, raft::Snapshot), Error> {
-        let mut progress = self.0.feed.progress();
+        let mut progress = self.feed().progress();
         loop {
             progress.mark_unchanged();
-            let store = self.0.group.store().ok_or_else(|| self.not_open())?;
-            if let Some(found) = self.0.feed.with_wheel(&store, &read) {
+            let store = self.group().store().ok_or_else(|| self.not_open())?;
+            if let Some(found) = self.feed().with_wheel(&store, &read) {
                 return Ok(found);
             }
             // Entries are being applied, and will be published soon.
@@ -91,7 +93,7 @@ impl Partition {
     }
 
     pub(super) fn not_open(&self) -> Error {
-        Error::NoQuorum { partition: self.0.number, reason: "it is not open on this node".into() }
+        Error::NoQuorum { partition: self.number(), reason: "it is not open on this node".into() }
     }
 }
 

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use scheduler::dispatcher::Done;
 use scheduler::machine::FEATURE_LEVEL;
 use scheduler::read;
 use scheduler::time::Timestamp;
@@ -66,6 +68,15 @@ impl Partition {
         }
     }
 
+    /// Runs a built-in executor for `topic` whenever this node leads, until dropped. See [`internal_executor::execute`].
+    pub async fn execute<F: Future<Output = Done>>(
+        &self,
+        topic: &'static str,
+        work: impl Fn(Arc<str>, String, Bytes) -> F,
+    ) {
+        internal_executor::execute(self.0.number, &self.0.feed, self.dispatchers(), topic, work).await;
+    }
+
     /// Closes the sessions of an ended term, with the address of the new leader. They stay open during the election,
     /// but receive no deliveries.
     async fn part(self, running: dispatch::Running) {
@@ -88,7 +99,7 @@ impl Partition {
             }
         };
         self.0.caught_up.send_replace(true);
-        let status = match self.read_local(|rows| read::status(rows)) {
+        let status = match self.replica().and_then(|replica| replica.read_local(read::status)) {
             Ok(status) => status,
             Err(error) => {
                 tracing::error!(partition = self.0.number, term, %error, "cannot lead");

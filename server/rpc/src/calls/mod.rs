@@ -13,7 +13,7 @@ use bytes::Bytes;
 use node::Node;
 use node::call::Call;
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 use node::validate::Violations;
 use proto::calls::{Place, Request};
 
@@ -67,7 +67,7 @@ pub trait Lead<R: Request>: Handler {
             }
             match self.node().forward_to_leader(partition, &message, call).await? {
                 Some(answer) => Ok(answer),
-                None => self.lead(At { partition, namespace: &namespace, call }, message).await,
+                None => self.lead(At { partition: &partition.replica()?, namespace: &namespace, call }, message).await,
             }
         }
     }
@@ -87,8 +87,8 @@ pub trait Anywhere<R: Request>: Handler {
 /// The context of a call on the leader of its partition.
 #[derive(Clone, Copy)]
 pub struct At<'a> {
-    /// The partition. This node leads it, or has only just lost the leadership.
-    pub partition: &'a Partition,
+    /// The replica of the partition. This node leads it, or has only just lost the leadership.
+    pub partition: &'a Replica,
     /// The validated namespace.
     pub namespace: &'a str,
     /// The deadline and the metadata of the call.

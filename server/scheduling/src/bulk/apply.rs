@@ -5,7 +5,7 @@ use std::time::Duration;
 use node::call::Call;
 use node::error::Error;
 use node::leadership::dispatch::Event;
-use node::partition::Partition;
+use node::partition::Replica;
 use node::partition::commands::require_level;
 use proto::v1;
 use rpc::calls::Anywhere;
@@ -71,6 +71,7 @@ impl BulkHandler {
         if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
             return Ok(answer);
         }
+        let partition = &partition.replica()?;
         let _slot = self.take_slot()?;
         let mark = at.marks[at.partition as usize].clone();
         // Without the count of the preview there is no total.
@@ -104,7 +105,7 @@ impl BulkHandler {
     async fn change_page(
         &self,
         plan: &Plan,
-        partition: &Partition,
+        partition: &Replica,
         at: &Token,
     ) -> Result<(v1::ApplyBulkResponse, Option<Cursor>), Error> {
         let page = partition.read(|rows| read::list(rows, &plan.query, at.cursor())).await?;
@@ -148,7 +149,7 @@ impl BulkHandler {
     /// Waits until the dispatcher has stopped delivering these triggers. Returns for each whether an executor holds it.
     async fn held_when_stopped(
         &self,
-        partition: &Partition,
+        partition: &Replica,
         plan: &Plan,
         views: &[TriggerView],
     ) -> Result<Vec<bool>, Error> {

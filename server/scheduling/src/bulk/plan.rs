@@ -1,7 +1,7 @@
 //! A validated bulk change: the triggers that it selects, and the command for each.
 
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::Replica;
 use node::validate::{RESERVED, Violations};
 use node::wire::{Range, delay_of};
 use prost::Message;
@@ -129,7 +129,7 @@ impl Plan {
     }
 
     /// Rejects a skip if the trigger's topic is not paused.
-    pub fn check_paused(&self, partition: &Partition, view: &TriggerView) -> Result<(), Error> {
+    pub fn check_paused(&self, partition: &Replica, view: &TriggerView) -> Result<(), Error> {
         let is_paused =
             || partition.feed().topics().get(view.topic_id.0 as usize).is_some_and(|topic| topic.is_paused());
         if self.action == Action::Skip && !is_paused() {

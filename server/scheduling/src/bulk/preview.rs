@@ -50,6 +50,7 @@ impl BulkHandler {
         if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
             return Ok(answer);
         }
+        let partition = &partition.replica()?;
         let _slot = self.take_slot()?;
         let query = ListQuery { states: plan.previewed_states(), ..plan.query.clone() };
         let (status, page) =

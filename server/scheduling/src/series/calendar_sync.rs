@@ -10,7 +10,7 @@ use domain::{keys, stored};
 use futures::future::try_join_all;
 use node::Node;
 use node::error::Error;
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::timers::recalculate;
@@ -24,12 +24,11 @@ type Changes = BTreeMap<String, u64>;
 
 /// Keeps the calendars and timers of a partition up to date whenever this node leads it, until dropped.
 pub(crate) async fn run(node: Node, partition: Partition) {
-    let Ok(owner) = node.partition(0) else { return };
     let mut terms = partition.dispatchers();
     loop {
         let leads = terms.borrow_and_update().is_some();
         tokio::select! {
-            () = follow(&node, owner, &partition), if leads => {}
+            () = follow(&node, &partition), if leads => {}
             changed = terms.changed() => if changed.is_err() { return },
         }
     }
@@ -37,12 +36,12 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 
 /// Follows the calendars for one term. The first pass covers all namespaces, because the previous leader may have
 /// stopped between a copy and its moves, or may have had other built-in holidays.
-async fn follow(node: &Node, owner: &Partition, partition: &Partition) {
-    let mut watcher = owner.feed().records().wait_for(WATCHED.0, WATCHED.1);
+async fn follow(node: &Node, partition: &Partition) {
+    let mut watcher = node.partitions()[0].records().wait_for(WATCHED.0, WATCHED.1);
     let mut done = None;
     loop {
         if partition.writes_at() >= LEVEL_CONTROL {
-            match pass(node, owner, partition, done.as_ref()).await {
+            match pass(node, partition, done.as_ref()).await {
                 Ok(changes) => done = Some(changes),
                 Err(error) => {
                     tracing::debug!(partition = partition.number(), %error, "cannot follow the calendars; retrying");
@@ -54,7 +53,8 @@ async fn follow(node: &Node, owner: &Partition, partition: &Partition) {
 }
 
 /// Handles the namespaces whose calendars have changed since `done`, and returns the changes that are now handled.
-async fn pass(node: &Node, owner: &Partition, partition: &Partition, done: Option<&Changes>) -> Result<Changes, Error> {
+async fn pass(node: &Node, partition: &Partition, done: Option<&Changes>) -> Result<Changes, Error> {
+    let (owner, partition) = (&node.settings_replica()?, &partition.replica()?);
     let changes = owner.read_local(calendar::all_changes)?;
     if done == Some(&changes) {
         return Ok(changes);
@@ -92,7 +92,7 @@ async fn pass(node: &Node, owner: &Partition, partition: &Partition, done: Optio
     }
 }
 
-async fn copy(owner: &Partition, partition: &Partition, namespace: &str) -> Result<(), Error> {
+async fn copy(owner: &Replica, partition: &Replica, namespace: &str) -> Result<(), Error> {
     let all = owner.read_local(|rows| calendar::rows(rows, namespace))?;
     for newest in all {
         if partition.find_local(|rows| calendar::row(rows, namespace, &newest.id))?.version < newest.version {

@@ -9,7 +9,7 @@ use node::call::Call;
 use node::cluster::at::Query;
 use node::error::Error;
 use node::metrics::gauges::Page;
-use node::partition::{Partition, Replica};
+use node::partition::Replica;
 
 /// Occurrences that did not run, by `namespace`, `partition` and `reason`.
 const NOT_RUN: &str = "bosingak_series_not_run_total";
@@ -20,7 +20,7 @@ const WARNINGS_MAX: usize = 5;
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
-pub fn write_metrics(page: &mut Page, led: &[&Partition]) {
+pub fn write_metrics(page: &mut Page, led: &[Replica]) {
     page.counter(NOT_RUN, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
     for partition in led {
         for namespace in namespaces(partition) {
@@ -101,7 +101,7 @@ impl Query for SkippingQuery {
 }
 
 /// Returns the namespaces that have had a series in this partition.
-fn namespaces(partition: &Partition) -> Vec<String> {
+fn namespaces(partition: &Replica) -> Vec<String> {
     let topics = partition.feed().topics();
     topics.iter().filter(|topic| topic.name == TIMER_TOPIC).map(|topic| topic.namespace.clone()).collect()
 }

@@ -5,7 +5,7 @@ use domain::series::{self, Command, Kind, Recurring, Resume, Rule, Series};
 use node::admission::Intake;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
-use node::partition::Partition;
+use node::partition::Replica;
 use node::partition::commands::require_level;
 use proto::series::v1;
 use rpc::calls::{Anywhere, At, Lead};
@@ -142,7 +142,7 @@ impl SeriesHandler {
     }
 
     /// Parses a rule, and reads its calendars from this node's replica of a partition.
-    pub(super) fn calendar(&self, partition: &Partition, namespace: &str, rule: &Rule) -> Result<Calendar, Error> {
+    pub(super) fn calendar(&self, partition: &Replica, namespace: &str, rule: &Rule) -> Result<Calendar, Error> {
         let snapshot = partition.find_local(|rows| Snapshot::read(rows, namespace, rule))?;
         Ok(Calendar::of(rule, self.node.zones())?.with(snapshot))
     }

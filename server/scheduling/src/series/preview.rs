@@ -39,7 +39,7 @@ impl Anywhere<v1::PreviewSeriesRequest> for SeriesHandler {
         if !rule.calendars().is_empty() {
             node::peers::read_index::catch_up(&self.node, call).await;
         }
-        let calendar = self.calendar(self.node.partition(0)?, namespace, &rule)?;
+        let calendar = self.calendar(&self.node.settings_replica()?, namespace, &rule)?;
         if !is_stored {
             calendar.check_calendars_exist()?;
         }

@@ -6,8 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use domain::series::{self, Command, Kind, Occur, Recurring, Rule, Series, State, TIMER_TOPIC};
 use domain::{Kind as Wrapped, Own};
 use node::error::Error;
-use node::leadership::internal_executor;
-use node::partition::{Partition, commands};
+use node::partition::{Partition, Replica, commands};
 use node::{Node, validate};
 use prost::Message;
 use scheduler::dispatcher::Done;
@@ -28,13 +27,16 @@ pub(crate) async fn run(node: Node, partition: Partition) {
         async move {
             // Thousands of timers can fire at once. Let other tasks run between them.
             tokio::task::consume_budget().await;
-            complete(node, partition, &mut cache.lock().unwrap_or_else(PoisonError::into_inner), &namespace, timer)
+            let Some(replica) = partition.local() else {
+                return Done::Retry { error: "the replica has been closed".into(), after: Delay::ZERO };
+            };
+            complete(node, &replica, &mut cache.lock().unwrap_or_else(PoisonError::into_inner), &namespace, timer)
         }
     };
-    internal_executor::execute(partition.number(), partition.feed(), partition.dispatchers(), TIMER_TOPIC, work).await;
+    partition.execute(TIMER_TOPIC, work).await;
 }
 
-fn complete(node: &Node, partition: &Partition, cache: &mut Cache, namespace: &str, timer: String) -> Done {
+fn complete(node: &Node, partition: &Replica, cache: &mut Cache, namespace: &str, timer: String) -> Done {
     let id = series::series_of_timer(&timer).unwrap_or_default().to_owned();
     let found = match partition.find_local(|rows| series::get(rows, namespace, &id)) {
         Ok(found) => found.filter(|series| series.timer == timer && series.state() == State::Active),
@@ -64,13 +66,7 @@ struct Cache {
 }
 
 impl Cache {
-    fn calendar(
-        &mut self,
-        node: &Node,
-        partition: &Partition,
-        namespace: &str,
-        rule: &Rule,
-    ) -> Result<&Calendar, Error> {
+    fn calendar(&mut self, node: &Node, partition: &Replica, namespace: &str, rule: &Rule) -> Result<&Calendar, Error> {
         let changes = match rule.calendars() {
             [] => 0,
             _ => partition.find_local(|rows| Snapshot::changes(rows, namespace, rule))?,
@@ -95,7 +91,7 @@ impl Cache {
 /// once. A series that was deleted or paused meanwhile is left alone.
 ///
 /// Fails if this node does not lead the partition, or if its zone data lacks the zone.
-pub async fn recalculate(node: &Node, partition: &Partition, namespace: &str, id: &str) -> Result<bool, Error> {
+pub async fn recalculate(node: &Node, partition: &Replica, namespace: &str, id: &str) -> Result<bool, Error> {
     // Apply ignores a move if the series or a calendar changed after it was read. Calculate it again then.
     loop {
         let found: Option<(Snapshot, Series)> = partition.find_local(|rows| {

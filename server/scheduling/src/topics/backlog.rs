@@ -8,7 +8,7 @@ use domain::triggers::GIFT_SEND;
 use node::call::Call;
 use node::error::Error;
 use node::leadership::dispatch::Standing;
-use node::partition::{Partition, backlog};
+use node::partition::{Partition, Replica, backlog};
 use node::{Node, wire};
 use prost::Message;
 use proto::v1;
@@ -92,6 +92,7 @@ impl TopicHandler {
         name: &str,
     ) -> Result<v1::ListBacklogResponse, Error> {
         partition.barrier().await?;
+        let partition = &partition.replica()?;
         let is_wanted = |topic: &Topic| {
             [EVERY_NAMESPACE, &topic.namespace].contains(&namespace) && ["", &topic.name].contains(&name)
         };
@@ -107,7 +108,7 @@ impl TopicHandler {
 }
 
 fn of_topic(
-    partition: &Partition,
+    partition: &Replica,
     standing: &Standing,
     topic: &Topic,
     counts: &Counts,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use node::error::Error;
 use node::leadership::canary;
-use node::partition::Partition;
+use node::partition::Replica;
 use node::replica::machine::Rows;
 use scheduler::lane::{Class, LaneId};
 use scheduler::read;
@@ -30,10 +30,7 @@ pub(super) struct Counts {
 }
 
 /// Returns the wanted topics with their counts, from this node's replica. Canaries are left out.
-pub(super) async fn of(
-    partition: &Partition,
-    is_wanted: impl Fn(&Topic) -> bool,
-) -> Result<Vec<(Topic, Counts)>, Error> {
+pub(super) async fn of(partition: &Replica, is_wanted: impl Fn(&Topic) -> bool) -> Result<Vec<(Topic, Counts)>, Error> {
     let until = partition.estimated_present().after(SOON);
     let ((pending, soon), topics, snapshot) =
         partition.with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until))).await?;

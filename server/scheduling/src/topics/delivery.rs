@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use node::leadership::canary;
 use node::leadership::dispatch::Standing;
-use node::partition::Partition;
+use node::partition::Replica;
 use node::partition::backlog::{self, Backlog};
 use node::replica::machine::Rows;
 use node::validate::RESERVED;
@@ -39,7 +39,7 @@ pub(super) struct Delivery {
 
 impl Delivery {
     /// Returns `None` unless this node leads the partition and its dispatcher answers.
-    pub async fn of(partition: &Partition, now: Timestamp) -> Option<Delivery> {
+    pub async fn of(partition: &Replica, now: Timestamp) -> Option<Delivery> {
         let standing = backlog::standing(partition).await?;
         let until = partition.present().after(UNSERVED_AHEAD);
         let counted = partition.with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until)));

@@ -80,9 +80,7 @@ pub async fn delivery_metrics(page: &mut Page, node: &Node) {
 }
 
 async fn known(partition: &Partition, now: Timestamp) -> Option<(u32, Delivery)> {
-    if !partition.has_leader() || partition.local().is_none() {
-        return None;
-    }
+    let partition = &partition.local().filter(|replica| replica.has_leader())?;
     let delivery = match partition.leads() {
         true => tokio::time::timeout(WITHIN, Delivery::of(partition, now)).await.ok()??,
         false => Delivery::default(),

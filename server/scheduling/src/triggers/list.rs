@@ -73,6 +73,7 @@ impl TriggerHandler {
         if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok((answer.triggers, answer.next_page_token));
         }
+        let partition = &partition.replica()?;
         let query = ListQuery { limit, present: partition.present(), ..query };
         let page = partition.read(|rows| read::list(rows, &query, at.after)).await?;
         let places: Vec<Cursor> =

@@ -3,7 +3,7 @@
 use leader::entry::Commands;
 use node::error::Error;
 use node::leadership::proposer::AwaitedAll;
-use node::partition::Partition;
+use node::partition::Replica;
 use node::wire;
 use proto::v1;
 use scheduler::command::{Command, IfExists, Kind};
@@ -17,7 +17,7 @@ use crate::convert::{Scheduled, Sent};
 pub(super) type Answered = Result<v1::ScheduleResponse, Error>;
 
 /// Proposes one request, and waits for its result.
-pub(super) async fn one(partition: &Partition, scheduled: Scheduled) -> Answered {
+pub(super) async fn one(partition: &Replica, scheduled: Scheduled) -> Answered {
     if needs_upgrade(partition, &scheduled) {
         return Err(Error::UpgradeUnfinished { partition: partition.number() });
     }
@@ -28,7 +28,7 @@ pub(super) async fn one(partition: &Partition, scheduled: Scheduled) -> Answered
 }
 
 /// Returns whether the request has a condition that apply would ignore at the current feature level.
-pub(super) fn needs_upgrade(partition: &Partition, scheduled: &Scheduled) -> bool {
+pub(super) fn needs_upgrade(partition: &Replica, scheduled: &Scheduled) -> bool {
     match scheduled.command.if_exists() {
         IfExists::Same => false,
         IfExists::Keep | IfExists::Replace => partition.writes_at() < LEVEL_CORRECTED,
@@ -37,7 +37,7 @@ pub(super) fn needs_upgrade(partition: &Partition, scheduled: &Scheduled) -> boo
 }
 
 /// Returns the response to a Schedule that was not rejected, with the present state of the trigger.
-pub(super) fn response(partition: &Partition, namespace: String, id: String, reply: Reply) -> Answered {
+pub(super) fn response(partition: &Replica, namespace: String, id: String, reply: Reply) -> Answered {
     let mut response = wire::schedule_response(partition.number(), namespace, id, reply)?;
     // A replay has the receipt of the first request. The write has succeeded, so a failed read leaves the state unset.
     if response.replayed {
@@ -55,7 +55,7 @@ struct Pending {
 }
 
 impl Pending {
-    fn answer(self, partition: &Partition, reply: Reply) -> Answered {
+    fn answer(self, partition: &Replica, reply: Reply) -> Answered {
         let reply = match reply {
             Reply::Refused(refusal) => self
                 .first_reply(partition, &refusal)?
@@ -66,7 +66,7 @@ impl Pending {
     }
 
     /// Returns the first reply, if the id was taken by the same request with its defaults written differently.
-    fn first_reply(&self, partition: &Partition, refusal: &Refusal) -> Result<Option<Reply>, Error> {
+    fn first_reply(&self, partition: &Replica, refusal: &Refusal) -> Result<Option<Reply>, Error> {
         if !matches!(refusal, Refusal::AlreadyExists(_)) {
             return Ok(None);
         }
@@ -81,7 +81,7 @@ impl Pending {
 pub(super) struct Bulk<T>(Vec<(Commands, Group<T>)>);
 
 struct Group<T> {
-    partition: Partition,
+    partition: Replica,
     requests: Vec<(T, Pending)>,
 }
 
@@ -98,7 +98,7 @@ impl<T> Bulk<T> {
 
     /// Adds a request for a partition that this node leads, in a namespace that needs no
     /// [`Intake`](node::admission::Intake). The caller has ruled out [`needs_upgrade`].
-    pub(super) fn add(&mut self, partition: &Partition, Scheduled { command, sent }: Scheduled, tag: T) {
+    pub(super) fn add(&mut self, partition: &Replica, Scheduled { command, sent }: Scheduled, tag: T) {
         let (command, bytes_max) =
             (Command { kind: Some(Kind::Schedule(command)) }, partition.proposer().bulk_bytes_max());
         let open = self.0.iter().rposition(|(_, group)| group.partition.number() == partition.number());

@@ -110,7 +110,9 @@ impl TriggerHandler {
         let (namespace, partition) = self.place_of(&message);
         let level = level_needed(&message);
         let needs_upgrade = level > LEVEL_FIRST && partition.writes_at() < level;
-        if partition.leads() && Intake::is_needless(&self.node, partition, namespace, &message.topic) && !needs_upgrade
+        if let Some(partition) = &partition.led_here()
+            && Intake::is_needless(&self.node, partition, namespace, &message.topic)
+            && !needs_upgrade
         {
             return match convert::schedule(message, self.node.zones(), "") {
                 Ok(scheduled) => bulk.add(partition, scheduled, slot),

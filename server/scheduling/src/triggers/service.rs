@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use node::admission::Intake;
 use node::call::Call;
 use node::error::{Error, unexpected};
-use node::partition::Partition;
+use node::partition::{Partition, Replica};
 use node::validate::{DEFAULT_NAMESPACE, Violations};
 use node::wire::{self, status};
 use proto::v1;
@@ -65,7 +65,7 @@ impl TriggerHandler {
     /// Schedules in a partition that this node leads.
     async fn schedule_one(
         &self,
-        partition: &Partition,
+        partition: &Replica,
         message: v1::ScheduleRequest,
         prefix: &str,
     ) -> Result<v1::ScheduleResponse, Error> {
@@ -99,13 +99,14 @@ impl TriggerHandler {
             call.fill_traceparent(&mut item.traceparent);
             let (namespace, partition) = self.place_of(&item);
             // A new leader must catch up first. Otherwise later items could take the fast path and overtake this one.
-            let leads = partition.leads() && partition.catch_up().await.is_ok();
-            if leads && !Intake::is_needless(&self.node, partition, namespace, &item.topic) {
+            let led = partition.led_here();
+            let mut led = if led.is_some() && partition.catch_up().await.is_ok() { led } else { None };
+            if let Some(replica) = led.take_if(|it| !Intake::is_needless(&self.node, it, namespace, &item.topic)) {
                 // Run these concurrently, because an item at a quota waits for the results of earlier items.
                 checked.push(Box::pin(async move {
-                    (place, self.schedule_one(partition, item, &format!("items[{place}].")).await)
+                    (place, self.schedule_one(&replica, item, &format!("items[{place}].")).await)
                 }));
-            } else if leads {
+            } else if let Some(partition) = &led {
                 match convert::schedule(item, self.node.zones(), "") {
                     Ok(scheduled) if propose::needs_upgrade(partition, &scheduled) => {
                         results[place] = batch_item(Err(Error::UpgradeUnfinished { partition: partition.number() }));

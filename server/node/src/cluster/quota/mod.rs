@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use super::at::Queries;
 use super::protocol::TELL_SCHEDULED;
 use crate::error::{Error, Exceeded};
-use crate::partition::Partition;
+use crate::partition::{Partition, Replica};
 use crate::replica::machine::Adapter;
 use crate::sync::lock;
 use crate::time::clock::Clock;
@@ -59,7 +59,7 @@ pub(crate) struct Asked<'a> {
     pub queries: &'a Queries,
     pub clock: &'a Clock,
     pub partitions: &'a [Partition],
-    pub partition: &'a Partition,
+    pub partition: &'a Replica,
     pub namespace: &'a str,
     pub settings: &'a NamespaceSettings,
 }
