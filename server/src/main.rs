@@ -8,6 +8,7 @@ use clap::{Parser, Subcommand};
 use node::config::{self, Config, Origin, Values};
 use node::security::preflight;
 use node::time::clock::Clock;
+use scheduler::time::Timestamp;
 use server::dev::{Cluster, Options};
 use server::logs;
 use server::signals::Signals;
@@ -100,7 +101,7 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Creates the data directory of a new one-node cluster, with all work paused. Stop all old nodes first.
+    /// Creates the data directory of a node of a new cluster, with all work paused. Stop all old nodes first.
     ///
     /// Exits with 1 if a source is damaged, 2 if the command is rejected, and 78 if the gift key is missing or wrong.
     Restore {
@@ -125,6 +126,16 @@ enum Command {
         /// Keeps sessions and sales open. Use it only if the source has every write of the old cluster.
         #[arg(long)]
         planned: bool,
+        /// Restores only this node's partitions of a cluster of all cluster.members, instead of a cluster of one node.
+        /// Run it on every node, with the same source and options.
+        #[arg(long, requires = "time")]
+        placed: bool,
+        /// The time of a placed restore, in RFC 3339: any time after the old cluster has stopped.
+        #[arg(long, value_name = "TIME", requires = "placed", value_parser = parse_time)]
+        time: Option<Timestamp>,
+        /// The zone of a node in a placed restore. If nodes have zones, repeat it for each node.
+        #[arg(long = "zone", value_name = "NODE=ZONE", requires = "placed", value_parser = parse_zone)]
+        zones: Vec<(u64, String)>,
         /// Restores without the old gift key. Existing links, codes and logins stop working.
         #[arg(long)]
         gift_key_lost: bool,
@@ -140,6 +151,17 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         config: Option<String>,
     },
+}
+
+fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
+    let millis = input::time::moment(text).and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    millis.map(Timestamp::from_millis).ok_or("expected a time with its offset, such as 2027-02-14T03:00:00+09:00")
+}
+
+fn parse_zone(text: &str) -> Result<(u64, String), &'static str> {
+    let parsed =
+        text.split_once('=').and_then(|(node, zone)| Some((node.trim().parse().ok()?, zone.trim().to_owned())));
+    parsed.ok_or("expected a node id and its zone, such as 1=zone-a")
 }
 
 /// Runs the command. It is public because `bosingakd-next` calls it.
@@ -207,10 +229,24 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             }
             result
         }
-        Command::Restore { from, data, cluster, config, mut set, partitions, planned, gift_key_lost, json } => {
+        Command::Restore {
+            from,
+            data,
+            cluster,
+            config,
+            mut set,
+            partitions,
+            planned,
+            placed,
+            time,
+            zones,
+            gift_key_lost,
+            json,
+        } => {
             set.extend([format!("node.data={data}"), format!("cluster.name={cluster}")]);
             let config = Config::check(&values(config.as_deref(), &set)?)?;
-            let options = server::restore::Options { partitions, planned, gift_key_lost };
+            let placement = time.filter(|_| placed).map(|time| server::restore::Placement { time, zones });
+            let options = server::restore::Options { partitions, planned, gift_key_lost, placement };
             match server::restore::restore(&from, &config, options, Clock::real().wall()) {
                 Ok(report) if json => say(&serde_json::to_string(&report)?),
                 Ok(report) => say(&report.to_string()),

@@ -25,7 +25,8 @@ impl Checker<'_> {
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            if !["NODE", "HEARD", "LOCK", "DRAINED", "PINS", "log", "state"].contains(&&*name) {
+            if !["NODE", "HEARD", "LOCK", "DRAINED", "PINS", "BOOTSTRAP", "REPLICAS", "log", "state"].contains(&&*name)
+            {
                 let written = name.ends_with(".tmp");
                 let what = if written { "left over from an interrupted write" } else { "not a Bosingak file" };
                 self.found(&entry.path(), None, what, None);

@@ -1,8 +1,9 @@
-//! `bosingakd restore`: creates the data directory of a new one-node cluster from a backup, or from the nodes that
+//! `bosingakd restore`: creates the data directory of a new cluster's node from a backup, or from the nodes that
 //! survived the loss of a majority.
 
 mod changes;
 mod gift_key;
+mod placement;
 mod planned;
 mod replica;
 mod report;
@@ -15,6 +16,7 @@ use node::config::Config;
 use raft::restore::Target;
 use scheduler::time::Timestamp;
 
+pub use placement::Placement;
 pub use report::Report;
 
 use crate::backup::manifest::rfc3339;
@@ -25,7 +27,7 @@ use sources::Sources;
 const ENTRIES_PER_SECOND_MAX: u64 = 100_000;
 
 /// The choices of the operator.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// The number of partitions of the new cluster: that of the source, times a power of two. `None` keeps the number.
     pub partitions: Option<u32>,
@@ -33,6 +35,8 @@ pub struct Options {
     pub planned: bool,
     /// The old gift key is not required.
     pub gift_key_lost: bool,
+    /// Restores this node's part of a cluster of all `cluster.members`, instead of a cluster of one node.
+    pub placement: Option<Placement>,
 }
 
 /// The reason why a restore failed.
@@ -82,7 +86,7 @@ impl From<scheduler::store::StoreError> for Error {
 /// `config` belongs to the new node. It gives the data directory, the node's id and addresses, the new cluster name and
 /// the gift key.
 pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timestamp) -> Result<Report, Error> {
-    let Options { partitions, planned, gift_key_lost } = options;
+    let Options { partitions, planned, gift_key_lost, placement } = options;
     Target::check(&config.data).map_err(|error| match raft::Config::is_used(&config.data) {
         true => Error::Refused(format!("{error}. If this restore has finished before, start the node instead")),
         false => error.into(),
@@ -101,9 +105,15 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     let old_count = sources.partitions.len() as u32;
     let partitions = split::new_count(partitions, old_count)?;
     let splits = partitions > old_count;
+    let layout = placement.as_ref().map(|it| it.layout(config, &sources, partitions, planned)).transpose()?;
     let target = Target::create(raft::Config { partitions, ..new_node(config) })?;
     let mut replicas = Vec::new();
     for (partition, (source, _)) in (0..).zip(&sources.partitions) {
+        let is_elsewhere = layout.as_ref().is_some_and(|layout| !layout.has_replica(partition, config.node));
+        if is_elsewhere && sources.manifest.is_some() && !splits {
+            replicas.push(Replica::read_only(partition, source)?);
+            continue;
+        }
         let store = if splits { target.copy_parent(partition, source) } else { target.copy(partition, source) }?;
         replicas.push(Replica::open(partition, store, source)?);
     }
@@ -114,6 +124,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
             "this machine's clock ({now}) is behind the newest data ({newest}): set the clock"
         )));
     }
+    let now = placement.map_or(Ok(now), |placement| placement.checked_time(newest, now))?;
     if sources.manifest.is_none() && !gift_key_lost {
         gift_key::check_secrets(config, &replicas)?;
     }
@@ -146,7 +157,16 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     }
     // Running clients trust the leader with the highest term that they have seen.
     let term = sources.partitions.iter().map(|(source, _)| source.last().0 + 1).fold(epoch, u64::max);
-    target.finish(term, replicas.into_iter().map(Replica::finish).collect())?;
+    let stores = replicas.into_iter().map(Replica::finish).collect();
+    match layout.zip(config.replicas) {
+        Some((layout, count)) => {
+            let written = node::cluster::layout::Layout::create(&config.data, count);
+            written.map_err(|error| Error::Failed(format!("write to {}: {error}", config.data.display())))?;
+            report.set_layout(&layout);
+            target.finish_placed(term, stores, &layout)?;
+        }
+        None => target.finish(term, stores)?,
+    }
     Ok(report)
 }
 

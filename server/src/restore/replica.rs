@@ -22,6 +22,8 @@ pub(super) struct Replica {
     machine: Machine<Domains>,
     /// The index of the last entry.
     index: u64,
+    /// The rows are those of the source, and belong to other nodes. Changes are ignored.
+    is_read_only: bool,
 }
 
 impl Replica {
@@ -38,11 +40,19 @@ impl Replica {
     /// Opens rows whose last entry has this index.
     pub fn of(partition: u32, store: Store, index: u64) -> Result<Replica, Error> {
         let machine = Machine::open(Domains, &Rows(&store))?;
-        Ok(Replica { partition, store, machine, index })
+        Ok(Replica { partition, store, machine, index, is_read_only: false })
+    }
+
+    /// Opens the rows of a backup without copying them, for the settings and the report.
+    pub fn read_only(partition: u32, source: &Source) -> Result<Replica, Error> {
+        Ok(Replica { is_read_only: true, ..Replica::of(partition, source.open_rows()?, source.last().1)? })
     }
 
     /// Changes rows without a command. The state machine must not cache them.
     pub fn write(&self, batch: Batch) -> Result<(), Error> {
+        if self.is_read_only {
+            return Ok(());
+        }
         Ok(self.store.write(batch).map_err(raft::Error::from)?)
     }
 
@@ -60,6 +70,9 @@ impl Replica {
 
     /// Sets the epoch. The next entry follows `index`.
     pub fn begin_epoch(&mut self, epoch: u64, index: u64) -> Result<(), Error> {
+        if self.is_read_only {
+            return Ok(());
+        }
         let meta = Meta { epoch, ..scheduler::read::status(&self.rows())? };
         let mut batch = Batch::default();
         batch.put(&scheduler::keys::meta(), &meta.to_value());
@@ -75,6 +88,9 @@ impl Replica {
 
     /// Works like [`run`](Self::run), for a command of a feature level that the old cluster had reached.
     pub fn run_at(&mut self, level: u32, kind: Kind) -> Result<(), Error> {
+        if self.is_read_only {
+            return Ok(());
+        }
         let commands = vec![Command { kind: Some(kind) }];
         let entry = Entry { time: self.watermark().as_millis(), commands, level };
         self.index += 1;

@@ -18,6 +18,17 @@ pub struct Report {
     partitions: Vec<Partition>,
     pub(super) closed_sales: Vec<ClosedSale>,
     pub(super) gifts_in_doubt: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    placement: Option<Placement>,
+}
+
+/// This node's part of a placed cluster.
+#[derive(Debug, Serialize)]
+struct Placement {
+    /// The same on all nodes that can form a cluster.
+    fingerprint: String,
+    /// The partitions of which this node has a replica.
+    partitions: Vec<u32>,
 }
 
 #[derive(Debug, Serialize)]
@@ -58,7 +69,13 @@ impl Report {
             partitions: partitions.collect(),
             closed_sales: Vec::new(),
             gifts_in_doubt: 0,
+            placement: None,
         }
+    }
+
+    pub(super) fn set_layout(&mut self, layout: &raft::restore::Layout) {
+        let partitions = (0..self.partitions.len() as u32).filter(|it| layout.has_replica(*it, self.node)).collect();
+        self.placement = Some(Placement { fingerprint: format!("{:04x}", layout.fingerprint), partitions });
     }
 }
 
@@ -79,6 +96,10 @@ impl fmt::Display for Report {
                 "{} due gifts may have been sent already; executors ask the provider first.",
                 self.gifts_in_doubt
             )?;
+        }
+        if let Some(Placement { fingerprint, partitions }) = &self.placement {
+            writeln!(f, "\nThis node has {}.", node::cluster::partition_list(partitions))?;
+            writeln!(f, "Start no node until all of them have printed the fingerprint {fingerprint}.")?;
         }
         writeln!(f, "\nStart the node with:\n  node.id = {}\n  cluster.name = {:?}", self.node, self.cluster)?;
         writeln!(f, "  cluster.partitions = {}", self.partitions.len())?;

@@ -207,7 +207,7 @@ async fn a_restore_into_more_partitions_keeps_the_concurrency_limit() {
     configure(&mut config, "new", 8);
     let options = restore::Options { partitions: Some(8), ..Default::default() };
     // A stopped server may keep its directory locked for a moment.
-    until(async || block_in_place(|| restore(&[root.join("old")], &config, options, now)).ok()).await;
+    until(async || block_in_place(|| restore(&[root.join("old")], &config, options.clone(), now)).ok()).await;
     let new = open(dir, now, "new", 8).await;
     let resumed = Http::of(&new).await.post("/v1/namespaces/*/resume", serde_json::json!({})).await;
     assert_eq!(resumed.status, 200, "{resumed:?}");

@@ -78,6 +78,13 @@ impl Layout {
         Layout(Arc::new(Shared { dir: dir.to_owned(), count, saved, zones: Mutex::default() }))
     }
 
+    /// Writes the count of a new cluster into a data directory that no node uses. Blocks.
+    pub fn create(dir: &Path, replicas: u32) -> io::Result<()> {
+        let layout = Layout::open(dir);
+        *lock(&layout.0.count) = Some(ReplicaCount { term: 0, sequence: 0, replicas });
+        layout.save()
+    }
+
     /// Returns the number of replicas that each partition should have, or `None` if every node has every partition.
     pub fn replicas(&self) -> Option<u32> {
         self.count().map(|count| count.replicas)

@@ -24,8 +24,8 @@ use crate::http::support::{Http, reason, until, within};
 use crate::world::World;
 
 const PARTITIONS: u32 = 8;
-const SPLIT: Options = Options { partitions: Some(PARTITIONS), planned: false, gift_key_lost: false };
-const PLANNED: Options = Options { planned: true, ..SPLIT };
+const SPLIT: Options = Options { partitions: Some(PARTITIONS), planned: false, gift_key_lost: false, placement: None };
+const PLANNED: Options = Options { partitions: Some(PARTITIONS), planned: true, gift_key_lost: false, placement: None };
 /// Lists that are in the order of their partitions.
 const LISTS: &[&str] = &["gifts", "orders", "products", "sales", "series", "shops", "triggers"];
 
@@ -155,7 +155,7 @@ async fn wrong_counts_and_a_planned_restore_of_a_running_cluster_are_rejected() 
     let cases =
         counts.into_iter().map(|options| (options, "--partitions: expected the source's 2 times a power of two"));
     for (options, expected) in cases.chain([(PLANNED, "--planned: expected a backup that was taken after")]) {
-        let error = restore_in(dir.path(), "backup", "split", options, END).expect_err("rejected");
+        let error = restore_in(dir.path(), "backup", "split", options.clone(), END).expect_err("rejected");
         assert!(error.exit_code() == 2 && error.to_string().starts_with(expected), "{options:?}: {error}");
         assert!(!dir.path().join("split").exists());
     }

@@ -1,0 +1,87 @@
+//! Restores one node of a placed cluster.
+//!
+//! Every node restores the same source by itself, and keeps only its own partitions. The replicas of a partition must
+//! get the same rows, so nothing that differs between the nodes may reach them. That includes their clocks.
+
+use node::config::Config;
+use raft::restore::Layout;
+use scheduler::machine::FEATURE_LEVEL;
+use scheduler::time::{Delay, Timestamp};
+use sha2::{Digest, Sha256};
+
+use super::Error;
+use super::sources::Sources;
+use crate::backup::manifest::rfc3339;
+use crate::placement::planner::{self, Goal, Host};
+
+/// An older time is probably a mistake. Gifts that fell due after it would not be marked, and could be sent twice.
+const AGE_MAX: Delay = Delay::from_secs(24 * 3_600);
+
+/// The options that must be the same on all nodes of a placed restore.
+#[derive(Clone, Debug)]
+pub struct Placement {
+    /// The time of the restore. The old cluster must have stopped before it.
+    pub time: Timestamp,
+    /// The zone of each node. Empty if the nodes have no zones.
+    pub zones: Vec<(u64, String)>,
+}
+
+impl Placement {
+    /// Returns the layout that a bootstrap with this configuration would choose.
+    pub(super) fn layout(
+        &self,
+        config: &Config,
+        sources: &Sources,
+        partitions: u32,
+        planned: bool,
+    ) -> Result<Layout, Error> {
+        let replicas = config.replicas.ok_or_else(|| refused("--placed", "cluster.replicas in the configuration"))?;
+        let mut members = config.members.clone();
+        members.sort_by_key(|member| member.node);
+        if !members.iter().any(|member| member.node == config.node) {
+            return Err(refused("--placed", "all nodes, including this one, in cluster.members of the configuration"));
+        }
+        let hosts = self.hosts(config, &members)?;
+        let voters = planner::layout(&hosts, &vec![Vec::new(); partitions as usize], replicas, Goal::Balance);
+
+        let ids: Vec<u64> = members.iter().map(|member| member.node).collect();
+        let ends: Vec<_> = sources.partitions.iter().map(|(source, _)| source.last()).collect();
+        let build = (env!("CARGO_PKG_VERSION"), FEATURE_LEVEL);
+        let inputs = (build, &sources.cluster, ends, self.time.as_millis(), planned, ids, &voters);
+        let hash = Sha256::digest(format!("{inputs:?}"));
+        Ok(Layout { members, voters, fingerprint: u16::from_be_bytes([hash[0], hash[1]]).max(1) })
+    }
+
+    /// Returns the time of the restore. `newest` is the time of the newest data, and `now` is this machine's time.
+    pub(super) fn checked_time(&self, newest: Timestamp, now: Timestamp) -> Result<Timestamp, Error> {
+        if (newest..=now).contains(&self.time) && self.time.after(AGE_MAX) >= now {
+            return Ok(self.time);
+        }
+        let [newest, now, given] = [newest, now, self.time].map(|time| rfc3339(time.as_millis()));
+        Err(Error::Refused(format!(
+            "--time: expected a time of the last 24 hours between the newest data ({newest}) and this machine's clock \
+             ({now}), got {given}"
+        )))
+    }
+
+    fn hosts(&self, config: &Config, members: &[raft::Member]) -> Result<Vec<Host>, Error> {
+        let mut named: Vec<u64> = self.zones.iter().map(|(node, _)| *node).collect();
+        named.sort_unstable();
+        if !named.is_empty() && !named.iter().eq(members.iter().map(|member| &member.node)) {
+            return Err(refused("--zone", &format!("each node of cluster.members once, got {named:?}")));
+        }
+        let zone = |node: u64| self.zones.iter().find(|(of, _)| *of == node).map_or("", |(_, zone)| zone.as_str());
+        if zone(config.node) != config.zone {
+            let (node, zone) = (config.node, &config.zone);
+            return Err(refused(
+                "--zone",
+                &format!("the zone of every node, and for node {node} its node.zone {zone:?}"),
+            ));
+        }
+        Ok(members.iter().map(|it| Host { node: it.node, zone: zone(it.node).to_owned(), available: true }).collect())
+    }
+}
+
+fn refused(option: &str, expected: &str) -> Error {
+    Error::Refused(format!("{option}: expected {expected}"))
+}
