@@ -13,6 +13,7 @@
 //! - `gift`, `sale`: the business domains.
 //! - `access`, `secure`, `namespaces`: API keys and users, TLS, quotas and encrypted payloads.
 //! - `placement`: replica counts and rebalancing.
+//! - `placed`: the businesses and backups on nodes that have only some partitions.
 //! - `golden`, `retention_on_disk`, `verify`: stored data.
 
 mod access;
@@ -21,6 +22,7 @@ mod golden;
 mod grpc;
 mod http;
 mod namespaces;
+mod placed;
 mod placement;
 mod reference;
 mod remote_reads;
