@@ -170,7 +170,7 @@ async fn a_watch_follows_a_partition_that_arrives_and_leaves() {
     // The leader's tasks run on the replica that has arrived.
     let series = format!("{BASE}/series/{}", ids_in(&one, 1, "often", 1)[0]);
     assert_eq!(http.put(&series, json!({ "every": "1s", "trigger": { "topic": "t" } })).await.status, 200);
-    until(async || (http.get(&series).await.json["status"]["counts"]["ran"] == "1").then_some(())).await;
+    until(async || (http.get(&series).await.json["status"]["counts"]["ran"] == 1).then_some(())).await;
     assert!(record.changed().now_or_never().is_none());
 
     within(node.raft().place(1, &[holder(&one).raft().id()])).await.expect("moves");

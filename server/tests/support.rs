@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::config::Config;
+use node::config::{Config, Origin, Values};
 use node::time::clock::Clock;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::v1;
@@ -35,8 +35,7 @@ impl One {
     }
 
     pub async fn open(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
-        // With this variable, a test reaches its data through a node that has only partition 0.
-        if std::env::var_os("BOSINGAK_TEST_PLACED").is_some() && !dir.path().join("data").exists() {
+        if is_placed() && !dir.path().join("data").exists() {
             return Self::placed(dir, clock, change).await;
         }
         let one = Self::opening(dir, clock, change).await;
@@ -110,6 +109,20 @@ impl One {
         }
         self.dir
     }
+}
+
+/// Returns whether the tests were asked to run on nodes that lack most partitions.
+fn is_placed() -> bool {
+    std::env::var_os("BOSINGAK_TEST_PLACED").is_some()
+}
+
+/// Returns the options from which a test of several nodes starts.
+pub fn cluster_values() -> Values {
+    let mut values = Values::defaults();
+    if is_placed() {
+        values.set("cluster.replicas", "1".into(), Origin::Flag);
+    }
+    values
 }
 
 /// Returns the replica of a partition, which the node must have.

@@ -13,7 +13,7 @@ mod work;
 
 use std::path::PathBuf;
 
-use node::config::{Origin, Values};
+use node::config::Origin;
 use proto::payment::v1::PaymentOutcome;
 use proto::payment::v1::payment_outcome::Kind as Paid;
 use proto::v1::Success;
@@ -55,7 +55,7 @@ impl Guarded {
     async fn start(nodes: u32, settings: &[(&str, &str)]) -> Guarded {
         let dir = tempfile::tempdir().expect("a directory");
         let keys = write_keys(&dir, &[]).display().to_string();
-        let mut values = Values::defaults();
+        let mut values = crate::support::cluster_values();
         let common = [
             ("storage.free_space_min", "0B"),
             ("cluster.partitions", "3"),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::config::{Origin, Values};
+use node::config::Origin;
 use proto::gift::v1 as gift;
 use proto::gift::v1::gift_service_client::GiftServiceClient;
 use proto::product::v1 as product;
@@ -26,7 +26,7 @@ async fn a_gift_can_be_watched_at_any_node_as_soon_as_it_is_reserved() {
     let dir = tempfile::tempdir().expect("a directory");
     // The clock stands still, so only reservations advance the log and bring followers the commit index.
     let options = Options { nodes: 3, virtual_clock: true, data: dir.path().into(), port: 0 };
-    let mut values = Values::defaults();
+    let mut values = crate::support::cluster_values();
     values.set("storage.free_space_min", "0B".into(), Origin::Flag);
     values.set("cluster.partitions", "1".into(), Origin::Flag);
     let cluster = within(Cluster::start(&options, &values)).await.expect("starts");

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use client::{Client, Error, Reason};
-use node::config::{Origin, Values};
+use node::config::Origin;
 use proto::v1;
 use server::dev::{Cluster, Options};
 use sha2::{Digest, Sha256};
@@ -50,7 +50,7 @@ async fn callers_show_keys_and_may_do_what_their_role_may() {
     let file = dir.path().join("keys.toml");
     write_keys(&file, &["operator", "service", "executor", "reader"]);
     let options = Options { nodes: 3, virtual_clock: false, data: dir.path().join("data"), port: 0 };
-    let mut values = Values::defaults();
+    let mut values = crate::support::cluster_values();
     values.set("storage.free_space_min", "0B".into(), Origin::Flag);
     values.set("cluster.partitions", "3".into(), Origin::Flag);
     values.set("api.keys_file", file.display().to_string(), Origin::Flag);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use node::config::{Origin, Values};
+use node::config::Origin;
 use prost::Message;
 use proto::admin::v1 as admin;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
@@ -32,7 +32,7 @@ impl Three {
 
     async fn open(dir: tempfile::TempDir, virtual_clock: bool) -> Three {
         let options = Options { nodes: 3, virtual_clock, data: dir.path().into(), port: 0 };
-        let mut values = Values::defaults();
+        let mut values = crate::support::cluster_values();
         values.set("storage.free_space_min", "0B".into(), Origin::Flag);
         values.set("cluster.partitions", "3".into(), Origin::Flag);
         let cluster = within(Cluster::start(&options, &values)).await.expect("starts");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use client::{Client, Reason};
-use node::config::{Origin, Values};
+use node::config::Origin;
 use proto::v1::{self, IfExists};
 use serde_json::{Value, json};
 use server::dev::{Cluster, Options};
@@ -37,7 +37,7 @@ async fn get(client: &Client, id: &str) -> v1::Trigger {
 async fn conditions_and_traces_through_any_node() {
     let dir = tempfile::tempdir().expect("a directory");
     let options = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
-    let mut values = Values::defaults();
+    let mut values = crate::support::cluster_values();
     values.set("storage.free_space_min", "0B".into(), Origin::Flag);
     values.set("cluster.partitions", "2".into(), Origin::Flag);
     let cluster = within(Cluster::start(&options, &values)).await.expect("starts");

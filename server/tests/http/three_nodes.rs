@@ -1,6 +1,6 @@
 //! Every node accepts every HTTP call.
 
-use node::config::{Origin, Values};
+use node::config::Origin;
 use serde_json::{Value, json};
 use server::dev::{Cluster, Options};
 
@@ -23,7 +23,7 @@ async fn retried(mut call: impl AsyncFnMut() -> Answer) -> Answer {
 async fn calls_are_passed_on_to_leaders_and_so_are_refusals() {
     let dir = tempfile::tempdir().expect("a directory");
     let options = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
-    let mut values = Values::defaults();
+    let mut values = crate::support::cluster_values();
     values.set("storage.free_space_min", "0B".into(), Origin::Flag);
     values.set("cluster.partitions", "3".into(), Origin::Flag);
     let cluster = within(Cluster::start(&options, &values)).await.expect("starts");

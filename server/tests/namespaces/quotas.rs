@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use node::call::Call;
 use node::cluster::quota::PendingQuery;
-use node::config::{Config, Origin, Values};
+use node::config::{Config, Origin};
 use node::time::clock::Clock;
 use proto::admin::v1 as admin;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
@@ -118,7 +118,7 @@ async fn work_is_pending_until_it_ends_or_is_given_up() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_rate_is_one_for_all_leaders() {
     let dir = tempfile::tempdir().unwrap();
-    let mut values = Values::defaults();
+    let mut values = crate::support::cluster_values();
     values.set("storage.free_space_min", "0B".into(), Origin::Flag);
     values.set("cluster.partitions", "3".into(), Origin::Flag);
     let options = Options { nodes: 3, virtual_clock: true, data: dir.path().into(), port: 0 };

@@ -14,7 +14,7 @@ mod selling;
 use client::retry::Policy;
 use client::{Client, Error};
 use futures::future::try_join_all;
-use node::config::{Origin, Values};
+use node::config::Origin;
 use node::time::clock::Clock;
 use proto::sale::v1;
 use serde_json::{Value, json};
@@ -72,7 +72,7 @@ impl Three {
     pub async fn selling(sale: Value) -> Three {
         let dir = tempfile::tempdir().expect("a directory");
         let options = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
-        let mut values = Values::defaults();
+        let mut values = crate::support::cluster_values();
         values.set("storage.free_space_min", "0B".into(), Origin::Flag);
         values.set("canary.interval", "0ms".into(), Origin::Flag);
         // These tests count responses exactly, so a busy machine must not cause an election or a retry.
