@@ -53,7 +53,8 @@ async fn a_poll_fills_max_from_one_partition_and_busy_partitions_take_turns() {
 #[tokio::test(flavor = "multi_thread")]
 async fn polls_open_no_sessions_in_partitions_without_work() {
     const POLLS: u64 = 30;
-    let one = One::start_with(|config| config.partitions = 8).await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let one = One::placed(dir, Clock::real(), |config| config.partitions = 8).await;
     schedule(&one.channel, "a", POLLS as usize).await;
     let mut busy = 0;
     for _ in 0..POLLS {
