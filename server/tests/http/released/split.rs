@@ -79,7 +79,8 @@ async fn gifts_of_the_first_release_continue_after_a_planned_split() {
         "bosingak.payment.v1.PaymentService/Reconcile {}",
     ];
     // The resume advances the time of all partitions, so a rate limit may have released one more trigger.
-    let any = [ANY, &["asOf", "fired", "scheduled"]].concat();
+    // The virtual clock also stops more often, so the gift that was being sent may arrive earlier.
+    let any = [ANY, &["asOf", "at", "fired", "scheduled"]].concat();
     replay(&mut caller, "exchanges.1.txt", &any, &skipped).await;
     stop(caller).await;
 }
