@@ -31,6 +31,8 @@ use crate::workload::Workload;
 const SPARE_HOSTS: u8 = 8;
 /// The number of partitions if each has replicas on only some nodes.
 const PLACED_PARTITIONS: u32 = 8;
+/// The time that the nodes may take to form a cluster.
+const STARTED_WITHIN: Duration = Duration::from_secs(120);
 /// The time that all due triggers may take to end after the last fault.
 const SETTLED_WITHIN: Duration = Duration::from_secs(90);
 /// The time by which a delivery may be early when clocks are stepped. Without a majority, a leader's entry time can
@@ -185,7 +187,7 @@ async fn open(
             cluster.spawn_set(node, &[(key, &behind)])?;
         }
     }
-    cluster.ready().await?;
+    cluster.ready_within(STARTED_WITHIN).await?;
     if arguments.lie_about_syncs {
         return Ok((cluster, None, None));
     }
