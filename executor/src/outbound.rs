@@ -30,6 +30,7 @@ pub(crate) enum Roots {
 /// TLS is always configured here, because reqwest would otherwise panic unless the process has installed a crypto
 /// provider.
 pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;

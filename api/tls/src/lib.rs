@@ -46,6 +46,7 @@ impl Error {
 }
 
 /// Returns the crypto provider that all connections use.
+#[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
 pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

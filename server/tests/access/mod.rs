@@ -70,6 +70,7 @@ impl Guarded {
         let options = Options { nodes, virtual_clock: false, data: dir.path().join("data"), port: 0 };
         let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
         within(cluster.ready()).await;
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let guarded = Guarded { cluster, http: reqwest::Client::new(), dir };
         let partitions = || guarded.cluster.servers().iter().flat_map(|server| server.node().partitions());

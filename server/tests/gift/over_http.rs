@@ -17,6 +17,7 @@ impl Http {
 
     pub fn at(address: &str) -> Http {
         // The client panics without a crypto provider, even for plain HTTP. Another test may have installed one.
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         Http(format!("http://{address}/v1/namespaces/default"), reqwest::Client::new())
     }

@@ -81,6 +81,7 @@ async fn callers_show_keys_and_may_do_what_their_role_may() {
     assert_eq!(reason(schedule(&stranger, "a").await), Reason::Unauthenticated);
 
     // The client panics without a crypto provider, even for plain HTTP. Another test may have installed one.
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let http = reqwest::Client::new();
     let get = |path: &str, role: Option<&str>| {

@@ -49,6 +49,7 @@ impl Http {
 
     pub async fn at(address: &str) -> Http {
         // The client panics without a crypto provider, even for plain HTTP. Another test may have installed one.
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let (base, client) = (format!("http://{address}"), reqwest::Client::new());
         let document = within(client.get(format!("{base}/openapi.json")).send()).await.expect("answered");

@@ -14,6 +14,7 @@ struct Caller {
 impl Caller {
     async fn new() -> Caller {
         // Without a crypto provider the client panics, even for http://. Another test may have installed one already.
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         Caller { http: Client::new(), fakes: Fakes::start(Options::default()).await.expect("ports") }
     }

@@ -297,6 +297,7 @@ async fn api_keys(terminal: &Terminal, scene: &mut Scene) {
     let stderr = String::from_utf8_lossy(&rejected.stderr);
     assert!(!rejected.status.success() && stderr.contains("--api-key-file"), "{stderr}");
     let url = format!("{}/v1/cluster", scene.cluster.node(1).endpoint());
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let response = reqwest::Client::new().get(url).bearer_auth(key).send().await.unwrap();
     assert_eq!(response.status(), 200);

@@ -70,6 +70,7 @@ async fn the_api_its_documentation_and_gifts_work_under_a_prefix() {
     let (directory, mut ports) = (tempfile::tempdir().expect("a directory"), Ports::reserve().expect("ports"));
     let listen = ports.take().expect("a port");
     let nginx = start_nginx(binary, directory.path(), listen, world.addresses()[0]);
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let (http, base) = (reqwest::Client::new(), format!("http://{listen}/jobs"));
     let get = |path: &str| http.get(format!("{base}{path}"));

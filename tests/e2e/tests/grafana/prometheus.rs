@@ -50,6 +50,7 @@ impl Prometheus {
         .unwrap();
         // The client panics without a crypto provider, even for plain HTTP. Another test may have installed one
         // already.
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut prometheus = Prometheus { address, http: reqwest::Client::new(), process, _ports: ports, _data: data };
         for node in cluster.nodes() {

@@ -13,6 +13,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub async fn run(settings: &Settings) -> Result<()> {
     // The HTTP client needs a crypto provider even without TLS.
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let http = reqwest::Client::builder().no_proxy().build()?;
     let worker = Worker { settings, http, name: format!("poller-{}", std::process::id()), stopping: Cell::new(false) };

@@ -86,6 +86,7 @@ async fn totals_and_age_agree(site: &Site, manifest: &Value) {
     {
         assert!(won > 0 && manifest["accounts"]["default"][account] == won, "{account} is {won}: {manifest}");
     }
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let counts_from_the_backup = async || {
         let page =
