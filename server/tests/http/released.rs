@@ -35,6 +35,8 @@ const ANY: &[&str] = &[
     "requestId", "nonce", "code", "link", "nextPageToken", "cursor", "secret", "endpoint", "peerEndpoint",
     // Derived from a log index, which depends on how commands were batched.
     "generation", "logIndex", "version", "firedIndex", "appliedIndex", "committedIndex", "lastLogIndex", "snapshotIndex", "purgedIndex",
+    // The time of the newest entry. A leader writes one when it first divides the limits of a topic.
+    "asOf",
     // Free text.
     "detail", "title", "expected", "meaning", "what",
     // Specific to the build or the machine.
