@@ -8,8 +8,6 @@ use proto::v1::{ForecastRequest, ForecastResponse};
 use rpc::calls::Served;
 use scheduler::time::Delay;
 
-use crate::backup::manifest::rfc3339;
-
 /// Two hours, and the current minute.
 const AHEAD: Delay = Delay::from_secs(121 * 60);
 const MINUTE: Delay = Delay::from_secs(60);
@@ -23,7 +21,7 @@ pub(super) async fn find(forecast: &Served, per_minute: u64, call: Call) -> Resu
     let cells = ForecastResponse::decode(answer).map_err(|error| Error::Internal(error.to_string()))?.cells;
     let peak = cells.into_iter().max_by_key(|cell| cell.count).filter(|cell| cell.count >= per_minute);
     Ok(peak.map(|cell| {
-        let start = rfc3339(cell.start.map_or(0, |start| start.seconds.unsigned_abs() * 1_000));
+        let start = cell.start.unwrap_or_default();
         format!("a peak is due within two hours: {} triggers in the minute from {start}", cell.count)
     }))
 }
