@@ -24,7 +24,8 @@ pub(super) fn own(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), 
     if text.starts_with("bosingak-") || text == "idempotency-key" || CONNECTION_HEADERS.contains(&text) {
         return Err(HeaderError(format!("{text} is set by the executor and cannot be overridden")));
     }
-    let mut value = HeaderValue::from_str(value.trim())
+    // `from_str` would reject text that is not ASCII.
+    let mut value = HeaderValue::from_bytes(value.trim().as_bytes())
         .map_err(|_| HeaderError(format!("the value of {text} has a line break or another control character in it")))?;
     value.set_sensitive(true);
     Ok((parsed, value))
@@ -34,7 +35,8 @@ pub(super) fn own(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), 
 pub(super) fn of(delivery: &Delivery, own: &HeaderMap) -> Result<HeaderMap, String> {
     let mut headers = own.clone();
     if let Some(label) = delivery.labels().get("content-type") {
-        let value = label.parse().map_err(|_| format!("label content-type: {label:?} cannot be sent as a header"))?;
+        let value = HeaderValue::from_bytes(label.as_bytes())
+            .map_err(|_| format!("label content-type: {label:?} cannot be sent as a header"))?;
         headers.insert(CONTENT_TYPE, value);
     } else if !headers.contains_key(CONTENT_TYPE) && !delivery.payload().is_empty() {
         let kind = if is_json(delivery.payload()) { "application/json" } else { "application/octet-stream" };
@@ -117,6 +119,15 @@ mod tests {
         let (name, value) = own(" Authorization", " Bearer hush ").expect("a header");
         assert_eq!((name.as_str(), value.as_bytes()), ("authorization", &b"Bearer hush"[..]));
         assert!(!format!("{value:?}").contains("hush"));
+    }
+
+    #[test]
+    fn korean_header_values_are_sent_as_utf_8() {
+        assert_eq!(own("X-Shop", "보신각").expect("a header").1.as_bytes(), "보신각".as_bytes());
+        let kind = "text/plain; name=선물";
+        let labels = BTreeMap::from([("content-type".to_owned(), kind.to_owned())]);
+        let delivery = Delivery::from_proto(proto::v1::Delivery { labels, ..Default::default() });
+        assert_eq!(of(&delivery, &HeaderMap::new()).expect("headers")[CONTENT_TYPE].as_bytes(), kind.as_bytes());
     }
 
     #[test]

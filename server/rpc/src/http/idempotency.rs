@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     async fn key(text: &str) -> Result<IdempotencyKey, Problem> {
-        let request = Request::builder().header(HEADER, text).body(()).expect("a request");
+        let request = Request::builder().header(HEADER, text.as_bytes()).body(()).expect("a request");
         let (mut parts, ()) = request.into_parts();
         IdempotencyKey::from_request_parts(&mut parts, &()).await
     }
