@@ -6,7 +6,7 @@ use super::deliver::{PRIORITIES, earlier};
 use super::{Dispatcher, TopicState};
 use crate::time::Uptime;
 
-/// What a new session for some topics can expect. A lower value is more urgent.
+/// Whether a partition has work for a poll of some topics. A lower value is more urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Readiness {
     /// Work may be waiting, with this priority at best: 0 is high, 1 is normal and 2 is low.

@@ -80,7 +80,7 @@ pub fn layout(hosts: &[Host], current: &[Vec<u64>], replicas: u32, goal: Goal) -
             for at in members {
                 let cost = match (voters.contains(&hosts[*at].node), hosts[*at].available) {
                     (true, true) => 0,
-                    // Of surplus replicas, those that do not respond are removed first.
+                    // If there are too many replicas, the plan removes unreachable ones first.
                     (true, false) => costs.copy / 2,
                     (false, true) => costs.copy,
                     (false, false) => continue,

@@ -239,7 +239,7 @@ impl<'a> Reader<'a> {
         for change in self.replica.feed().changes_after(from.index, is_ours).ok_or(Error::StaleCursor)? {
             match change.what {
                 Changed::Trigger { id, .. } => drop(ids.insert(id)),
-                // Of several releases in a lane, the first has the earliest position.
+                // Keep a lane's first release, because it has the earliest position.
                 Changed::Released { lane, after } => drop(released.entry(lane).or_insert(after)),
             }
         }
