@@ -2,13 +2,18 @@
 //! or a flush and its mark.
 //!
 //! Without the feature `crash-points` they compile to nothing, and production builds never enable it. With the feature,
-//! each point reads the file named by `BOSINGAK_CRASH_FILE`, which holds one of:
+//! and after [`enable`], each point reads the file named by `BOSINGAK_CRASH_FILE`, which holds one of:
 //!
 //! - `POINT kill`: the process gets SIGKILL. Its unsynced writes stay in the page cache.
 //! - `POINT stop`: the process freezes at the point until the test simulates a power failure.
 //! - `POINT wait`, for a step of a move: only the move pauses, until the file changes. The test can then kill any node.
 //!
 //! `tests/chaos` exercises every point.
+
+use std::ffi::OsString;
+use std::sync::OnceLock;
+
+static ORDER_FILE: OnceLock<OsString> = OnceLock::new();
 
 /// The environment variable that names the file.
 pub const FILE: &str = "BOSINGAK_CRASH_FILE";
@@ -74,53 +79,48 @@ pub(crate) async fn step(name: &'static str) {
     }
 }
 
-#[cfg(not(feature = "crash-points"))]
-mod armed {
-    #[inline(always)]
-    pub(crate) fn point(_name: &'static str) {}
-
-    #[inline(always)]
-    pub(crate) fn is_armed(_name: &'static str) -> bool {
-        false
+/// Switches the crash points on, if the build has them and the variable [`FILE`] is set.
+pub fn enable() {
+    if let Some(path) = std::env::var_os(FILE) {
+        ORDER_FILE.get_or_init(|| path);
     }
 }
 
-#[cfg(feature = "crash-points")]
-mod armed {
-    use super::{MOVE_STEPS, POINTS};
-
-    /// Kills or stops the process if the file names this point.
-    pub(crate) fn point(name: &'static str) {
-        debug_assert!(POINTS.contains(&name) || MOVE_STEPS.contains(&name));
-        let Some(order) = order() else { return };
-        let signal = match order.trim().split_once(' ') {
-            Some((at, "kill")) if at == name => libc::SIGKILL,
-            Some((at, "stop")) if at == name => libc::SIGSTOP,
-            _ => return,
-        };
-        eprintln!("crash point {name} reached");
-        #[expect(unsafe_code, reason = "two integers; the process means itself")]
-        // SAFETY: neither call takes a pointer.
-        unsafe {
-            libc::kill(libc::getpid(), signal);
-        }
-        // The signal stops the whole process, but may reach this thread last.
-        loop {
-            std::thread::park();
-        }
+/// Kills or stops the process if the file names this point.
+#[inline]
+pub(crate) fn point(name: &'static str) {
+    debug_assert!(POINTS.contains(&name) || MOVE_STEPS.contains(&name));
+    let Some(order) = order() else { return };
+    let signal = match order.trim().split_once(' ') {
+        Some((at, "kill")) if at == name => libc::SIGKILL,
+        Some((at, "stop")) if at == name => libc::SIGSTOP,
+        _ => return,
+    };
+    eprintln!("crash point {name} reached");
+    #[expect(unsafe_code, reason = "two integers; the process means itself")]
+    // SAFETY: neither call takes a pointer.
+    unsafe {
+        libc::kill(libc::getpid(), signal);
     }
-
-    /// Returns whether the file names this point, so that the next [`point`] call for it will not return.
-    pub(crate) fn is_armed(name: &'static str) -> bool {
-        order().is_some_and(|order| order.split(' ').next() == Some(name))
-    }
-
-    fn order() -> Option<String> {
-        std::fs::read_to_string(std::env::var_os(super::FILE)?).ok()
+    // The signal stops the whole process, but may reach this thread last.
+    loop {
+        std::thread::park();
     }
 }
 
-pub(crate) use armed::{is_armed, point};
+/// Returns whether the file names this point, so that the next [`point`] call for it will not return.
+#[inline]
+pub(crate) fn is_armed(name: &'static str) -> bool {
+    order().is_some_and(|order| order.split(' ').next() == Some(name))
+}
+
+#[inline]
+fn order() -> Option<String> {
+    if !cfg!(feature = "crash-points") {
+        return None;
+    }
+    std::fs::read_to_string(ORDER_FILE.get()?).ok()
+}
 
 #[cfg(test)]
 mod tests {

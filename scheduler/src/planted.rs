@@ -5,6 +5,8 @@
 //! removes the code. The injection sites are in this crate, in the leader, in the business domains and in the
 //! simulation.
 
+use std::cell::Cell;
+
 use crate::time::Timestamp;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -151,79 +153,45 @@ impl Bug {
     ];
 }
 
-#[cfg(feature = "planted-bugs")]
-mod on {
-    use std::cell::Cell;
+/// Whether this build can inject bugs.
+pub const AVAILABLE: bool = cfg!(feature = "planted-bugs");
 
-    use super::Bug;
-    use crate::time::Timestamp;
-
-    thread_local! {
-        static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
-        static NODE: Cell<(Timestamp, u64)> = const { Cell::new((Timestamp::MIN, 0)) };
-    }
-
-    /// Enables a bug on this thread. `None` disables it.
-    pub fn plant(bug: Option<Bug>) {
-        PLANTED.set(bug);
-    }
-
-    pub(super) fn is(bug: Bug) -> bool {
-        PLANTED.get() == Some(bug)
-    }
-
-    pub(super) fn at_node(clock: Timestamp, number: u64) {
-        NODE.set((clock, number));
-    }
-
-    pub(super) fn node() -> (Timestamp, u64) {
-        NODE.get()
-    }
+thread_local! {
+    static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
+    static NODE: Cell<(Timestamp, u64)> = const { Cell::new((Timestamp::MIN, 0)) };
 }
 
-#[cfg(feature = "planted-bugs")]
-pub use on::plant;
+/// Enables a bug on this thread, if bugs are [`AVAILABLE`]. `None` disables it.
+pub fn plant(bug: Option<Bug>) {
+    PLANTED.set(bug);
+}
 
 /// Returns whether this bug is enabled.
 #[inline(always)]
 pub fn is(bug: Bug) -> bool {
-    #[cfg(feature = "planted-bugs")]
-    return on::is(bug);
-    #[cfg(not(feature = "planted-bugs"))]
-    {
-        let _ = bug;
-        false
-    }
+    AVAILABLE && PLANTED.get() == Some(bug)
 }
 
 /// Sets the current node's clock and number, for bugs that depend on the node.
 #[inline(always)]
 pub fn at_node(clock: Timestamp, number: u64) {
-    #[cfg(feature = "planted-bugs")]
-    on::at_node(clock, number);
-    #[cfg(not(feature = "planted-bugs"))]
-    let _ = (clock, number);
+    if AVAILABLE {
+        NODE.set((clock, number));
+    }
 }
 
 /// Returns the time at which an entry is applied.
 #[inline(always)]
 pub(crate) fn now(entry: Timestamp) -> Timestamp {
-    #[cfg(feature = "planted-bugs")]
-    if is(Bug::AppliesLocalTime) {
-        return entry.max(on::node().0);
-    }
-    entry
+    if is(Bug::AppliesLocalTime) { entry.max(NODE.get().0) } else { entry }
 }
 
 /// Reorders items differently on each node, as a hash map might.
 #[inline(always)]
 pub(crate) fn shuffle<T>(things: &mut [T]) {
-    #[cfg(feature = "planted-bugs")]
     if is(Bug::UnstableOrder) && !things.is_empty() {
-        things.rotate_left(on::node().1 as usize % things.len());
+        things.rotate_left(NODE.get().1 as usize % things.len());
     }
-    #[cfg(not(feature = "planted-bugs"))]
-    let _ = things;
 }
 
 /// Returns the time up to which triggers count as due.

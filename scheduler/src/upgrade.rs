@@ -7,6 +7,8 @@
 //! A leader writes at a higher level only after every member has reported that its build supports it. From then on, an
 //! older build halts at startup, at a snapshot or at an entry, instead of applying data that it does not understand.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 /// The lowest level, which is the behaviour of the first release.
 pub const LEVEL_FIRST: u32 = 1;
 
@@ -17,6 +19,25 @@ pub const LEVEL_CORRECTED: u32 = 2;
 /// The level of release 0.3.0. It adds control over fired work: abort, retry now, snooze and restart. It also
 /// lets partitions lend each other their shares of a topic's limits.
 pub const LEVEL_CONTROL: u32 = 3;
+
+static NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
+
+/// Makes this process act as a fictitious next release, whose apply behaves differently. Tests of upgrades call it
+/// before they start a node. It has no effect without the feature `next-level`.
+pub fn act_as_next_release() {
+    NEXT_RELEASE.store(true, Ordering::Relaxed);
+}
+
+/// Returns whether this process acts as the next release.
+#[inline]
+pub fn is_next_release() -> bool {
+    cfg!(feature = "next-level") && NEXT_RELEASE.load(Ordering::Relaxed)
+}
+
+/// Returns the highest level that this process can apply. It writes at this level once all members support it.
+pub fn build_level() -> u32 {
+    LEVEL_CONTROL + u32::from(is_next_release())
+}
 
 /// Returns the level at which a leader writes: the highest that its own build and all `others` support, but never below
 /// the level in force.

@@ -42,14 +42,13 @@ use crate::reply::{Effect, Fired, Outcome, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
-use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
+use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST, build_level, is_next_release};
 
 pub(crate) use context::ApplyContext;
 use fast_path::Plain;
 
-/// The highest [`Entry::level`](crate::command::Entry::level) that this build can apply. It writes at this level once
-/// all members support it ([`crate::upgrade`]).
-pub const FEATURE_LEVEL: u32 = if cfg!(feature = "next-level") { LEVEL_CONTROL + 1 } else { LEVEL_CONTROL };
+/// The highest [`Entry::level`](crate::command::Entry::level) of this release. A node uses [`build_level`].
+pub const FEATURE_LEVEL: u32 = LEVEL_CONTROL;
 
 /// How far ahead a trigger may be due: ten years.
 pub const HORIZON: Delay = Delay::from_days(3_653);
@@ -147,7 +146,7 @@ impl From<StoreError> for Stop {
 impl<D: Domain> Machine<D> {
     /// Creates the machine of an empty partition.
     pub fn new(domain: D) -> Self {
-        Machine::of_build(domain, FEATURE_LEVEL)
+        Machine::of_build(domain, build_level())
     }
 
     /// Like [`Machine::new`], but acts as a build with this feature level. For tests of clusters with mixed versions.
@@ -229,8 +228,9 @@ impl<D: Domain> Machine<D> {
             overlay.put(&keys::fired(now), encode_fired(index));
             self.cache.record_firing(Fired { time: now, index });
         }
-        #[cfg(feature = "next-level")]
-        next_level(self.level(), index, overlay);
+        if is_next_release() {
+            next_level(self.level(), index, overlay);
+        }
         let mut applied = Applied {
             index,
             watermark: now,
@@ -310,9 +310,8 @@ fn undecodable(error: prost::DecodeError) -> String {
 }
 
 /// The behaviour of the test-only next level: it stores the index of the latest entry in an extra row.
-#[cfg(feature = "next-level")]
 fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
-    if level > LEVEL_CONTROL {
+    if level > FEATURE_LEVEL {
         overlay.put(&[keys::DOMAIN_FIRST, b'n'], index.to_be_bytes().to_vec());
     }
 }

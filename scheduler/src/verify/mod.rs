@@ -28,12 +28,11 @@ use std::ops::ControlFlow;
 
 use crate::keys;
 use crate::lane::{Class, LaneId};
-use crate::machine::FEATURE_LEVEL;
 use crate::read;
 use crate::record::{Lane, Meta, Topic};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_CORRECTED;
+use crate::upgrade::{LEVEL_CORRECTED, build_level};
 
 /// An inconsistency in a row, or between rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +83,7 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
         references: References::default(),
     };
     check.meta()?;
-    let (level, build) = (check.meta.feature_level, FEATURE_LEVEL);
+    let (level, build) = (check.meta.feature_level, build_level());
     if level > build {
         // This build cannot interpret such rows, so any result would be a guess.
         return Err(StoreError(format!(

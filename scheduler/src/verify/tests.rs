@@ -8,7 +8,7 @@ use crate::command::*;
 use crate::domain::NoDomain;
 use crate::keys::IdHash;
 use crate::lane::{Generation, Position, TopicId};
-use crate::machine::Machine;
+use crate::machine::{FEATURE_LEVEL, Machine};
 use crate::memory::MemoryStore;
 use crate::overlay::{Overlay, encode_counter};
 use crate::record::{IdRecord, Run, Stage, encode_fired, encode_history, encode_release, encode_trigger};

@@ -18,9 +18,9 @@ use proto::admin::v1;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::admin::v1::cluster_service_server::ClusterService;
 use rpc::calls::Anywhere;
-use scheduler::machine::FEATURE_LEVEL;
 use scheduler::read::TopicCounts;
 use scheduler::time::{Delay, Timestamp};
+use scheduler::upgrade::build_level;
 use tonic::{Request, Response, Status};
 
 use super::{AdminHandler, counts, remote_status};
@@ -164,7 +164,7 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
                 _ => self.node.drained().contains(member.node),
             },
             feature_level: match member.node == me {
-                true => FEATURE_LEVEL,
+                true => build_level(),
                 false => self.node.levels().of(member.node).unwrap_or(0),
             },
             zone: self.node.layout().zone(member.node).unwrap_or_default(),

@@ -5,8 +5,8 @@
 
 use node::config::Config;
 use raft::restore::Layout;
-use scheduler::machine::FEATURE_LEVEL;
 use scheduler::time::{Delay, Timestamp};
+use scheduler::upgrade::build_level;
 use sha2::{Digest, Sha256};
 
 use super::Error;
@@ -46,7 +46,7 @@ impl Placement {
 
         let ids: Vec<u64> = members.iter().map(|member| member.node).collect();
         let ends: Vec<_> = sources.partitions.iter().map(|(source, _)| source.last()).collect();
-        let build = (env!("CARGO_PKG_VERSION"), FEATURE_LEVEL);
+        let build = (env!("CARGO_PKG_VERSION"), build_level());
         let inputs = (build, &sources.cluster, ends, self.time.as_millis(), planned, ids, &voters);
         let hash = Sha256::digest(format!("{inputs:?}"));
         Ok(Layout { members, voters, fingerprint: u16::from_be_bytes([hash[0], hash[1]]).max(1) })

@@ -7,12 +7,12 @@ use prost::Message;
 use raft::restore::Source;
 use raft::{Batch, Store};
 use scheduler::command::{Command, Entry, Kind};
-use scheduler::machine::{FEATURE_LEVEL, Machine};
+use scheduler::machine::Machine;
 use scheduler::overlay::Overlay;
 use scheduler::record::Meta;
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::{LEVEL_CORRECTED, build_level};
 
 use super::Error;
 
@@ -110,7 +110,7 @@ impl Replica {
         let mut overlay = Overlay::new(&rows);
         let applied = self.machine.apply(index, entry.clone(), &mut overlay).map_err(|halt| {
             let reason = format!("partition {} {halt}", self.partition);
-            match Entry::decode(entry).is_ok_and(|entry| entry.level > FEATURE_LEVEL) {
+            match Entry::decode(entry).is_ok_and(|entry| entry.level > build_level()) {
                 true => Error::Refused(format!("{reason}: use the newer build")),
                 false => Error::Failed(reason),
             }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use node::replica::machine::Rows;
 use raft::verify::{Damage, Finding, Partition};
-use scheduler::machine::FEATURE_LEVEL;
+use scheduler::upgrade::build_level;
 use sha2::{Digest, Sha256};
 
 use super::{Error, Report};
@@ -28,7 +28,7 @@ pub(super) fn verify(dir: &Path) -> Result<Report, Error> {
         Ok(manifest) => manifest,
         Err(reason) => return Ok(Report { findings: vec![damage(NAME, reason)], ..report }),
     };
-    if manifest.feature_level > FEATURE_LEVEL {
+    if manifest.feature_level > build_level() {
         return Err(Error::Newer { dir: dir.to_owned(), level: manifest.feature_level });
     }
     for file in &manifest.files {

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use node::replica::machine::Rows;
 use raft::verify::{Finding, Partition};
-use scheduler::machine::FEATURE_LEVEL;
+use scheduler::upgrade::build_level;
 use scheduler::verify::{Problem, Summary};
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ pub enum Error {
     #[error("{} is not a backup: it has no BACKUP.json, so `bosingak cluster backup` did not finish", .0.display())]
     Unfinished(PathBuf),
     /// A newer build wrote its rows.
-    #[error("{} holds rows of feature level {level}, this build knows {FEATURE_LEVEL}: use the newer build", dir.display())]
+    #[error("{} holds rows of feature level {level}, this build knows {}: use the newer build", dir.display(), build_level())]
     Newer {
         dir: PathBuf,
         /// The feature level of the rows.
@@ -79,7 +79,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     let files = raft::verify::directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
         // If this record is unreadable, the check of the rows reports it.
         let level = scheduler::read::status(&Rows(partition.store)).map_or(0, |meta| meta.feature_level);
-        if level > FEATURE_LEVEL {
+        if level > build_level() {
             newer = Some(Error::Newer { dir: dir.to_owned(), level });
         } else {
             partitions.push(rows(&partition));

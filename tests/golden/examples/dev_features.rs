@@ -1,4 +1,4 @@
-//! Does nothing. `./dev` names it in every build: a selected example brings in the features that dev-dependencies ask for, so that programs and
-//! tests are built on the same crates and not each on its own.
+//! Does nothing. Selecting this example enables the features of dev-dependencies, so that programs and tests share their
+//! compiled crates.
 
 fn main() {}

@@ -112,7 +112,6 @@ pub struct Kill {
 
 /// Injects the bug and runs seeds from `first` on, until one of its checkers detects it or `more` returns false. `more`
 /// gets the number of seeds run so far.
-#[cfg(feature = "planted-bugs")]
 #[must_use]
 pub fn hunt(planted: &Planted, first: u64, mut more: impl FnMut(u64) -> bool) -> Option<Kill> {
     use scheduler::planted::plant;

@@ -107,13 +107,16 @@ fn report(agreement: Agreement, outcome: &Outcome) -> ExitCode {
     ExitCode::FAILURE
 }
 
-#[cfg(feature = "planted-bugs")]
 fn bugs(arguments: &Arguments) -> ExitCode {
     use std::time::{Duration, Instant};
 
     use sim::bugs::{PLANTED, hunt};
 
     const WITHIN: Duration = Duration::from_secs(120);
+    if !scheduler::planted::AVAILABLE {
+        say("this build cannot inject bugs: use ./dev sim --bugs");
+        return ExitCode::from(2);
+    }
     let mut survived = 0;
     let chosen = |name: &str| arguments.bug.as_deref().is_none_or(|bug| bug == name);
     let agreement = arguments.agreement();
@@ -145,12 +148,6 @@ fn bugs(arguments: &Arguments) -> ExitCode {
         }
     }
     if survived == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn bugs(_arguments: &Arguments) -> ExitCode {
-    say("this build cannot inject bugs: use ./dev sim --bugs");
-    ExitCode::from(2)
 }
 
 fn say(line: &str) {

@@ -1,5 +1,4 @@
 //! Tests that each injected bug is detected by its intended checker within a bounded number of seeds.
-#![cfg(feature = "planted-bugs")]
 
 use scheduler::planted::Bug;
 use sim::bugs::{PLANTED, hunt};

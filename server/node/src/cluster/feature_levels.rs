@@ -6,8 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use scheduler::machine::FEATURE_LEVEL;
-use scheduler::upgrade::{LEVEL_FIRST, level_to_write};
+use scheduler::upgrade::{LEVEL_FIRST, build_level, level_to_write};
 
 use super::protocol;
 use crate::partition::Partition;
@@ -22,7 +21,7 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(400);
 pub struct Levels(Arc<Mutex<BTreeMap<u64, u32>>>);
 
 impl Levels {
-    /// Returns the level that another node has reported. This node's level is [`FEATURE_LEVEL`].
+    /// Returns the level that another node has reported. This node's level is [`build_level`].
     pub fn of(&self, node: u64) -> Option<u32> {
         lock(&self.0).get(&node).copied()
     }
@@ -40,7 +39,7 @@ impl Levels {
     /// Returns the highest level that this node and all of `others` support.
     fn common(&self, others: impl Iterator<Item = u64>) -> u32 {
         let told = lock(&self.0);
-        level_to_write(LEVEL_FIRST, FEATURE_LEVEL, others.map(|node| told.get(&node).copied()))
+        level_to_write(LEVEL_FIRST, build_level(), others.map(|node| told.get(&node).copied()))
     }
 }
 
@@ -98,7 +97,7 @@ mod tests {
     fn a_member_that_was_not_heard_may_be_older() {
         let levels = Levels::default();
         assert_eq!(levels.common([2].into_iter()), LEVEL_FIRST);
-        lock(&levels.0).insert(2, FEATURE_LEVEL);
-        assert_eq!((levels.common([2].into_iter()), levels.of(2)), (FEATURE_LEVEL, Some(FEATURE_LEVEL)));
+        lock(&levels.0).insert(2, build_level());
+        assert_eq!((levels.common([2].into_iter()), levels.of(2)), (build_level(), Some(build_level())));
     }
 }

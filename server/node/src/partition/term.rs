@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use scheduler::dispatcher::Done;
-use scheduler::machine::FEATURE_LEVEL;
 use scheduler::read;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::build_level;
 
 use super::{Partition, is_led};
 use crate::leadership::leader_clock::LeaderClock;
@@ -117,7 +117,7 @@ impl Partition {
         let is_alone = lock(&self.0.responding).len() <= 1;
         if is_alone && !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node) {
             // This node is the only member, so its own level is the common one.
-            self.0.common_level.set(term, FEATURE_LEVEL);
+            self.0.common_level.set(term, build_level());
         }
         let propose = self.0.proposer.run(Term {
             term,

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use leader::time_rules::Sample;
 use prost::Message;
-use scheduler::machine::FEATURE_LEVEL;
 use scheduler::time::{Delay, Timestamp};
+use scheduler::upgrade::build_level;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::cluster::protocol::{
@@ -42,7 +42,7 @@ impl raft::CallHandler for Responder {
         match request.split_first() {
             Some((&ASK_CLOCK, _)) => Ok(clock_response(node)),
             Some((&ASK_REPORT, _)) => node.reports().answer(),
-            Some((&ASK_LEVEL, _)) => Ok(FEATURE_LEVEL.to_be_bytes().to_vec().into()),
+            Some((&ASK_LEVEL, _)) => Ok(build_level().to_be_bytes().to_vec().into()),
             Some((&ASK_APPLIED, _)) => Ok(read_index::answer(node.partitions())),
             Some((&ASK_SET_TOPIC, rest)) => set(node, rest, Change::Topic),
             Some((&ASK_SET_NAMESPACE, rest)) => set(node, rest, Change::Namespace),

@@ -66,7 +66,8 @@ impl raft::StateMachine for Adapter {
         let mut overlay = Overlay::new(&rows);
         let mut answers = Vec::with_capacity(entries.len());
         for entry in entries {
-            if cfg!(feature = "next") && entry.payload.windows(POISON.len()).any(|bytes| bytes == POISON) {
+            if scheduler::upgrade::is_next_release() && entry.payload.windows(POISON.len()).any(|bytes| bytes == POISON)
+            {
                 return Err(Halt { index: entry.index, reason: "this test build halts on purpose".into() });
             }
             // An uncaught panic would stop the group without naming the entry.
