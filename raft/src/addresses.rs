@@ -112,7 +112,7 @@ impl NodeInner {
         others.dedup();
         let told = others.iter().map(|(node, address)| {
             let order = order::Order::Here(self.config.member.clone().into());
-            self.ask(*node, address, 0, Body::Order(wire::Order { order: Some(order) }), TELL)
+            self.ask(*node, address, 0, Body::Order(wire::Order::from(order)), TELL)
         });
         for ((_, address), told) in others.iter().zip(futures::future::join_all(told).await) {
             match told {

@@ -17,7 +17,8 @@ fn reply(kind: Kind, reason: impl ToString) -> OrderReply {
 }
 
 /// Handles an admin request.
-pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, order: Order) -> OrderReply {
+pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, request: wire::Order) -> OrderReply {
+    let Some(order) = request.order else { return reply(Kind::Refused, "unknown request") };
     let Some(group) = node.groups.get(partition as usize).cloned() else {
         return reply(Kind::Refused, format!("there is no partition {partition} here"));
     };
@@ -27,7 +28,7 @@ pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, order: Order) -
         Order::MayLead(_) => {
             yes_no(!node.avoids_leadership() && group.replica().is_ok_and(|replica| replica.may_be_elected()))
         }
-        Order::Create(replica) => match node.create(&group, replica).await {
+        Order::Create(replica) => match node.create(&group, replica, request.term).await {
             Ok(()) => reply(Kind::Ok, ""),
             Err(e) => reply(Kind::Refused, e),
         },

@@ -94,7 +94,7 @@ pub(crate) async fn found(
         missing.rotate_left(1);
         for group in missing {
             if layout.has_replica(group.partition, me) && group.health() == Health::Vacant {
-                node.create(group, replica_id(me, FOUNDING)).await?;
+                node.create(group, replica_id(me, FOUNDING), 0).await?;
             }
         }
     }

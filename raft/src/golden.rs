@@ -116,7 +116,7 @@ fn bodies() -> Vec<(&'static str, Body)> {
             group: None,
         })
     };
-    let order = |order| Body::Order(wire::Order { order: Some(order) });
+    let order = |order: order::Order| Body::Order(order.into());
     let reply = wire::call_reply::Outcome::Reply(Bytes::from_static(b"answer"));
     let refused = wire::call_reply::Outcome::Refused("no".into());
     let stored = types::StoredMembership::new(Some(types::log_id(7, 41)), membership());

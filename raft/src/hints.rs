@@ -80,7 +80,16 @@ impl GroupInner {
             return;
         }
         let hinted = Leadership { term: view.term, leader: view.leader().filter(|_| is_fresh), we_lead: false };
+        self.publish_hint(hinted, is_fresh, health);
+    }
+
+    /// Publishes a hinted leadership, if the group still has the `health` for which the caller has chosen it.
+    fn publish_hint(&self, hinted: Leadership, is_fresh: bool, health: Health) {
         self.leadership.send_if_modified(|known| {
+            // A replica that has started since then publishes only its own changes, so it would never undo this one.
+            if self.health() != health {
+                return false;
+            }
             let applies = match health {
                 // The term may fall: a removed replica can have started an election that no other replica noticed.
                 Health::Vacant => true,
@@ -145,7 +154,7 @@ fn send(node: &NodeInner, led: Vec<(&GroupInner, View)>) {
         return;
     }
     let hints = wire::Hints { groups: led.iter().map(|(group, view)| view.to_wire(group.partition)).collect() };
-    let body = Body::Order(wire::Order { order: Some(Order::Hints(hints)) });
+    let body = Body::Order(Order::Hints(hints).into());
     for (_, member) in members.nodes().filter(|(_, member)| member.node != node.me()) {
         let link = node.links.get(member.node, &node.current_address(member).peer_endpoint, Lane::Control);
         // The hints are repeated, so neither a failure nor the reply matters. A node of an older release rejects them.
@@ -154,5 +163,29 @@ fn send(node: &NodeInner, led: Vec<(&GroupInner, View)>) {
     // They also tell this node the members while its replica restarts.
     for (group, view) in led {
         group.note_hint(view);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::group::Leader;
+
+    /// Fails if a thread that saw no replica, and was then delayed, erases the leader that a new replica has published.
+    #[test]
+    fn a_delayed_hint_does_not_overwrite_the_leader_of_a_new_replica() {
+        let group = GroupInner::new(0, crate::Timing::default(), 1 << 20);
+        let leader = Leader { node: 1, endpoint: "client:1".into(), peer_endpoint: "peers:1".into() };
+        let published = Leadership { term: 2, leader: Some(leader), we_lead: false };
+        let expired = Leadership { leader: None, ..published.clone() };
+        group.set(None, Health::Running);
+        group.leadership.send_replace(published.clone());
+        group.publish_hint(expired.clone(), false, Health::Vacant);
+        assert_eq!(*group.leadership.borrow(), published);
+
+        group.set(None, Health::Vacant);
+        group.leadership.send_replace(published);
+        group.publish_hint(expired.clone(), false, Health::Vacant);
+        assert_eq!(*group.leadership.borrow(), expired);
     }
 }

@@ -31,7 +31,7 @@ use crate::threads::Threads;
 use crate::ticker::Ticker;
 use crate::types::{Member, node_of};
 use crate::wire::frame::Body;
-use crate::wire::{self, Frame, OrderReply, order};
+use crate::wire::{self, Frame, OrderReply};
 use crate::{crash, metrics, supervisor};
 
 /// How long the deletion of a replica waits for the readers of its store.
@@ -175,8 +175,13 @@ impl NodeInner {
         GroupDir::new(self.identity.state_dir(partition))
     }
 
-    /// Creates an empty replica, replacing any older one.
-    pub(crate) async fn create(self: &Arc<Self>, group: &Arc<GroupInner>, replica: u64) -> Result<(), Error> {
+    /// Creates an empty replica, replacing any older one. `term` is that of the leader that asks, or 0 if unknown.
+    pub(crate) async fn create(
+        self: &Arc<Self>,
+        group: &Arc<GroupInner>,
+        replica: u64,
+        term: u64,
+    ) -> Result<(), Error> {
         let refuse = |reason: String| Err(Error::Raft(reason));
         if node_of(replica) != self.me() {
             return refuse(format!("replica {replica:#x} is not for node {}", self.me()));
@@ -190,6 +195,13 @@ impl NodeInner {
             if found.replica >= replica {
                 return refuse(format!(
                     "cannot create replica {replica:#x}: this node already had replica {:#x}, which is not older",
+                    found.replica
+                ));
+            }
+            // A deposed leader can have a longer log than its successor, and so ask for a higher id than that of a voter.
+            if term != 0 && group.replica().is_ok_and(|present| present.newest_entry_term() > term) {
+                return refuse(format!(
+                    "cannot create replica {replica:#x} in term {term}: replica {:#x} has entries of a later term",
                     found.replica
                 ));
             }
@@ -288,13 +300,14 @@ impl NodeInner {
         self: &Arc<Self>,
         to: &Member,
         partition: u32,
-        order: order::Order,
+        order: impl Into<wire::Order>,
         deadline: Duration,
     ) -> Result<OrderReply, CallError> {
+        let order = order.into();
         if to.node == self.me() {
             return Ok(self.clone().order(partition, order).await);
         }
-        let order = Body::Order(wire::Order { order: Some(order) });
+        let order = Body::Order(order);
         match self.ask(to.node, &self.current_address(to).peer_endpoint, partition, order, deadline).await? {
             Body::OrderReply(reply) => Ok(reply),
             _ => Err(CallError::Unreachable("unexpected reply type".into())),
@@ -388,7 +401,7 @@ impl Host for NodeInner {
         }
     }
 
-    fn order(self: Arc<Self>, partition: u32, order: order::Order) -> BoxFuture<'static, OrderReply> {
+    fn order(self: Arc<Self>, partition: u32, order: wire::Order) -> BoxFuture<'static, OrderReply> {
         crate::admin::handle(self, partition, order).boxed()
     }
 }

@@ -14,7 +14,7 @@ use crate::host::NodeInner;
 use crate::replica::Replica;
 use crate::types::{Member, TypeConfig, node_of, replica_id};
 use crate::wire::order::Order;
-use crate::{admin, balance, crash, metrics};
+use crate::{admin, balance, crash, metrics, wire};
 
 /// How long a new replica may take to catch up, including a snapshot.
 pub(crate) const CATCH_UP: Duration = Duration::from_secs(600);
@@ -169,7 +169,8 @@ pub(crate) async fn add_learner(
     let (replica, raft_metrics) = led(group)?;
     let sequence = (raft_metrics.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
     let id = replica_id(member.node, sequence as u32);
-    let reply = node.send_order(member, group.partition, Order::Create(id), AGREE).await;
+    let create = wire::Order { order: Some(Order::Create(id)), term: raft_metrics.current_term };
+    let reply = node.send_order(member, group.partition, create, AGREE).await;
     let reply =
         reply.map_err(|error| ChangeError::Unavailable(format!("node {} does not respond ({error})", member.node)))?;
     admin::outcome(Ok(reply))?;

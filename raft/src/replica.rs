@@ -232,6 +232,12 @@ impl Replica {
             && flushed.last_log_id.is_some_and(|id| id.leader_id == last.leader_id && id.index >= last.index)
     }
 
+    /// Returns the term of the last entry on this replica's disk, or 0 if it has none.
+    pub(crate) fn newest_entry_term(&self) -> u64 {
+        let flushed = self.raft.watch_log_progress().get().and_then(|flushed| flushed.last_log_id);
+        flushed.max(self.raft_metrics().last_applied).map_or(0, |id| id.leader_id.term)
+    }
+
     /// Returns a rejection if granting this vote could break a leader's lease.
     ///
     /// A restarted replica has forgotten which leader it acknowledged, so it does not vote until any such lease has

@@ -346,6 +346,51 @@ mod tests {
         node.shutdown().await;
     }
 
+    async fn ask(member: &Member, links: &Links, order: wire::Order) -> Option<Body> {
+        let link = links.get(member.node, &member.peer_endpoint, Lane::Control);
+        let question = Frame { body: Some(Body::Order(order)), ..Frame::default() };
+        link.ask(question, Duration::from_secs(60)).await.unwrap().body
+    }
+
+    fn links() -> Links {
+        Links::new(Dialer::new("test", 2, Arc::new(crate::Plain)), Default::default())
+    }
+
+    /// Fails if a late request of a deposed leader deletes a replica that a later leader relies on.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_deposed_leader_cannot_replace_a_replica() {
+        let dir = tempfile::tempdir().unwrap();
+        let (node, member) = node(dir.path()).await;
+        let group = node.group(0).unwrap();
+        let mut leadership = group.leadership();
+        let deposed = leadership.wait_for(|l| l.we_lead).await.unwrap().term;
+        let _ = group.inner.replica().unwrap().raft.external_request(|_| panic!("on purpose")).await;
+        let term = leadership.wait_for(|l| l.we_lead && l.term > deposed).await.unwrap().term;
+        group.propose(term, Bytes::from_static(b"kept")).await.unwrap();
+
+        let links = links();
+        let create = |term| wire::Order { order: Some(Order::Create(crate::types::replica_id(1, 100))), term };
+        let Some(Body::OrderReply(refused)) = ask(&member, &links, create(deposed)).await else { panic!("no reply") };
+        assert!(refused.reason.contains("has entries of a later term"), "{refused:?}");
+        assert_eq!(group.store().unwrap().get(b"last").unwrap().unwrap(), "kept");
+
+        ask(&member, &links, create(term + 1)).await;
+        assert_eq!(group.store().unwrap().get(b"last").unwrap(), None);
+        node.shutdown().await;
+    }
+
+    /// Fails if the first request of a connection gets the reply to a frame that expects none.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_request_gets_its_own_reply() {
+        let dir = tempfile::tempdir().unwrap();
+        let (node, member) = node(dir.path()).await;
+        let links = links();
+        links.get(member.node, &member.peer_endpoint, Lane::Control).open().unwrap().tell(Frame::default());
+        let reply = ask(&member, &links, Order::Describe(true).into()).await;
+        assert!(matches!(reply, Some(Body::OrderReply(_))), "{reply:?}");
+        node.shutdown().await;
+    }
+
     /// Fails if the server does not compare the cluster names.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_peer_of_another_cluster_is_refused() {
@@ -354,8 +399,7 @@ mod tests {
         for (cluster, answers) in [("test", true), ("other", false)] {
             let dialer = Dialer::new(cluster, 2, std::sync::Arc::new(crate::Plain));
             let links = Links::new(dialer, Default::default());
-            let question =
-                Frame { body: Some(Body::Order(wire::Order { order: Some(Order::Heard(7)) })), ..Frame::default() };
+            let question = Frame { body: Some(Body::Order(Order::Heard(7).into())), ..Frame::default() };
             let link = links.get(member.node, &member.peer_endpoint, Lane::Control);
             match link.ask(question, Duration::from_secs(60)).await {
                 Ok(_) => assert!(answers, "the peer of {cluster} was served"),

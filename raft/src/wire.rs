@@ -23,6 +23,12 @@ use crate::types::{self, Payload, TypeConfig};
 #[error("malformed peer message: {0}")]
 pub struct Malformed(pub &'static str);
 
+impl From<order::Order> for Order {
+    fn from(order: order::Order) -> Self {
+        Order { order: Some(order), term: 0 }
+    }
+}
+
 impl From<types::LogId> for LogId {
     fn from(id: types::LogId) -> Self {
         LogId { term: id.leader_id.term, index: id.index }

@@ -345,7 +345,7 @@ mod tests {
     use super::super::link::Dialer;
     use super::*;
     use crate::replica::Replica;
-    use crate::wire::{OrderReply, order};
+    use crate::wire::OrderReply;
 
     struct Nobody;
 
@@ -376,7 +376,7 @@ mod tests {
             std::future::ready(Err("nobody".into())).boxed()
         }
 
-        fn order(self: Arc<Self>, _: u32, _: order::Order) -> futures::future::BoxFuture<'static, OrderReply> {
+        fn order(self: Arc<Self>, _: u32, _: crate::wire::Order) -> futures::future::BoxFuture<'static, OrderReply> {
             std::future::ready(OrderReply::default()).boxed()
         }
     }

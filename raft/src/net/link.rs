@@ -218,7 +218,8 @@ impl OpenLink {
     /// Like [`ask`](Self::ask), and passes the reply to `on_reply` when it arrives.
     pub(crate) fn ask_with(&self, on_reply: Option<OnReply>, mut frame: Frame) -> Result<Answer, Unreachable> {
         let (asker, rx) = oneshot::channel();
-        frame.seq = self.waiting.next.fetch_add(1, Ordering::Relaxed);
+        // Frames that expect no reply have the number 0, and the control lane answers them with a refusal.
+        frame.seq = self.waiting.next.fetch_add(1, Ordering::Relaxed) + 1;
         {
             let mut answers = lock(&self.waiting.answers);
             let answers = answers.0.as_mut().map_err(|e| Unreachable(e.clone()))?;

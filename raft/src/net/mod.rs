@@ -63,7 +63,7 @@ pub(crate) trait Host: Send + Sync + 'static {
     fn query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
 
     /// Handles an admin request from another node.
-    fn order(self: Arc<Self>, partition: u32, order: wire::order::Order) -> BoxFuture<'static, wire::OrderReply>;
+    fn order(self: Arc<Self>, partition: u32, order: wire::Order) -> BoxFuture<'static, wire::OrderReply>;
 }
 
 /// Checks that `replica` belongs to the sending node.

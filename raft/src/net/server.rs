@@ -305,17 +305,15 @@ async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Bo
             };
             Ok(Body::CallReply(wire::CallReply { outcome: Some(outcome) }))
         }
-        Some(Body::Order(wire::Order { order: Some(wire::order::Order::Here(member)) })) if member.node != node => {
+        Some(Body::Order(wire::Order { order: Some(wire::order::Order::Here(member)), .. })) if member.node != node => {
             Err(format!("node {node} announces the address of node {}", member.node))
         }
-        Some(Body::Order(wire::Order { order: Some(wire::order::Order::Hints(hints)) }))
+        Some(Body::Order(wire::Order { order: Some(wire::order::Order::Hints(hints)), .. }))
             if hints.groups.iter().any(|view| view.leader != node) =>
         {
             Err(format!("node {node} announces the leadership of another node"))
         }
-        Some(Body::Order(wire::Order { order: Some(order) })) => {
-            Ok(Body::OrderReply(host.order(frame.group, order).await))
-        }
+        Some(Body::Order(order)) if order.order.is_some() => Ok(Body::OrderReply(host.order(frame.group, order).await)),
         _ => Err("not for the control lane".into()),
     }
 }
