@@ -30,6 +30,9 @@ const MESSAGES_MAX: usize = 128;
 struct Reports {
     #[prost(message, repeated, tag = "1")]
     reports: Vec<Report>,
+    /// The term of partition 0 that the sender knows. It does not repeat the reports in that term.
+    #[prost(uint64, tag = "2")]
+    term: u64,
 }
 
 #[derive(Message)]
@@ -75,10 +78,10 @@ async fn report(node: &Node, partition: &Partition, dispatcher: &Handle) {
             found = reports_of(partition, dispatcher, all) => found,
         };
         let Some(ShareReports { reports, .. }) = found else { return };
-        let leader = coordinator.borrow().leader.as_ref().map(|leader| leader.node);
+        let raft::Leadership { term, leader, .. } = coordinator.borrow().clone();
         all = match leader {
             _ if reports.is_empty() => false,
-            Some(leader) if lends(partition) => !send_reports(node, leader, reports).await,
+            Some(leader) if lends(partition) => !send_reports(node, leader.node, term, reports).await,
             _ => true,
         };
         if all {
@@ -100,12 +103,12 @@ async fn reports_of(partition: &Partition, dispatcher: &Handle, all: bool) -> Op
 }
 
 /// Returns whether the coordinator has received all the reports.
-async fn send_reports(node: &Node, leader: u64, reports: Vec<Report>) -> bool {
+async fn send_reports(node: &Node, leader: u64, term: u64, reports: Vec<Report>) -> bool {
     if leader == node.raft().id() {
         return accept_reports(node, reports).is_ok();
     }
     for reports in reports.chunks(MESSAGES_MAX) {
-        let request = request(TELL_SHARE_REPORTS, &Reports { reports: reports.to_vec() });
+        let request = request(TELL_SHARE_REPORTS, &Reports { reports: reports.to_vec(), term });
         if let Err(error) = node.raft().call(leader, request, ANSWER_WITHIN).await {
             tracing::debug!(leader, %error, "the coordinator did not accept reports on shares");
             return false;
@@ -116,7 +119,10 @@ async fn send_reports(node: &Node, leader: u64, reports: Vec<Report>) -> bool {
 
 /// Handles `TELL_SHARE_REPORTS`.
 pub(super) fn receive_reports(node: &Node, request: &[u8]) -> Result<Bytes, String> {
-    let Reports { reports } = Reports::decode(request).map_err(|error| error.to_string())?;
+    let Reports { reports, term } = Reports::decode(request).map_err(|error| error.to_string())?;
+    if node.partitions()[0].group().leadership().borrow().term < term {
+        return Err(format!("this node has not reached term {term} of partition 0"));
+    }
     accept_reports(node, reports).map(|()| Bytes::new())
 }
 
