@@ -33,6 +33,8 @@ impl Fences {
 
     /// Blocks the incoming steps of a partition until `release` is called or the hold expires.
     pub async fn hold(self: Arc<Self>, partition: u32, id: u64, term: u64) {
+        // The release of a hold from an earlier term went to another leader, and that backup has failed.
+        self.all().entry(partition).or_default().hold.take_if(|hold| hold.term < term);
         let guard = self.lock_of(partition).write_owned().await;
         self.all().entry(partition).or_default().hold = Some(Hold { id, term, _guard: guard });
         tokio::spawn(async move {
@@ -52,5 +54,21 @@ impl Fences {
 
     fn all(&self) -> MutexGuard<'_, HashMap<u32, Fence>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_hold_of_a_later_term_replaces_another() {
+        let fences = Arc::new(Fences::default());
+        fences.clone().hold(0, 1, 5).await;
+        assert!(fences.clone().hold(0, 2, 5).now_or_never().is_none());
+        assert!(fences.clone().hold(0, 3, 7).now_or_never().is_some());
+        assert_eq!((fences.release(0, 1), fences.release(0, 3)), (None, Some(7)));
     }
 }
