@@ -292,6 +292,8 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
         tokio::select! {
             () = server.node().ready() => write_ready(file, &[line(node, server.addresses())])?,
             () = signals.until_stop(std::slice::from_ref(&server)) => return finish(server).await,
+            // The error stays set, so the process exits below.
+            _ = server.fatal() => {}
         }
     }
     tokio::select! {
@@ -319,6 +321,7 @@ async fn dev(options: &Options, values: &Values, secure: bool, ready_file: Optio
     };
     let stopped = tokio::select! {
         () = cluster.ready() => false,
+        reason = cluster.fatal() => anyhow::bail!("{reason}"),
         () = signals.until_stop(cluster.servers()) => true,
     };
     if stopped {
