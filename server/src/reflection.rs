@@ -1,11 +1,35 @@
-//! The descriptors that gRPC reflection serves.
+//! gRPC reflection, and the descriptors that it serves.
 
+use std::sync::LazyLock;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::routing::any;
 use prost::Message;
 use prost_types::FileDescriptorSet;
+use rpc::{gzip, with_gzip};
+use tonic::service::Routes;
 use tonic_reflection::server::Builder;
+use tower::ServiceExt;
+
+/// The services are built at their first call, because indexing the descriptors would delay every startup. They need no
+/// key, so their requests must be small.
+static SERVICES: LazyLock<Routes> = LazyLock::new(|| {
+    let v1 = builder().build_v1().expect("the descriptors are made by the build");
+    let v1alpha = builder().build_v1alpha().expect("the descriptors are made by the build");
+    Routes::new(with_gzip!(v1, gzip::SMALL_BYTES_MAX)).add_service(with_gzip!(v1alpha, gzip::SMALL_BYTES_MAX))
+});
+
+/// Returns the routes of both versions of reflection. Many tools know only the older one.
+pub(crate) fn router() -> Router {
+    let serve = any(async |request: Request| SERVICES.clone().oneshot(request).await);
+    Router::new()
+        .route("/grpc.reflection.v1.ServerReflection/{*rest}", serve.clone())
+        .route("/grpc.reflection.v1alpha.ServerReflection/{*rest}", serve)
+}
 
 /// Returns a builder with every service of the client port, and every message that an error can carry.
-pub(crate) fn builder() -> Builder<'static> {
+fn builder() -> Builder<'static> {
     Builder::configure()
         .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)

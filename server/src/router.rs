@@ -33,7 +33,7 @@ pub(crate) fn router(
     let calls = [scheduling.calls(), commerce.calls(), admin.calls()].concat();
     let gateway = Gateway::new(node.clone(), commerce.customers(), calls);
 
-    // Callers without a key can reach the services that get the small limit. Their requests hold only ids.
+    // Callers without a key can reach the service that gets the small limit. Its requests hold only ids.
     let (size, small) = (node.config().message_bytes_max, gzip::SMALL_BYTES_MAX);
     let mut routes = RoutesBuilder::default();
     scheduling.add_grpc(&mut routes);
@@ -42,13 +42,6 @@ pub(crate) fn router(
         .add_service(with_gzip!(HealthServer::new(admin.clone()), small))
         .add_service(with_gzip!(RecoveryServiceServer::new(admin.clone()), size))
         .add_service(with_gzip!(ClusterServiceServer::new(admin.clone()), size));
-    // Many tools know only the older version.
-    match (reflection::builder().build_v1(), reflection::builder().build_v1alpha()) {
-        (Ok(v1), Ok(v1alpha)) => {
-            routes.add_service(with_gzip!(v1, small)).add_service(with_gzip!(v1alpha, small));
-        }
-        (Err(error), _) | (_, Err(error)) => tracing::error!(%error, "cannot start gRPC reflection"),
-    }
 
     let api = http::Api::new(gateway.clone(), sockets);
     let clock: OpenApiRouter = admin::http::routes().with_state(api.with(&admin));
@@ -56,8 +49,9 @@ pub(crate) fn router(
     let merged = routes
         .routes()
         .into_axum_router()
+        .merge(reflection::router())
         .merge(grpc::router(&gateway))
-        .merge(http::router(api, by_hand, document(), commerce.pages()))
+        .merge(http::router(api, by_hand, document, commerce.pages()))
         .merge(admin_port::client_router(node.clone(), metrics))
         .fallback(http::fallback);
     // CORS is outermost: a browser sends its preflight request without a key, and must be able to read a rejection.

@@ -19,9 +19,15 @@ mod security;
 pub mod socket;
 pub mod sse;
 
+use std::future::ready;
+use std::sync::{Arc, LazyLock};
+
+use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Request};
+use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
+use axum::routing::get;
 use axum::{Json, Router};
 use node::error::Error;
 use tonic::Status;
@@ -75,13 +81,17 @@ pub fn document(by_hand: impl IntoIterator<Item = utoipa::openapi::OpenApi>) -> 
 
 /// Returns everything that is served over HTTP, without a fallback: the declared calls, the routes `by_hand`, the
 /// `document`, and the `pages` for people, which have their own middleware.
-pub fn router(api: Api, by_hand: Router, document: utoipa::openapi::OpenApi, pages: Router) -> Router {
+pub fn router(api: Api, by_hand: Router, document: fn() -> utoipa::openapi::OpenApi, pages: Router) -> Router {
+    // Most nodes are never asked for the document, and building it would take a quarter of their startup.
+    let document = Arc::new(LazyLock::new(move || Bytes::from(serde_json::to_vec(&document()).expect("plain data"))));
+    let serve_document = move || ready(([(CONTENT_TYPE, "application/json")], Bytes::clone(&document)));
     // A relative address also works under a path prefix.
     let relative = utoipa_swagger_ui::Config::from("../openapi.json");
     by_hand
         .merge(declared::routes(&api.gateway).with_state(api))
         .merge(problem_routes())
-        .merge(SwaggerUi::new("/docs").url("/openapi.json", document).config(relative))
+        .route("/openapi.json", get(serve_document))
+        .merge(SwaggerUi::new("/docs").config(relative))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(axum::middleware::from_fn(exchange::exchange))
         .merge(pages)
