@@ -7,6 +7,9 @@ mod reference;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use clap::{Command, CommandFactory};
 
 use crate::args::Args;
@@ -61,10 +64,19 @@ fn with_examples(command: Command, path: &str) -> Command {
 
 /// Returns the examples of a command and of its subcommands.
 fn examples(path: &str) -> impl Iterator<Item = &'static str> {
-    EXAMPLES.lines().filter(move |line| {
-        let call = line.rsplit_once("bosingak ").map(|(_, call)| call.split(' '));
-        call.is_some_and(|mut words| path.split_whitespace().all(|name| words.next() == Some(name)))
-    })
+    // Every start of the program looks up every command, so the file is parsed once.
+    static BY_PATH: LazyLock<BTreeMap<&str, Vec<&str>>> = LazyLock::new(|| {
+        let mut by_path: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for line in EXAMPLES.lines() {
+            let Some((_, call)) = line.rsplit_once("bosingak ") else { continue };
+            let ends = call.match_indices(' ').map(|(end, _)| end);
+            for end in [0].into_iter().chain(ends).chain([call.len()]) {
+                by_path.entry(&call[..end]).or_default().push(line);
+            }
+        }
+        by_path
+    });
+    BY_PATH.get(path).into_iter().flatten().copied()
 }
 
 /// Returns the template of the top-level help, which lists the commands by group.
