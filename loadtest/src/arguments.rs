@@ -133,6 +133,9 @@ pub enum Scenario {
     Failover,
     /// Compares a cluster with many pending triggers to an empty one: rate, burst, memory and restart time.
     Growth,
+    /// Compares the processor time and the stored bytes of one node per trigger, on three nodes and on --spawn nodes
+    /// (default: 6). Each partition has three replicas.
+    ScaleOut,
     /// Schedules short holds and cancels 95 % before they expire; checks the response to every cancel.
     Churn,
     /// Compresses a day into the run: 30 % due at 00:00, 15 % at 09:00, 10 % at 20:00; arrivals peak at 10 and 50 times
@@ -175,6 +178,7 @@ impl Scenario {
             Self::Lateness => "lateness",
             Self::Failover => "failover",
             Self::Growth => "growth",
+            Self::ScaleOut => "scale-out",
             Self::Churn => "churn",
             Self::Mixed => "mixed",
             Self::Soak => "soak",
@@ -191,7 +195,7 @@ impl Scenario {
     /// Returns whether the scenario must start its own nodes, because it kills, measures or configures them.
     fn needs_own_nodes(self) -> bool {
         match self {
-            Self::Demo | Self::Echo | Self::Etcd | Self::Failover | Self::Growth => true,
+            Self::Demo | Self::Echo | Self::Etcd | Self::Failover | Self::Growth | Self::ScaleOut => true,
             // On a shared cluster, its series would keep running every day.
             Self::Series => true,
             // These advance the clocks of their nodes.
@@ -285,6 +289,9 @@ impl Arguments {
                 self.scenario.name()
             ));
         }
+        if self.scenario == Scenario::ScaleOut {
+            within("spawn", self.nodes(), 4, 7)?;
+        }
         if !self.dir.is_dir() {
             return Err(format!("--dir {}: no such directory", self.dir.display()));
         }
@@ -294,7 +301,8 @@ impl Arguments {
     /// Returns the number of nodes to start, which is 0 if endpoints are given.
     #[must_use]
     pub fn nodes(&self) -> u64 {
-        if self.endpoint.is_empty() { self.spawn.unwrap_or(3) } else { 0 }
+        let default = if self.scenario == Scenario::ScaleOut { 6 } else { 3 };
+        if self.endpoint.is_empty() { self.spawn.unwrap_or(default) } else { 0 }
     }
 }
 

@@ -13,6 +13,7 @@ mod idle;
 mod lateness;
 mod mixed;
 mod sale;
+mod scale_out;
 mod schedule;
 mod series;
 mod soak;
@@ -41,6 +42,7 @@ pub async fn run(arguments: &Arguments) -> anyhow::Result<Report> {
         Scenario::Lateness => lateness::run(&run).await,
         Scenario::Failover => failover::run(&run).await,
         Scenario::Growth => growth::run(&run).await,
+        Scenario::ScaleOut => scale_out::run(&run).await,
         Scenario::Churn => churn::run(&run).await,
         Scenario::Mixed => mixed::run(&run).await,
         Scenario::Soak => soak::run(&run).await,
