@@ -41,6 +41,7 @@ impl Target {
                 let mut options = Options {
                     nodes,
                     partitions: arguments.partitions,
+                    settings: Vec::new(),
                     within: Some(arguments.dir.clone()),
                     ..Options::default()
                 }

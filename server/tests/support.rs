@@ -119,6 +119,7 @@ fn is_placed() -> bool {
 /// Returns the options from which a test of several nodes starts.
 pub fn cluster_values() -> Values {
     let mut values = Values::defaults();
+    values.set("storage.log_segment", "8MiB".into(), Origin::Flag);
     if is_placed() {
         values.set("cluster.replicas", "1".into(), Origin::Flag);
     }
@@ -213,10 +214,12 @@ pub async fn within<T>(future: impl Future<Output = T>) -> T {
 pub async fn until<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     within(async {
         loop {
+            let asked = std::time::Instant::now();
             if let Some(answer) = ask().await {
                 return answer;
             }
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            // An expensive question gets a longer pause, which leaves the processor to the nodes.
+            tokio::time::sleep((asked.elapsed() * 8).clamp(Duration::from_millis(1), Duration::from_millis(100))).await;
         }
     })
     .await

@@ -18,7 +18,7 @@ use crate::disks::Disk;
 use crate::faults::Fault;
 use crate::gifts::{self, Falling, Gifts, Healed};
 use crate::leftovers;
-use crate::moves::REPLICAS;
+use crate::moves::{Interruption, REPLICAS};
 use crate::nemesis::{Attempt, World};
 use crate::network::{self, Network};
 use crate::outcome::{Outcome, Tally};
@@ -112,9 +112,11 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         sales: None,
     };
     let injected = if arguments.crash_points {
-        crash_everywhere(&mut world, arguments, &mut outcome.crashes).await
+        let deck = Crash::deck(&mut world.dice).into_iter().map(Placed::AtPoint).collect();
+        crash_everywhere(&mut world, arguments, deck, &mut outcome.crashes).await
     } else if arguments.moves.is_some() {
-        interrupt_moves(&mut world, arguments, &mut outcome.crashes).await
+        let deck = interruptions.into_iter().map(Placed::InMove).collect();
+        crash_everywhere(&mut world, arguments, deck, &mut outcome.crashes).await
     } else {
         inject_all(&mut world, arguments, &mut outcome).await
     };
@@ -230,65 +232,56 @@ async fn inject_all(world: &mut World, arguments: &Arguments, outcome: &mut Outc
     Ok(())
 }
 
-/// Visits all crash points in an order that the seed selects. Each further pass uses the other kind of crash.
+/// A crash at a chosen place.
+#[derive(Clone, Copy)]
+enum Placed {
+    AtPoint(Crash),
+    InMove(Interruption),
+}
+
+/// Injects the crashes in passes, in an order that the seed selects. At a crash point, each further pass uses the other
+/// kind of crash.
 async fn crash_everywhere(
     world: &mut World,
     arguments: &Arguments,
+    mut deck: Vec<Placed>,
     tallies: &mut BTreeMap<String, Tally>,
 ) -> Result<()> {
     let began = Instant::now();
     let until = Duration::from_secs_f64(arguments.minutes * 60.0);
-    let mut deck = Crash::deck(&mut world.dice);
     let mut first = true;
     while first || began.elapsed() < until {
         deck.shuffle(&mut world.dice);
-        for &crash in &deck {
+        for placed in &mut deck {
             if !first && began.elapsed() >= until {
                 break;
             }
-            eprintln!("{:>6.1} s  {crash}", began.elapsed().as_secs_f64());
-            let wrong = |error: Error| Error(format!("{crash}: {error}"));
-            let mut attempt = world.crash(crash).await.map_err(wrong)?;
+            let (name, tally) = match *placed {
+                Placed::AtPoint(crash) => (crash.to_string(), crash.point.to_owned()),
+                Placed::InMove(interruption) => (interruption.to_string(), interruption.to_string()),
+            };
+            eprintln!("{:>6.1} s  {name}", began.elapsed().as_secs_f64());
+            let wrong = |error: Error| Error(format!("{name}: {error}"));
+            let mut attempt = crash_once(world, *placed).await.map_err(wrong)?;
             if matches!(attempt, Attempt::Skipped(_)) {
-                // On a busy machine a node may take longer to reach the point.
-                attempt = world.crash(crash).await.map_err(wrong)?;
+                // A busy node may have been too slow, or an election may have changed the steps of the move.
+                attempt = crash_once(world, *placed).await.map_err(wrong)?;
             }
-            tallies.entry(crash.point.to_owned()).or_default().count(attempt);
+            tallies.entry(tally).or_default().count(attempt);
+            if let Placed::AtPoint(crash) = placed {
+                *crash = crash.otherwise();
+            }
         }
-        deck = deck.into_iter().map(Crash::otherwise).collect();
         first = false;
     }
     Ok(())
 }
 
-/// Interrupts moves at each step and with each party, in an order that the seed selects.
-async fn interrupt_moves(
-    world: &mut World,
-    arguments: &Arguments,
-    tallies: &mut BTreeMap<String, Tally>,
-) -> Result<()> {
-    let began = Instant::now();
-    let until = Duration::from_secs_f64(arguments.minutes * 60.0);
-    let mut deck = arguments.interruptions();
-    let mut first = true;
-    while first || began.elapsed() < until {
-        deck.shuffle(&mut world.dice);
-        for &interruption in &deck {
-            if !first && began.elapsed() >= until {
-                break;
-            }
-            eprintln!("{:>6.1} s  {interruption}", began.elapsed().as_secs_f64());
-            let wrong = |error: Error| Error(format!("{interruption}: {error}"));
-            let mut attempt = world.interrupt_move(interruption).await.map_err(wrong)?;
-            if matches!(attempt, Attempt::Skipped(_)) {
-                // An election may have changed the steps that the move needs.
-                attempt = world.interrupt_move(interruption).await.map_err(wrong)?;
-            }
-            tallies.entry(interruption.to_string()).or_default().count(attempt);
-        }
-        first = false;
+async fn crash_once(world: &mut World, placed: Placed) -> Result<Attempt> {
+    match placed {
+        Placed::AtPoint(crash) => world.crash(crash).await,
+        Placed::InMove(interruption) => world.interrupt_move(interruption).await,
     }
-    Ok(())
 }
 
 /// Waits until all triggers have ended, and returns the gift workload in its state after the last fault.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use checkers::history::{History, Outcome};
 use harness::caller::Caller;
@@ -18,8 +18,10 @@ use tokio::task::JoinSet;
 pub const TOPIC: &str = "chaos";
 /// The number of callers. Each makes one call at a time.
 const CALLERS: u64 = 12;
-/// The pause between a caller's rounds of calls. The test needs calls that meet faults, not a high call rate.
-const BREATH: Duration = Duration::from_millis(40);
+/// The shortest pause between a caller's rounds of calls. The test needs calls that meet faults, not a high call rate.
+const PAUSE_MIN: Duration = Duration::from_millis(40);
+/// The longest such pause.
+const PAUSE_MAX: Duration = Duration::from_millis(300);
 /// The number of triggers in a burst, which share one due time, and the interval between bursts.
 const BURST: u64 = 200;
 const BURST_EVERY: Duration = Duration::from_secs(15);
@@ -155,6 +157,7 @@ async fn call(session: &Session<'_>, mut dice: StdRng, stop: &AtomicBool) {
         if stop.load(Ordering::Relaxed) {
             return;
         }
+        let began = Instant::now();
         let id = format!("{TOPIC}-{}-{turn}", session.client);
         let due_ms = clock::now_ms() + dice.random_range(0..5_000);
         drop(session.schedule(record::request(&id, TOPIC, due_ms)).await);
@@ -168,7 +171,9 @@ async fn call(session: &Session<'_>, mut dice: StdRng, stop: &AtomicBool) {
             3 => drop(session.schedule(record::request(&about, TOPIC, due_ms)).await),
             _ => {}
         }
-        tokio::time::sleep(BREATH).await;
+        // Slow nodes get fewer calls, so that they keep time for recovery. With 12 callers, one call is still in flight
+        // on average.
+        tokio::time::sleep((began.elapsed() * 11).clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }
 

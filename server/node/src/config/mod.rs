@@ -337,6 +337,7 @@ impl Config {
         }
         values.set("storage.free_space_min", "0B".into(), Origin::Flag);
         values.set("storage.cache", "128MiB".into(), Origin::Flag);
+        values.set("storage.log_segment", "8MiB".into(), Origin::Flag);
         let mut config = Config::check(&values).expect("defaults are allowed");
         config.data = data;
         config

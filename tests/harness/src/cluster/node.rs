@@ -32,7 +32,8 @@ impl Default for Options {
             nodes: 3,
             partitions: 4,
             zones: Vec::new(),
-            settings: Vec::new(),
+            // A new node fills its first log file with zeros.
+            settings: vec![("storage.log_segment".into(), "\"8MiB\"".into())],
             within: None,
             server: "bosingakd".into(),
             hosts: Vec::new(),

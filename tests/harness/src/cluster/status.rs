@@ -20,6 +20,7 @@ impl Cluster {
         let deadline = std::time::Instant::now() + within;
         loop {
             self.none_exited()?;
+            let polled = std::time::Instant::now();
             let seen = match self.agreed().await {
                 Ok(_) => return Ok(()),
                 Err(seen) => seen,
@@ -27,7 +28,7 @@ impl Cluster {
             if std::time::Instant::now() >= deadline {
                 return Err(Error(format!("cluster not ready within {within:?}: {seen}\n{}", self.logs(15))));
             }
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            crate::wait::pause_after(polled).await;
         }
     }
 

@@ -55,6 +55,7 @@ async fn each_gift_arrives_once_and_its_link_opens() {
     provider(Mode::Slow { ms: 1_000 }).await;
     site.exits(0, "bosingak cluster backup backup").await;
     provider(Mode::Ok).await;
+    site.until("the messages of the burst", async || midnight.all_arrived(&world) >= BURST).await;
     site.until("the whole burst", async || midnight.on_their_way(&world).await.unwrap() == 3).await;
 
     provider(Mode::Refuse).await;
@@ -88,6 +89,7 @@ async fn each_gift_arrives_once_and_its_link_opens() {
     assert_eq!(midnight.arrived(&world, MISSED), 0);
 
     site.exits(0, "bosingak namespace resume *").await;
+    site.until("the missed gift", async || midnight.arrived(&world, MISSED) > 0).await;
     site.until("all gifts", async || midnight.on_their_way(&world).await.unwrap() == 0).await;
     let opens = async |number| {
         assert_eq!(midnight.arrived(&world, number), 1, "gift {number}");

@@ -30,7 +30,7 @@ impl Site {
         let dir = tempfile::tempdir().unwrap();
         let key = format!("{:?}", gifts::write_key(dir.path()).unwrap());
         let options = Options::default().sharing_cores().with("gift.key_file", &key).with("wallet.enabled", "true");
-        let mut cluster = Cluster::prepare(options.with("storage.log_segment", "\"8MiB\"")).unwrap();
+        let mut cluster = Cluster::prepare(options).unwrap();
         for id in cluster.ids() {
             cluster.spawn_set(id, &[first, &[("cluster.name", "\"old\"")]].concat()).unwrap();
         }

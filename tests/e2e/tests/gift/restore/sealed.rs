@@ -28,7 +28,7 @@ fn files_with(text: &str, path: &Path) -> Vec<PathBuf> {
 async fn nothing_is_readable_on_disk_and_no_payload_is_plain_by_mistake() {
     // The path is relative to each node's configuration.
     let options = Options::default().sharing_cores().with("payload.key_directory", "\"payload-keys\"");
-    let mut cluster = Cluster::prepare(options.with("storage.log_segment", "\"8MiB\"")).unwrap();
+    let mut cluster = Cluster::prepare(options).unwrap();
     let keys: Vec<_> = cluster.nodes().iter().map(|node| node.directory.join("payload-keys/default.key")).collect();
     let write_key = |node: u64| std::fs::write(&keys[node as usize - 1], "5e".repeat(32)).unwrap();
     let delete_key = |node: u64| std::fs::remove_file(&keys[node as usize - 1]).unwrap();
