@@ -60,7 +60,7 @@ pub(crate) fn client_router(node: Node, metrics: PrometheusHandle) -> Router {
 
 /// Gives no reasons, because the caller has no key.
 async fn public_ready_page(State(admin): State<Admin>) -> (StatusCode, &'static str) {
-    if admin.node.wants_calls() && admin.node.is_ready() {
+    if admin.node.is_available() {
         return (StatusCode::OK, "ready\n");
     }
     (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
@@ -89,7 +89,7 @@ async fn ready_page(State(admin): State<Admin>) -> Response {
     if !admin.node.wants_calls() {
         return (StatusCode::SERVICE_UNAVAILABLE, "this node is drained or shutting down\nnot ready\n").into_response();
     }
-    if admin.node.is_ready() {
+    if admin.node.is_available() {
         return "ready\n".into_response();
     }
     let mut text = alarms::of(&admin.node).join("\n");

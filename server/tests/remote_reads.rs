@@ -141,6 +141,7 @@ async fn a_missing_partition_is_an_error_and_not_a_smaller_result() {
         assert_eq!(answer.reason(), (503, "NO_QUORUM"), "{answer:?}");
     }
     until(async || (!one.server.node().is_ready()).then_some(())).await;
+    assert!(one.server.node().is_available(), "partition 0 still works");
     one.stop().await;
 }
 

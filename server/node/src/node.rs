@@ -412,6 +412,14 @@ impl Node {
         self.partitions().iter().all(Partition::is_served)
     }
 
+    /// Returns whether a load balancer should send calls to this node. With placement, some partitions can fail while
+    /// others work. Every node sees that, and must keep serving the others.
+    pub fn is_available(&self) -> bool {
+        let partitions = self.partitions();
+        let serves_some = || partitions[0].complete().is_some() && partitions.iter().any(Partition::has_leader);
+        self.wants_calls() && (self.is_ready() || (self.0.raft.is_placed() && serves_some()))
+    }
+
     /// Waits until every partition has a leader, and the replicas of this node are open.
     pub async fn ready(&self) {
         for partition in self.partitions() {

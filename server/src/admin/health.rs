@@ -64,7 +64,7 @@ fn status(node: &Node, service: &str) -> ServingStatus {
         "bosingak.v1.ExecutorService" => {
             Some(node.wants_calls() && node.partitions().iter().any(Partition::has_leader))
         }
-        name if protojson::POOL.get_service_by_name(name).is_some() => Some(node.wants_calls() && node.is_ready()),
+        name if protojson::POOL.get_service_by_name(name).is_some() => Some(node.is_available()),
         name => canaries_come_through(node, name),
     };
     match serves {

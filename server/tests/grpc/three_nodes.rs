@@ -404,7 +404,7 @@ async fn every_node_says_who_is_gone_and_who_is_drained() {
         let said = format!("partition {partition} has no leader");
         assert!(seen.alarms.iter().any(|alarm| alarm.starts_with(&said)), "{:?}", seen.alarms);
     }
-    assert!(!three.cluster.servers()[2].node().is_ready());
+    assert!(!three.cluster.servers()[2].node().is_available());
     three.cluster.shutdown().await;
 }
 
