@@ -139,14 +139,17 @@ impl<R: WatchRecord> RecordWatch<R> {
             None => {
                 let endpoint = self.next_endpoint();
                 let stream = self.open_at(&endpoint).await.map_err(|error| (endpoint.clone(), error))?;
-                self.attempts = None;
                 (endpoint, stream)
             }
         };
         // Store the stream before the await, so that `next` is cancel-safe.
         let stream = &mut self.open.insert((endpoint.clone(), stream)).1;
         match stream.message().await {
-            Ok(message) => Ok(message.map(R::record)),
+            Ok(message) => {
+                // Every stream begins with the current state, so one that fails before it counts as a failed attempt.
+                self.attempts = None;
+                Ok(message.map(R::record))
+            }
             Err(status) => {
                 let error = Error::from_status(&status, &endpoint, Duration::ZERO);
                 Err((endpoint, error))

@@ -16,7 +16,7 @@ pub struct Watch {
     open: Option<(String, tonic::Streaming<WatchResponse>)>,
     /// The endpoint for the next connection, if the last error determined one.
     named: Option<String>,
-    /// The connection attempts since the stream was last open.
+    /// The connection attempts since the last event, or since a stream with a cursor was opened.
     attempts: Option<Attempts>,
 }
 
@@ -38,6 +38,7 @@ impl Watch {
         loop {
             let (endpoint, failure) = match self.event().await {
                 Ok(event) => {
+                    self.attempts = None;
                     if !event.cursor.is_empty() {
                         self.request.cursor.clone_from(&event.cursor);
                     }
@@ -80,7 +81,11 @@ impl Watch {
                 let endpoint = self.next_endpoint();
                 let opened = self.open_at(&endpoint).await;
                 let stream = opened.map_err(|error| (endpoint.clone(), error))?;
-                self.attempts = None;
+                // A resumed watch may have no event for a long time. A new watch always gets one, so an error before
+                // that event counts as a failed attempt.
+                if !self.request.cursor.is_empty() {
+                    self.attempts = None;
+                }
                 (endpoint, stream)
             }
         };

@@ -133,6 +133,17 @@ async fn a_watch_continues_where_it_was_when_its_node_goes() {
     assert_eq!(error.reason(), Some(&client::Reason::StaleCursor));
 }
 
+/// Fails if `Watch::event` resets the attempts whenever a stream opens.
+#[tokio::test(start_paused = true)]
+async fn a_watch_that_always_fails_before_its_first_event_returns_the_error() {
+    let net = Net::with(&["a:1"]);
+    net.truth.lock().unwrap().watch_error = Some(refusal(Code::Unavailable, "NO_QUORUM", &[]));
+    let client = net.client(&["a:1"]).connect_lazy().unwrap();
+    let mut watch = client.watch(WatchRequest::default());
+    let result = tokio::time::timeout(Duration::from_secs(60), watch.next()).await.expect("the watch gives up");
+    assert_eq!(result.unwrap_err().reason(), Some(&Reason::NoQuorum));
+}
+
 /// Fails if ids use this machine's time, or if the first REQUEST_TOO_OLD from a server with another time is final.
 #[tokio::test(start_paused = true)]
 async fn a_request_id_says_the_time_of_the_server() {

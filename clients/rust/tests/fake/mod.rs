@@ -45,6 +45,8 @@ pub struct Truth {
     pub leaders: Vec<(u32, String, u64)>,
     /// Events of every watch, by cursor.
     pub events: Vec<WatchResponse>,
+    /// Every watch opens, and then fails with this error before its first event.
+    pub watch_error: Option<Status>,
     /// The next stream breaks after this many items.
     pub break_stream_after: Option<usize>,
     /// The next stream reads its items and never responds.
@@ -264,6 +266,10 @@ impl SchedulerService for Fake {
             return Err(status);
         }
         let truth = self.truth.lock().unwrap();
+        if let Some(status) = truth.watch_error.clone() {
+            let events: Answers<WatchResponse> = futures::stream::iter([Err(status)]).boxed();
+            return Ok(Response::new(events));
+        }
         let after = truth.events.iter().position(|e| e.cursor == cursor).map_or(0, |at| at + 1);
         // Send two events, and then end the stream as a stopping node does.
         let some: Vec<_> = truth.events.iter().skip(after).take(2).cloned().map(Ok).collect();
