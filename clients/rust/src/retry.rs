@@ -101,6 +101,8 @@ pub struct Attempts {
     followed_hint: bool,
     /// The error of the latest attempt that may have taken effect.
     unknown: Option<Error>,
+    /// The message of the latest node that responded, and reported that a partition has no leader or no majority.
+    outage: Option<String>,
 }
 
 impl Attempts {
@@ -113,6 +115,7 @@ impl Attempts {
             made: 0,
             followed_hint: false,
             unknown: None,
+            outage: None,
         }
     }
 
@@ -130,6 +133,9 @@ impl Attempts {
 
     /// Records a failed attempt, and decides whether to retry.
     pub fn failed(&mut self, now: Duration, error: &Error, random: u32) -> Next {
+        if matches!(error.reason(), Some(Reason::NotLeader | Reason::NoQuorum)) && error.leader_endpoint().is_none() {
+            self.outage = Some(error.to_string());
+        }
         let allowed = match error.repeat() {
             Repeat::Never => false,
             Repeat::NotExecuted => true,
@@ -158,7 +164,17 @@ impl Attempts {
 
     /// Returns the error of the whole call, given the error of its last attempt.
     pub fn verdict(&self, last: Error) -> Error {
-        verdict(self.unknown.as_ref(), last)
+        match (verdict(self.unknown.as_ref(), last), &self.outage) {
+            // Without the second part, a lost partition would look like a wrong address.
+            (Error::Disconnected { endpoint, message }, Some(outage)) => {
+                Error::Disconnected { endpoint, message: format!("{message}; another node reported: {outage}") }
+            }
+            // The deadline of the call cut this attempt short.
+            (Error::TimedOut { after }, _) if self.made > 1 && after < self.policy.attempt => {
+                Error::TimedOut { after: self.policy.total }
+            }
+            (error, _) => error,
+        }
     }
 
     fn wait(&mut self, error: &Error, random: u32) -> (Duration, Target) {
@@ -333,5 +349,18 @@ mod tests {
         assert!(matches!(attempts.failed(MS, &gone(), 0), Next::Again { .. }));
         attempts.begin(MS);
         assert_eq!(attempts.failed(2 * MS, &gone(), 0), Next::GiveUp);
+    }
+
+    #[test]
+    fn the_error_of_a_call_describes_all_its_attempts() {
+        let mut attempts = Attempts::new(Policy::default(), Duration::ZERO, true);
+        let dead = Error::Disconnected { endpoint: "b:1".into(), message: "refused".into() };
+        for error in [&refused(Reason::NoQuorum, None, None), &dead] {
+            attempts.begin(MS);
+            attempts.failed(MS, error, 0);
+        }
+        let text = attempts.verdict(dead).to_string();
+        assert!(text.starts_with("no connection to b:1: refused; another node reported: no"), "{text}");
+        assert_eq!(attempts.verdict(Error::TimedOut { after: 487 * MS }).to_string(), "no answer within 10000 ms");
     }
 }

@@ -67,7 +67,10 @@ pub enum Error {
     #[error("topic {topic:?} does not exist in namespace {namespace:?}")]
     NoSuchTopic { namespace: String, topic: String },
     /// Another node leads the partition, or it has no leader yet. The call had no effect.
-    #[error("this node does not lead partition {partition}")]
+    #[error(
+        "this node does not lead partition {partition}{}",
+        .leader.as_ref().map_or(", and knows no leader of it", |_| "")
+    )]
     NotLeader {
         partition: u32,
         /// The leader's client address, if it is known.

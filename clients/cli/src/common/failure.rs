@@ -189,12 +189,17 @@ fn hint(error: &Error) -> Option<&'static str> {
         Error::Disconnected { message, .. } if message.starts_with("TLS") => {
             return Some("--access FILE or BOSINGAK_ACCESS, with an access file of this cluster");
         }
+        Error::Disconnected { message, .. } if message.contains("another node reported") => {
+            return Some("`bosingak cluster status`");
+        }
         Error::Disconnected { .. } => {
             return Some(
                 "is a server there? `bosingakd dev` starts one; --address or BOSINGAK_ADDRESS selects another",
             );
         }
-        Error::TimedOut { .. } => return Some("a longer --timeout, or `bosingak cluster status`"),
+        Error::TimedOut { .. } => {
+            return Some("a longer --timeout, or `bosingak cluster status`; a change may have taken effect");
+        }
         Error::Invalid { .. } | Error::Closed => return None,
         Error::Refused(refusal) if refusal.code == Code::Unimplemented => return Some(UPGRADE),
         Error::Refused(refusal) => &refusal.reason,

@@ -531,6 +531,13 @@ mod tests {
     }
 
     #[test]
+    fn not_leader_reports_an_unknown_leader() {
+        let text = |leader: Option<&str>| Error::NotLeader { partition: 3, leader: leader.map(Into::into) }.to_string();
+        assert_eq!(text(Some("10.0.0.1:7300")), "this node does not lead partition 3");
+        assert_eq!(text(None), "this node does not lead partition 3, and knows no leader of it");
+    }
+
+    #[test]
     fn not_leader_says_where_the_leader_is() {
         let status = Status::from(Error::NotLeader { partition: 3, leader: Some("10.0.0.1:7300".into()) });
         let info = status.get_details_error_info().expect("info");
