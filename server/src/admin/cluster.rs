@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use node::call::Call;
-use node::cluster::{partition_list, replace_commands, wrong_state};
+use node::cluster::{partition_list, replace_command, wrong_state};
 use node::error::Error;
 use node::health::alarms;
 use node::health::report::{self, Survey};
@@ -259,7 +259,7 @@ impl AdminHandler {
                 "does not answer. Start it. If its data is lost, start it with cluster.join = true and run".to_owned()
             }
         };
-        Err(wrong_state(0, format!("node {node} is a member already, but {reason} {}", replace_commands(member))))
+        Err(wrong_state(0, format!("node {node} is a member already, but {reason} {}", replace_command(member))))
     }
 
     async fn ask_late(

@@ -160,7 +160,13 @@ pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Fail
         answer.partitions = client.remove_node(RemoveNodeRequest { node }).await?.partitions;
     }
     let partitions = plural(votes(&answer.partitions, new), "partition");
-    context.out.print(&answer, &format!("node {new} has replaced node {node}, and votes in {partitions}"))
+    // A repeated command cannot be distinguished from a mistyped number, so neither reports a replacement.
+    let outcome = match member(node) {
+        None if new != node => format!("node {node} is not a member; node {new} is a member already"),
+        Some(member) if new == node && !member.lost_data => format!("node {node} is a member already"),
+        _ => format!("node {new} has replaced node {node}"),
+    };
+    context.out.print(&answer, &format!("{outcome}, and votes in {partitions}"))
 }
 
 /// Returns the number of partitions in which a node votes.

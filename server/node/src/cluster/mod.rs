@@ -34,9 +34,10 @@ pub fn partition_list(numbers: &[u32]) -> String {
     format!("{} {}", if list.len() == 1 { "partition" } else { "partitions" }, list.join(", "))
 }
 
-/// Returns the commands that give a member new replicas.
-pub fn replace_commands(member: &raft::Member) -> String {
-    format!("`bosingak cluster remove-node {}`, then {}", member.node, add_command(member))
+/// Returns the command that gives a member new replicas.
+pub fn replace_command(member: &raft::Member) -> String {
+    let raft::Member { node, endpoint, peer_endpoint } = member;
+    format!("`bosingak cluster replace-node {node} --endpoint {endpoint} --peer-endpoint {peer_endpoint}`")
 }
 
 /// Returns the command that adds a node.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::report::{Missing, Report, Survey, groups, unreachable};
-use crate::cluster::{add_command, partition_list, replace_commands};
+use crate::cluster::{add_command, partition_list, replace_command};
 use crate::node::{Node, SILENT_MAX};
 
 /// Returns the alarm for an overdue canary.
@@ -101,8 +101,8 @@ fn cannot_vote(
         lost.clear();
     }
     if !lost.is_empty() {
-        let (lost, commands) = (partition_list(&lost), replace_commands(member));
-        return Some(format!("node {node} cannot vote: it has no data of {lost}. Run {commands}"));
+        let (lost, command) = (partition_list(&lost), replace_command(member));
+        return Some(format!("node {node} cannot vote: it has no data of {lost}. Run {command}"));
     }
     let known = groups.iter().filter(|group| !group.replicas.is_empty());
     let without = known.filter(|group| !group.replicas.iter().any(|it| it.node == node && it.voter));
@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(cannot_vote(&groups, &member(3), None, false), None);
         assert_eq!(cannot_vote(&groups, &member(4), None, true), None);
         let lost = cannot_vote(&groups, &member(3), Some(&report), false).unwrap();
-        assert!(lost.contains("no data of partition 1") && lost.contains("remove-node 3"), "{lost}");
+        assert!(lost.contains("no data of partition 1") && lost.contains("replace-node 3"), "{lost}");
         let learner = cannot_vote(&groups, &member(4), None, false).unwrap();
         assert!(learner.contains("in partitions 0, 1") && learner.contains("add-node 4 --endpoint a:1"), "{learner}");
     }

@@ -60,7 +60,7 @@ async fn every_node_reports_a_full_disk_and_a_wrong_clock_and_that_node_leads_no
 }
 
 #[tokio::test]
-async fn a_member_without_data_is_an_alarm_and_the_named_commands_repair_it() {
+async fn a_member_without_data_is_an_alarm_and_the_named_command_repairs_it() {
     let mut scene = Scene::three().await.unwrap();
     scene.cluster.kill(3).unwrap();
     std::fs::remove_dir_all(scene.cluster.node(3).data()).unwrap();
@@ -72,9 +72,10 @@ async fn a_member_without_data_is_an_alarm_and_the_named_commands_repair_it() {
 
     let node = scene.cluster.node(3);
     let add = format!("cluster add-node 3 --endpoint {} --peer-endpoint {}", node.client, node.peers);
-    expect(&scene, &add, 4, &["has no data", "remove-node 3"]).await;
+    expect(&scene, &add, 4, &["has no data", "replace-node 3 --endpoint"]).await;
     expect(&scene, "cluster drain 1", 4, &["would lose the majority", "node 3 cannot vote", "--force"]).await;
-    for line in ["cluster remove-node 3 --yes", &add, "cluster status", &add] {
+    let replace = format!("{} --yes", add.replace("add-node", "replace-node"));
+    for line in [&replace, "cluster status", &add] {
         until_succeeds(&scene, line).await;
     }
 }

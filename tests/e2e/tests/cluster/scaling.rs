@@ -115,9 +115,11 @@ async fn a_node_that_lost_its_disk_and_a_dead_node_are_replaced() {
     cluster.kill(unused).unwrap();
     let new = cluster.start_joiner().await.unwrap();
     let replace = format!("replace-node 2 --with {new} --yes {}", addresses(cluster, new));
-    for _ in 0..2 {
-        expect(cluster, &replace, 0, "votes in 2 partitions").await;
-    }
+    expect(cluster, &replace, 0, "has replaced node 2, and votes in 2 partitions").await;
+    let repeated = format!("node 2 is not a member; node {new} is a member already, and votes in 2 partitions");
+    expect(cluster, &replace, 0, &repeated).await;
+    let healthy = format!("replace-node 3 --yes {}", addresses(cluster, 3));
+    expect(cluster, &healthy, 0, "node 3 is a member already").await;
     until_even(cluster, &[1, 3, new], 2).await;
     // Only the two replacements are left.
     cluster.kill(1).unwrap();
