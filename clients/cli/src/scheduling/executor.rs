@@ -46,6 +46,11 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::List => {
             let status = context.client.cluster_status().await?;
             context.out.print_list("executors", &status.executors, table)?;
+            let led = status.partitions.iter().filter(|partition| partition.leader == status.node).count();
+            if led < status.partitions.len() {
+                let scope = format!("node {} leads {led} of {} partitions", status.node, status.partitions.len());
+                remark(context.out.format, &format!("{scope}, and lists only those; `bosingak top` asks every node"));
+            }
             Ok(0)
         }
         Verb::Run { run, print, count } => work(context, *run, print, count).await,
