@@ -70,7 +70,8 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
     scene.schedule("room", 5, in_ms(3_600_000)).await;
     scene.cluster.kill(1).unwrap();
     // This is more than the disk of a test machine has.
-    let config = scene.cluster.config(1, scene.cluster.members()) + "[storage]\nfree_space_min = \"1024GiB\"\n";
+    let config = scene.cluster.config(1, scene.cluster.members());
+    let config = config.replace("[storage]\n", "[storage]\nfree_space_min = \"1024GiB\"\n");
     let too_much = scene.cluster.spawn_with(1, &config).unwrap();
     scene.cluster.answering(1).await.unwrap();
     let read = wait::until("read from a full node", PATIENCE, || record::get(&scene.caller, "default", "room-0"))
