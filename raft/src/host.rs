@@ -156,6 +156,7 @@ impl NodeInner {
             open_rows(partition, place, current, &shared, &*machine).map(|rows| (rows, machine))
         });
         let (rows, machine) = opened.await.map_err(|e| Error::Raft(e.to_string()))??;
+        let closed = rows.slot.get().closed();
         match self.start(group, rows, machine).await {
             Ok(replica) => {
                 group.set(Some(replica.clone()), Health::Running);
@@ -163,6 +164,8 @@ impl NodeInner {
                 Ok(())
             }
             Err(halt @ Error::Halt(_)) => {
+                // The apply thread closes the store, and a shutdown waits only for the stores of running replicas.
+                let _ = tokio::time::timeout(CLOSE_WITHIN, closed).await;
                 supervisor::end(self, group, halt);
                 Ok(())
             }
