@@ -379,15 +379,15 @@ mod tests {
         node.shutdown().await;
     }
 
-    /// Fails if the first request of a connection gets the reply to a frame that expects none.
+    /// Frames that expect no reply have the number 0. Fails if a request has it too, and so could get their refusal.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_request_gets_its_own_reply() {
         let dir = tempfile::tempdir().unwrap();
         let (node, member) = node(dir.path()).await;
         let links = links();
-        links.get(member.node, &member.peer_endpoint, Lane::Control).open().unwrap().tell(Frame::default());
-        let reply = ask(&member, &links, Order::Describe(true).into()).await;
-        assert!(matches!(reply, Some(Body::OrderReply(_))), "{reply:?}");
+        let link = links.get(member.node, &member.peer_endpoint, Lane::Control);
+        let question = Frame { body: Some(Body::Order(Order::Heard(7).into())), ..Frame::default() };
+        assert_ne!(link.ask(question, Duration::from_secs(60)).await.unwrap().seq, 0);
         node.shutdown().await;
     }
 
