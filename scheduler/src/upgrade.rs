@@ -20,6 +20,9 @@ pub const LEVEL_CORRECTED: u32 = 2;
 /// lets partitions lend each other their shares of a topic's limits.
 pub const LEVEL_CONTROL: u32 = 3;
 
+/// The highest level of this release. A node uses [`build_level`].
+pub const FEATURE_LEVEL: u32 = LEVEL_CONTROL;
+
 static NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 
 /// Makes this process act as a fictitious next release, whose apply behaves differently. Tests of upgrades call it
@@ -36,7 +39,7 @@ pub fn is_next_release() -> bool {
 
 /// Returns the highest level that this process can apply. It writes at this level once all members support it.
 pub fn build_level() -> u32 {
-    LEVEL_CONTROL + u32::from(is_next_release())
+    FEATURE_LEVEL + u32::from(is_next_release())
 }
 
 /// Returns the level at which a leader writes: the highest that its own build and all `others` support, but never below

@@ -44,11 +44,9 @@ use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
 use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST, build_level, is_next_release};
 
+pub use crate::upgrade::FEATURE_LEVEL;
 pub(crate) use context::ApplyContext;
 use fast_path::Plain;
-
-/// The highest [`Entry::level`](crate::command::Entry::level) of this release. A node uses [`build_level`].
-pub const FEATURE_LEVEL: u32 = LEVEL_CONTROL;
 
 /// How far ahead a trigger may be due: ten years.
 pub const HORIZON: Delay = Delay::from_days(3_653);
