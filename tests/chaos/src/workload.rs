@@ -171,8 +171,7 @@ async fn call(session: &Session<'_>, mut dice: StdRng, stop: &AtomicBool) {
             3 => drop(session.schedule(record::request(&about, TOPIC, due_ms)).await),
             _ => {}
         }
-        // Slow nodes get fewer calls, so that they keep time for recovery. With 12 callers, one call is still in flight
-        // on average.
+        // Slow nodes get fewer calls, so that they keep processor time for recovery.
         tokio::time::sleep((began.elapsed() * 11).clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }
