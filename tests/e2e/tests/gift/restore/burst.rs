@@ -55,7 +55,7 @@ async fn each_gift_arrives_once_and_its_link_opens() {
     provider(Mode::Slow { ms: 1_000 }).await;
     site.exits(0, "bosingak cluster backup backup").await;
     provider(Mode::Ok).await;
-    site.until("the messages of the burst", async || midnight.all_arrived(&world) >= BURST).await;
+    site.until("the last message of the burst", async || midnight.arrived(&world, BURST - 1) > 0).await;
     site.until("the whole burst", async || midnight.on_their_way(&world).await.unwrap() == 3).await;
 
     provider(Mode::Refuse).await;
