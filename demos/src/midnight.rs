@@ -88,7 +88,7 @@ impl Midnight {
 
     /// Counts the delivered messages of all gifts.
     pub fn all_arrived(&self, world: &World) -> usize {
-        (0..self.gifts).map(|number| self.arrived(world, number)).sum()
+        world.fakes().inbox().count_at((0..self.gifts).map(|number| named(number).1))
     }
 
     /// Counts the gifts that are neither sent nor refunded.

@@ -106,6 +106,12 @@ impl Inbox {
         self.kept().messages.iter().filter(|message| message.to == address).cloned().collect()
     }
 
+    /// Counts the messages to any of these addresses.
+    pub fn count_at(&self, addresses: impl IntoIterator<Item = String>) -> usize {
+        let addresses: std::collections::HashSet<_> = addresses.into_iter().map(|address| normal(&address)).collect();
+        self.kept().messages.iter().filter(|message| addresses.contains(&message.to)).count()
+    }
+
     /// Returns all kept messages, oldest first.
     pub fn all(&self) -> Vec<Message> {
         self.kept().messages.iter().cloned().collect()
