@@ -54,6 +54,8 @@ pub struct Options {
     /// The timeout of calls to SOLAPI, with a `settle_ms` that covers it. By default `settle_ms` is only 100: that is
     /// fast, but a call that is slow to arrive can send a gift twice.
     pub solapi_timeout: Option<Duration>,
+    /// The time limit of a call of the client, including its retries. Default: 10 s.
+    pub call_timeout: Duration,
     /// A directory for the executors' logs. By default they are removed with the world.
     pub logs: Option<PathBuf>,
 }
@@ -70,6 +72,7 @@ impl Default for Options {
             access: None,
             namespace: None,
             solapi_timeout: None,
+            call_timeout: Duration::from_secs(10),
             logs: None,
         }
     }
@@ -122,7 +125,8 @@ impl World {
         let gift_file = Providers::of(&fakes).write(directory.path(), options.solapi_timeout)?;
         let access = options.access.clone();
         let namespace = options.namespace.clone().unwrap_or_else(|| "default".to_owned());
-        let client = connect(endpoints(&nodes, &access), &access, &namespace).await?;
+        let client = builder(&access, &namespace)?.endpoints(endpoints(&nodes, &access)).timeout(options.call_timeout);
+        let client = client.connect().await?;
         let clock = ClusterClock::new(&client, fakes.clock().clone(), options.time == Time::Virtual);
         let concurrency = options.concurrency;
         let logs = options.logs.clone().unwrap_or_else(|| directory.path().to_owned());
@@ -164,7 +168,7 @@ impl World {
     pub async fn move_clocks(&self, by: Duration) -> Result<()> {
         let moved = endpoints(&self.nodes, &self.access).into_iter().map(async |endpoint| {
             let request = AdvanceClockRequest { target: Some(Target::By(harness::clock::duration(by))) };
-            let client = connect(vec![endpoint], &self.access, &self.namespace).await?;
+            let client = builder(&self.access, &self.namespace)?.endpoints(vec![endpoint]).connect().await?;
             client.advance_clock(request).await.context("move a node's clock")
         });
         futures::future::try_join_all(moved).await.map(drop)
@@ -297,10 +301,10 @@ fn endpoints(nodes: &Nodes, access: &Option<PathBuf>) -> Vec<String> {
     nodes.addresses().iter().map(|address| format!("{scheme}://{address}")).collect()
 }
 
-async fn connect(endpoints: Vec<String>, access: &Option<PathBuf>, namespace: &str) -> Result<Client> {
+fn builder(access: &Option<PathBuf>, namespace: &str) -> Result<client::Builder> {
     let builder = match access {
         Some(file) => Client::builder().access(client::Access::read(file)?),
         None => Client::builder(),
     };
-    Ok(builder.endpoints(endpoints).namespace(namespace).connect().await?)
+    Ok(builder.namespace(namespace))
 }

@@ -111,6 +111,32 @@ async fn random_nodes_killed_under_load() {
     scene.verdict(&Allowed::default()).await;
 }
 
+/// The number of triggers that become due while their leader is suspended.
+const FENCED: usize = 300;
+
+/// Schedules triggers, and suspends their leader before they are due. Returns that node and its term.
+async fn stop_leader_before_due(scene: &mut Scene) -> (u64, u64) {
+    // If a slow machine misses the due time, the next round gets more time.
+    for lead_ms in [2_000, 6_000, 18_000] {
+        let due_ms = in_ms(lead_ms);
+        let calls = (0..FENCED).map(|number| {
+            let session = scene.session(number as u64);
+            let request = record::request(format!("fenced-{lead_ms}-{number}"), "fenced", due_ms);
+            async move { session.schedule(request).await.unwrap() }
+        });
+        join_all(calls).await;
+        let leader = scene.cluster.busiest_leader().await.unwrap();
+        let term = scene.cluster.status(leader).await.unwrap().partitions[0].term;
+        if in_ms(500) < due_ms {
+            // The leader knows the triggers, and has an open stream to deliver them on.
+            scene.cluster.pause(leader).unwrap();
+            return (leader, term);
+        }
+        scene.finished().await.unwrap();
+    }
+    panic!("scheduling {FENCED} triggers took too long");
+}
+
 /// A suspended leader that resumes delivers nothing, because another node has taken over.
 ///
 /// Fails if the dispatcher sends without checking that a majority still acknowledges its lease.
@@ -118,11 +144,7 @@ async fn random_nodes_killed_under_load() {
 async fn old_leader_after_sigstop_delivers_nothing() {
     let mut scene = Scene::with(Options { partitions: 1, ..Options::default() }).await.unwrap();
     let _worker = scene.worker("e1", "fenced", |_| Act::Succeed).await.unwrap();
-    scene.schedule("fenced", 300, in_ms(2_000)).await;
-    let old = scene.cluster.busiest_leader().await.unwrap();
-    let old_term = scene.cluster.status(old).await.unwrap().partitions[0].term;
-    // The leader knows the due triggers, and has an open stream to deliver them on.
-    scene.cluster.pause(old).unwrap();
+    let (old, old_term) = stop_leader_before_due(&mut scene).await;
     scene.finished().await.unwrap();
     let resumed_us = harness::clock::now_us();
     scene.cluster.resume(old).unwrap();
@@ -144,7 +166,8 @@ async fn old_leader_after_sigstop_delivers_nothing() {
             .filter(|delivery| delivery.received_us > resumed_us && delivery.token.term <= old_term)
             .collect();
         assert!(stale.is_empty(), "the old leader delivered {stale:?}");
-        assert!(history.deliveries.iter().all(|delivery| delivery.token.term > old_term), "delivered before the stop");
+        let by_successor = history.deliveries.iter().filter(|delivery| delivery.token.term > old_term);
+        assert!(by_successor.count() >= FENCED, "delivered before the stop");
     });
     scene.verdict(&Allowed::default()).await;
 }

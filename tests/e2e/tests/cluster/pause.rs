@@ -41,10 +41,14 @@ async fn paused_topic_due_triggers_can_still_be_cancelled() {
     let _worker = scene.worker("e1", "held", |_| Act::Succeed).await.unwrap();
     let _other = scene.worker("e2", "free", |_| Act::Succeed).await.unwrap();
     // The first trigger creates the topic.
-    scene.schedule("held", 20, in_ms(800)).await;
+    scene.schedule("held", 20, in_ms(3_600_000)).await;
     assert!(pause(&scene, "held").await.paused);
+    let due_ms = in_ms(200);
+    for number in 0..20 {
+        scene.session(1).reschedule("default", &format!("held-{number}"), due_ms, 0).await.unwrap();
+    }
     // These are due later in the same partitions. Without the pause, the held triggers would complete before them.
-    scene.schedule("free", 20, in_ms(1_000)).await;
+    scene.schedule("free", 20, in_ms(400)).await;
     scene
         .until("completion of the other topic", e2e::PATIENCE, |history| {
             history.completions.iter().filter(|one| one.trigger.id.starts_with("free-")).count() == 20

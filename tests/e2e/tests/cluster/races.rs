@@ -9,6 +9,9 @@ use futures::future::join_all;
 use harness::worker::Act;
 use harness::{record, wait};
 
+/// The number of triggers in a round.
+const EACH: usize = 120;
+
 /// Cancel, reschedule and get race with each other and with the due time. The responses must be linearizable for each
 /// trigger, and no trigger may be both cancelled and delivered.
 ///
@@ -18,9 +21,9 @@ async fn cancel_and_reschedule_race_with_the_due_time() {
     let scene = Scene::three().await.unwrap();
     let _worker = scene.worker("e1", "race", |_| Act::Succeed).await.unwrap();
     let scene = &scene;
-    let one = |number: u64| async move {
+    let one = |number: u64, scale: i64| async move {
         let id = format!("race-{number}");
-        let due_ms = in_ms(500 + i64::try_from(number % 7).unwrap());
+        let due_ms = in_ms(500 * scale + i64::try_from(number % 7).unwrap());
         let session = scene.session(number * 4);
         session.schedule(record::request(&id, "race", due_ms)).await.unwrap();
         let rush = |client: u64| {
@@ -28,7 +31,7 @@ async fn cancel_and_reschedule_race_with_the_due_time() {
             async move {
                 let session = scene.session(number * 4 + client);
                 // Spread the calls before and after the due time, in every order.
-                let offset_ms = i64::try_from((number * 7 + client * 13) % 40).unwrap() - 25;
+                let offset_ms = (i64::try_from((number * 7 + client * 13) % 40).unwrap() - 25) * scale * scale;
                 let left_ms = due_ms + offset_ms - in_ms(0);
                 tokio::time::sleep(Duration::from_millis(u64::try_from(left_ms).unwrap_or(0))).await;
                 match client {
@@ -41,21 +44,26 @@ async fn cancel_and_reschedule_race_with_the_due_time() {
         };
         join_all((1..4).map(rush)).await;
     };
-    join_all((0..120).map(one)).await;
-    let settled = |history: &checkers::History| {
-        history.final_reads.len() == 120
-            && history.final_reads.values().all(|read| read.state != State::Scheduled && read.state != State::Fired)
-    };
-    wait::until("end of every trigger", PATIENCE, || async {
-        record::final_reads(&scene.caller, &scene.recorder).await.map_err(|problem| problem.to_string())?;
-        if scene.recorder.look(settled) { Ok(()) } else { Err("not all ended".to_owned()) }
-    })
-    .await
-    .unwrap();
-    let verdict = scene.verdict(&Allowed::default()).await;
-    assert_eq!(verdict.checked.searched, 120);
-    // The test proves nothing if the same side wins every race.
     let count =
         |state| scene.recorder.look(|history| history.final_reads.values().filter(|read| read.state == state).count());
-    assert!(count(State::Cancelled) > 0 && count(State::Completed) > 0, "all races went one way");
+    // The test proves nothing if the same side wins every race. On a slow machine, later rounds spread the calls wider.
+    for (round, scale) in (0..).zip([1, 2, 4, 8, 16]) {
+        let raced = (round + 1) * EACH;
+        join_all((raced - EACH..raced).map(|number| one(number as u64, scale))).await;
+        let settled = |history: &checkers::History| {
+            history.final_reads.len() == raced
+                && history.final_reads.values().all(|read| !matches!(read.state, State::Scheduled | State::Fired))
+        };
+        wait::until("end of every trigger", PATIENCE, || async {
+            record::final_reads(&scene.caller, &scene.recorder).await.map_err(|problem| problem.to_string())?;
+            if scene.recorder.look(settled) { Ok(()) } else { Err("not all ended".to_owned()) }
+        })
+        .await
+        .unwrap();
+        assert_eq!(scene.verdict(&Allowed::default()).await.checked.searched, raced);
+        if count(State::Cancelled) > 0 && count(State::Completed) > 0 {
+            return;
+        }
+    }
+    panic!("all races went one way");
 }

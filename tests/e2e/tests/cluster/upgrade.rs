@@ -2,6 +2,7 @@
 //! differently from the older one.
 
 use checkers::Options as Allowed;
+use checkers::history::State;
 use e2e::{PATIENCE, Scene, in_ms};
 use harness::worker::Act;
 use harness::{caller, record, wait};
@@ -144,5 +145,7 @@ async fn a_cluster_goes_over_to_a_new_level_when_its_last_node_has() {
     until_levels(&scene, LEVEL_NEXT, [LEVEL_NEXT; 3]).await;
     scene.finished().await.unwrap();
     let verdict = scene.verdict(&Allowed::default()).await;
-    assert_eq!(verdict.checked.completions, EACH * rounds);
+    // A verdict that is lost with its leader is not counted as a completion, so count the triggers instead.
+    assert_eq!(verdict.checked.final_reads, EACH * rounds);
+    assert!(scene.recorder.look(|history| history.final_reads.values().all(|read| read.state == State::Completed)));
 }

@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use proto::admin::v1::{AdvanceClockRequest, advance_clock_request::Target};
 use proto::gift::v1::GiftState;
 
-use super::Site;
+use super::{PATIENCE, Site};
 
 const BURST: usize = 1_000;
 /// A gift that meets a provider outage after the backup, and is sent with the idempotency key of a later round.
@@ -34,8 +34,9 @@ async fn advance(site: &Site, seconds: u64) {
 async fn each_gift_arrives_once_and_its_link_opens() {
     let mut site = Site::start(&[("clock.behind", "\"1h\"")]).await;
     let addresses = site.cluster.nodes().iter().map(|node| node.client).collect();
-    let world =
-        World::around(addresses, &Options { executors: 1, concurrency: 64, ..Options::default() }).await.unwrap();
+    // On a slow machine, a read can wait for many seconds behind the burst.
+    let options = Options { executors: 1, concurrency: 64, call_timeout: PATIENCE, ..Options::default() };
+    let world = World::around(addresses, &options).await.unwrap();
     let provider = async |mode| world.fakes().switches().set(Switch::new(solapi::NAME, mode)).await.unwrap();
     let link = |number: usize| world.links(&format!("010-7000-{number:04}")).remove(0);
     let start = Timestamp::now() - SignedDuration::from_hours(1);
