@@ -13,19 +13,19 @@ use crate::keys::{self, IdHash};
 use crate::record::corrupt;
 use crate::store::{Read, StoreError};
 
-/// Capacity of a partition's first filter, which takes 80 KiB. Each further filter is `GROWTH` times larger.
+/// Capacity of a partition's first filter, which takes 80 KiB. A full filter is replaced by one for twice
+/// the ids that have rows.
 const CAPACITY_MIN: usize = 1 << 16;
-const GROWTH: usize = 4;
-/// Capacity of the largest filter, which takes 5 MiB. Beyond it, false positives increase: to one in eleven with twice
+/// Capacity of the largest filter, which takes 40 MiB. Beyond it, false positives increase: to one in eleven with twice
 /// as many ids.
-const CAPACITY_MAX: usize = 1 << 22;
+const CAPACITY_MAX: usize = 1 << 25;
 /// With these parameters, a full filter has one false positive in eighty.
 const BITS_PER_ID: usize = 10;
 const HASHES: u32 = 4;
 /// Number of rows read at once to build a filter. This delays an entry by at most a millisecond.
 const ROWS_AT_ONCE: usize = 2_048;
 /// Number of rows read for a new filter per applied command.
-const ROWS_PER_COMMAND: usize = 4;
+const ROWS_PER_COMMAND: usize = 16;
 
 /// The ids of a partition.
 #[derive(Clone, Debug)]
@@ -42,6 +42,8 @@ struct Partial {
     filter: Filter,
     /// The filter contains every id whose hash is below this.
     read_to: IdHash,
+    /// Number of rows read so far.
+    rows: usize,
     /// Number of rows that may be read, earned by the commands applied since the last read.
     allowed: usize,
 }
@@ -85,7 +87,7 @@ impl IdFilter {
         if let Some(whole) = &mut self.whole {
             whole.insert(hash);
             if whole.count >= whole.enough && self.next.is_none() {
-                self.next = Some(Partial::new(whole.capacity * GROWTH));
+                self.next = Some(Partial::new(CAPACITY_MIN));
             }
         }
     }
@@ -108,15 +110,17 @@ impl IdFilter {
             };
             next.filter.insert(hash);
             next.read_to = hash;
+            next.rows += 1;
             rows += 1;
             if rows < ROWS_AT_ONCE { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         if !is_readable {
             return Err(corrupt("key of an id"));
         }
-        if next.filter.count >= next.filter.capacity && next.filter.capacity < CAPACITY_MAX {
+        let expected = if rows < ROWS_AT_ONCE { next.filter.count } else { next.expected() };
+        if expected >= next.filter.capacity / 4 * 3 && next.filter.capacity < CAPACITY_MAX {
             // The filter is too small, so start again with a larger one.
-            *next = Partial::new(next.filter.capacity * GROWTH);
+            *next = Partial::new(expected.saturating_mul(2));
         } else if rows < ROWS_AT_ONCE {
             self.whole = self.next.take().map(|next| next.filter.whole());
         }
@@ -126,7 +130,14 @@ impl IdFilter {
 
 impl Partial {
     fn new(capacity: usize) -> Self {
-        Partial { filter: Filter::new(capacity.min(CAPACITY_MAX)), read_to: IdHash([0; 16]), allowed: 0 }
+        Partial { filter: Filter::new(capacity.min(CAPACITY_MAX)), read_to: IdHash([0; 16]), rows: 0, allowed: 0 }
+    }
+
+    /// Estimates the number of ids from the rows read so far. Hashes are spread evenly.
+    fn expected(&self) -> usize {
+        let [a, b, c, d, ..] = self.read_to.0;
+        let share = u64::from(u32::from_be_bytes([a, b, c, d])) + 1;
+        usize::try_from((self.rows as u64).saturating_mul(1 << 32) / share).unwrap_or(usize::MAX)
     }
 }
 
@@ -199,7 +210,7 @@ mod tests {
             }
         }
         check(&ids, CAPACITY_MIN * 3 / 2);
-        assert_eq!(capacities, [CAPACITY_MIN, CAPACITY_MIN * GROWTH]);
+        assert!(matches!(capacities[..], [CAPACITY_MIN, grown] if grown > CAPACITY_MIN * 3 / 2), "{capacities:?}");
     }
 
     #[test]
@@ -224,6 +235,29 @@ mod tests {
         let mut few = MemoryStore::default();
         write(&mut few, &mut ids, 0);
         check(&IdFilter::load(&few).unwrap(), 1);
+    }
+
+    /// Fails if memory grows with all ids ever used, in a partition that keeps few of them.
+    #[test]
+    fn ids_without_rows_do_not_enlarge_the_filter() {
+        let (store, mut ids) = (MemoryStore::default(), IdFilter::default());
+        for number in 0..CAPACITY_MIN * 2 {
+            ids.applying(1, &store).unwrap();
+            ids.insert(id(number));
+        }
+        assert!(ids.is_new(id(0)), "the filter was not rebuilt");
+        assert_eq!(ids.whole.unwrap().capacity, CAPACITY_MIN);
+    }
+
+    /// Fails if a start fills filters that turn out to be too small.
+    #[test]
+    fn after_a_start_the_first_rows_determine_the_capacity() {
+        let mut store = MemoryStore::default();
+        let used = 3 * CAPACITY_MIN;
+        let put = |number| Write::Put { key: keys::id(id(number)).to_vec(), value: Vec::new() };
+        store.write((0..used).map(put).collect());
+        let capacity = IdFilter::load(&store).unwrap().next.unwrap().filter.capacity;
+        assert!((used * 3 / 2..used * 5 / 2).contains(&capacity), "{capacity}");
     }
 
     #[test]
