@@ -146,7 +146,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     /// Notifies watchers that a domain record changed. The domain chooses `id`. An id with a space cannot collide with
     /// a trigger's id.
     pub fn changed(&mut self, namespace: &str, id: &str) {
-        self.context.effect(Effect::Changed { namespace: namespace.to_owned(), id: id.to_owned() });
+        self.context.effect(Effect::Changed { namespace: namespace.into(), id: id.to_owned() });
     }
 
     /// Returns whether a trigger has ended or is a dead letter. Returns `None` if it does not exist or its retention

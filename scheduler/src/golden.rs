@@ -303,6 +303,7 @@ fn commands_of_every_kind(golden: &mut Golden) {
                 executor_counts: vec![2, 1],
                 token: token(),
                 counter_deltas: vec![1, -9],
+                ids: Bytes::new(),
             }),
         ),
         ("release", Kind::Release(Release { lane: 58, due: 5_000, generation: 4_097 })),
@@ -438,6 +439,10 @@ fn control(golden: &mut Golden) {
     ];
     let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 3 };
     golden.value("entry-control", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
+
+    let run = CompleteRun { ids: crate::run_codec::encode_ids(["a", "order-1"].into_iter()), ..CompleteRun::default() };
+    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::CompleteRun(run)) }], level: 3 };
+    golden.value("entry-run-with-ids", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 
     let progress = Some(Progress { snoozes: 3, expired_leases: 2, ..Progress::default() });
     let row = (id, Trigger { key_generation: 4_096, progress, ..Trigger::default() });

@@ -1,5 +1,7 @@
 //! The replies and effects of commands. A reply is the same on every replica, so it contains only replicated data.
 
+use std::sync::Arc;
+
 use crate::command::{LocalTime, Token};
 use crate::lane::{Generation, LaneId, Position};
 use crate::time::Timestamp;
@@ -169,5 +171,5 @@ pub enum Effect {
     /// The settings of a namespace changed to these.
     NamespaceChanged(Box<crate::record::Namespace>),
     /// A command changed the visible state of a trigger. Firing by the watermark alone has no such effect.
-    Changed { namespace: String, id: String },
+    Changed { namespace: Arc<str>, id: String },
 }

@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::command::{CompleteRun, Token};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::time::Timestamp;
@@ -40,6 +42,9 @@ pub enum Malformed {
     /// The run has positions but no token.
     #[error("token: missing")]
     Token,
+    /// The ids cannot be read, or there is not one for each position.
+    #[error("ids: not one for each position")]
+    Ids,
     /// The position at this index is not after the previous one.
     #[error("due_deltas, generation_deltas: position {0} is not after the one before")]
     Order(usize),
@@ -63,6 +68,7 @@ pub fn encode<'a>(
         executor_counts: Vec::new(),
         token: None,
         counter_deltas: Vec::with_capacity(count.saturating_sub(1)),
+        ids: Bytes::new(),
     };
     let mut before: Option<&Success> = None;
     for success in successes {
@@ -85,6 +91,29 @@ pub fn encode<'a>(
         before = Some(success);
     }
     run
+}
+
+/// Encodes the ids of a run's positions.
+///
+/// Panics if an id has more than 255 bytes, which no row can hold.
+pub fn encode_ids<'a>(ids: impl Iterator<Item = &'a str>) -> Bytes {
+    let mut encoded = Vec::new();
+    for id in ids {
+        encoded.push(u8::try_from(id.len()).unwrap_or_else(|_| panic!("id of {} bytes", id.len())));
+        encoded.extend_from_slice(id.as_bytes());
+    }
+    encoded.into()
+}
+
+/// Returns the id of each position of a run, or an empty list if the run has no ids.
+pub fn decode_ids(run: &CompleteRun) -> Result<Vec<&str>, Malformed> {
+    let (mut ids, mut rest) = (Vec::with_capacity(run.due_deltas.len()), &run.ids[..]);
+    while let Some((&length, tail)) = rest.split_first() {
+        let (id, tail) = tail.split_at_checked(length.into()).ok_or(Malformed::Ids)?;
+        ids.push(std::str::from_utf8(id).map_err(|_| Malformed::Ids)?);
+        rest = tail;
+    }
+    if ids.is_empty() || ids.len() == run.due_deltas.len() { Ok(ids) } else { Err(Malformed::Ids) }
 }
 
 /// Validates a whole run, and returns its items in order of position.
@@ -232,6 +261,7 @@ mod tests {
             let token = token.then(Token::default);
             let run = CompleteRun {
                 lane: lane % 8, due_deltas, generation_deltas, executors, executor_counts, token, counter_deltas,
+                ids: Bytes::new(),
             };
             if let Ok(items) = decode(&run) {
                 let items: Vec<_> = items.collect();
@@ -247,6 +277,17 @@ mod tests {
             (0..4_096).map(|n| success(1_771_000_000_000, (50_000 << 12) + n, "e-1", n + 1)).collect();
         let bytes = prost::Message::encoded_len(&encode(lane(), 1, 4, successes.iter()));
         assert!(bytes < 4_096 * 4, "{bytes} bytes for 4,096 successes");
+    }
+
+    #[test]
+    fn a_run_has_no_ids_or_one_for_each_position() {
+        let run = encode(lane(), 1, 1, [success(5, 5, "a", 1), success(5, 6, "a", 2)].iter());
+        let with = |ids: Bytes| CompleteRun { ids, ..run.clone() };
+        assert_eq!(decode_ids(&run), Ok(Vec::new()));
+        assert_eq!(decode_ids(&with(encode_ids(["x", "yz"].into_iter()))), Ok(vec!["x", "yz"]));
+        for broken in [&b"\x01x"[..], b"\x01x\x03yz", b"\x01x\x01\xff", b"\x01x\x01y\x01z"] {
+            assert_eq!(decode_ids(&with(Bytes::from_static(broken))), Err(Malformed::Ids), "{broken:?}");
+        }
     }
 
     #[test]

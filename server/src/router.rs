@@ -51,6 +51,7 @@ pub(crate) fn router(
         .into_axum_router()
         .merge(reflection::router())
         .merge(grpc::router(&gateway))
+        .merge(scheduling.work_route())
         .merge(http::router(api, by_hand, document, commerce.pages()))
         .merge(admin_port::client_router(node.clone(), metrics))
         .fallback(http::fallback);

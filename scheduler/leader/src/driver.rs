@@ -107,11 +107,11 @@ impl Driver {
         self.floors_at
     }
 
-    /// Makes the dispatcher raise floors if the timer has expired. `level` is the feature level in force.
+    /// Passes the feature level in force to the dispatcher, and makes it raise floors if the timer has expired.
     pub fn raise_floors(&mut self, elapsed: Duration, level: u32) {
+        self.dispatcher.set_level(level);
         if self.floors_at.is_some_and(|at| at <= elapsed) {
             (self.floors_at, self.raised) = (None, Some(elapsed));
-            self.dispatcher.set_level(level);
             self.dispatcher.raise_floors();
         }
     }

@@ -1,5 +1,7 @@
 //! Tracks when triggers are due in a replica, by updating its timing wheel from the entries that it applies.
 
+use std::sync::Arc;
+
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::machine::Applied;
 use scheduler::planted::{self, Bug};
@@ -83,7 +85,7 @@ impl Dues {
 
     /// Updates the wheel from an applied entry. Calls `changed` with the namespace and id of each record whose watchers
     /// must be notified.
-    pub fn take_in(&mut self, applied: Applied, mut changed: impl FnMut(String, String)) -> Fed {
+    pub fn take_in(&mut self, applied: Applied, mut changed: impl FnMut(Arc<str>, String)) -> Fed {
         self.owed = applied.owed;
         let lanes = self.advance(applied.watermark);
         let waits = |lane: LaneId, position: Position| position.due > applied.watermark && lane.class() != Class::Dead;
@@ -164,7 +166,7 @@ impl Counting {
         let Split { level, from, to, .. } = self.split;
         Ok(if level == Level::Hour {
             // Apply maintains a counter per minute, so no scan of triggers is needed.
-            let minutes = read::minute_counts(rows)?.into_iter().filter(|row| (from..to).contains(&row.minute));
+            let minutes = read::minute_counts_between(rows, from, to)?.into_iter();
             minutes.map(|row| (row.lane, row.minute, signed(row.count))).collect()
         } else {
             read::count_dues(rows, from, to)?.into_iter().map(|(due, lane, count)| (lane, due, signed(count))).collect()

@@ -1,12 +1,10 @@
 //! Gives the dispatcher read access to the rows of a partition.
 
-use std::sync::Arc;
-
 use scheduler::dispatcher::{Located, Row, RowSource, Scanned, shard_of};
 use scheduler::lane::{Generation, LaneId, Position};
 use scheduler::read::{self, DueRow};
 use scheduler::store::{Read, StoreError};
-use scheduler::time::{Delay, Timestamp};
+use scheduler::time::Timestamp;
 
 /// A [`RowSource`] over a store. The store must include every entry that was passed to the dispatcher.
 pub struct Source<'a>(pub &'a dyn Read);
@@ -21,18 +19,7 @@ impl RowSource for Source<'_> {
         bytes_max: usize,
         rows: &mut Vec<Row>,
     ) -> Result<Scanned, StoreError> {
-        let found = read::due_rows(self.0, lane, before(from), to, rows_max, bytes_max)?;
-        rows.extend(found.rows.into_iter().map(|row| Row {
-            position: row.position,
-            shard: shard(&row),
-            attempt: row.attempt + 1,
-            snoozes: row.trigger.progress.as_ref().map_or(0, |progress| progress.snoozes),
-            fired: row.fired,
-            skip_when_later: Delay::from_millis(row.trigger.skip_when_later_ms),
-            value: row.value,
-            id: Arc::from(row.id),
-        }));
-        Ok(Scanned { last: found.last, more: found.next.is_some() })
+        read::rows_to_deliver(self.0, lane, from..=to, rows_max, bytes_max, rows)
     }
 
     fn count(

@@ -1,17 +1,17 @@
 //! In-memory summaries that save apply from reading the store: which lanes have no runs or releases, which ids are
-//! unused, and the latest fire records.
+//! unused, from where a lane has lost no row, and the latest fire records.
 //!
 //! Finding that a key range is empty is the most expensive read in an LSM store, because every file must be checked.
 //! Without this cache, a report about one trigger needs three such reads.
 
 mod ids;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 
 use self::ids::IdFilter;
 use crate::keys;
-use crate::lane::LaneId;
+use crate::lane::{LaneId, Position};
 use crate::record::corrupt;
 use crate::reply::Fired;
 use crate::store::{Read, StoreError};
@@ -30,15 +30,22 @@ pub(crate) struct Cache {
     releases: BTreeSet<LaneId>,
     /// The latest entries that advanced the watermark, in order and without gaps.
     firings: VecDeque<Fired>,
+    /// For each lane, the first position from which no due row has been removed since the cache was loaded. Raising the
+    /// floor does not count.
+    intact_from: BTreeMap<LaneId, Position>,
+    /// Rows before this position were due when the cache was loaded, so any of them may have been removed.
+    known_from: Position,
     pub ids: IdFilter,
 }
 
 impl Cache {
-    pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
+    pub fn load(store: &dyn Read, watermark: Timestamp) -> Result<Self, StoreError> {
         Ok(Cache {
             runs: lanes(store, keys::RUN)?,
             releases: lanes(store, keys::REL)?,
             firings: VecDeque::new(),
+            intact_from: BTreeMap::new(),
+            known_from: Position::end_of(watermark).next(),
             ids: IdFilter::load(store)?,
         })
     }
@@ -51,6 +58,17 @@ impl Cache {
     /// Records that the lane may have releases.
     pub fn record_release(&mut self, lane: LaneId) {
         self.releases.insert(lane);
+    }
+
+    /// Records that due rows before this position were removed from the lane.
+    pub fn record_removal(&mut self, lane: LaneId, before: Position) {
+        let from = self.intact_from.entry(lane).or_default();
+        *from = before.max(*from);
+    }
+
+    /// Returns the position from which every row that has fired in the lane still exists, unless it is below the floor.
+    pub fn intact_from(&self, lane: LaneId) -> Position {
+        self.intact_from.get(&lane).map_or(self.known_from, |from| self.known_from.max(*from))
     }
 
     /// Records an entry that advanced the watermark.
@@ -98,7 +116,7 @@ fn lanes(store: &dyn Read, tag: u8) -> Result<BTreeSet<LaneId>, StoreError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lane::{Class, Position, TopicId};
+    use crate::lane::{Class, TopicId};
     use crate::memory::MemoryStore;
     use crate::store::Write;
 
@@ -136,7 +154,7 @@ mod tests {
         let run = |lane, index| put(keys::run(lane, Timestamp::from_millis(5), index, index).to_vec());
         store.write(vec![run(first, 1), run(first, 2), run(third, 3)]);
         store.write(vec![put(keys::released(second, Position::MIN).to_vec())]);
-        let cache = Cache::load(&store).expect("readable");
+        let cache = Cache::load(&store, Timestamp::MIN).expect("readable");
         assert_eq!([first, second, third].map(|lane| cache.without_runs(lane)), [false, true, false]);
         assert_eq!([first, second, third].map(|lane| cache.without_releases(lane)), [true, false, true]);
     }

@@ -69,6 +69,10 @@ pub struct CompleteRun {
     /// For each further position, the difference between its token counter and the previous one.
     #[prost(sint64, repeated, tag = "7")]
     pub counter_deltas: Vec<i64>,
+    /// The id of each position, preceded by one byte for its length. They spare apply a read of the rows. Empty and
+    /// ignored below feature level 3.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub ids: Bytes,
 }
 
 /// Records a failed attempt. It counts only if it is the trigger's current attempt.

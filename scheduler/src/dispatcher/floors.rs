@@ -110,7 +110,7 @@ fn first_rows(
 impl Dispatcher {
     /// Sets the feature level in force, which determines the commands that may be proposed.
     pub fn set_level(&mut self, level: u32) {
-        self.clears = level >= LEVEL_CORRECTED;
+        self.level = level;
     }
 
     /// Makes the next poll propose to raise every floor that can move. Call it occasionally, so that a quiet lane does
@@ -126,7 +126,7 @@ impl Dispatcher {
         } else {
             self.ended_lanes.iter().copied().collect()
         };
-        let (watermark, clears, rows) = (self.watermark, self.clears, self.config.floor_rows);
+        let (watermark, clears, rows) = (self.watermark, self.level >= LEVEL_CORRECTED, self.config.floor_rows);
         for id in lanes {
             let Some(lane) = self.lane_mut(id) else {
                 continue;

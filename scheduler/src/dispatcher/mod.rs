@@ -107,8 +107,8 @@ pub struct Dispatcher {
     /// Lanes in which rows have ended.
     ended_lanes: BTreeSet<LaneId>,
     raise_all: bool,
-    /// Whether the feature level allows the Clear command.
-    clears: bool,
+    /// The feature level in force, which determines what may be proposed.
+    level: u32,
     /// Topics with a rate limit.
     limited: BTreeSet<TopicId>,
     /// Topics that have, or once had, a limit for all partitions together.
@@ -234,7 +234,7 @@ impl Dispatcher {
             run_lanes: BTreeSet::new(),
             ended_lanes: BTreeSet::new(),
             raise_all: false,
-            clears: false,
+            level: 0,
             limited: BTreeSet::new(),
             lent: BTreeSet::new(),
             shares_at: None,

@@ -14,18 +14,25 @@ use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::reply::{self, Fired, Receipt, Refusal, Reply};
 use crate::run_codec::{self, Success};
 use crate::time::{Delay, Now, Timestamp, Uptime};
+use crate::upgrade::LEVEL_CONTROL;
 
 /// Error texts are truncated to this many characters.
 const ERROR_CHARS_MAX: usize = 1_024;
+
+/// Maximum size of a run, so that it fits into an entry of the smallest log segment.
+const RUN_BYTES_MAX: usize = 224 << 10;
+/// The usual size of a success in a run, without its id and its executor.
+const SUCCESS_BYTES: usize = 16;
 
 /// A success that waits to be merged into a run.
 #[derive(Debug)]
 pub(super) struct Reported {
     success: Success,
     fired: Fired,
-    /// The trigger's id, unless it was already counted as late at dispatch. It is kept here because the lease is gone
-    /// when the run is decided.
-    in_time: Option<Arc<str>>,
+    /// The trigger's id. It is kept here because the lease is gone when the run is decided.
+    id: Arc<str>,
+    /// Whether it was already counted as late at dispatch.
+    late: bool,
     to: Origin,
     sequence: u64,
 }
@@ -98,13 +105,13 @@ impl Dispatcher {
                 let first = known.attempt == 1 && known.lane.class() != Class::Retry;
                 if plain && first && known.token.term == self.term.term && known.token.epoch == self.term.epoch {
                     let (lane, position, fired) = (known.lane, known.position, known.fired);
-                    let in_time = (!known.late).then(|| known.id.clone());
+                    let (id, late) = (known.id.clone(), known.late);
                     let success = Success { position, executor: executor.clone(), counter: known.token.counter };
                     self.stop_working(now, generation);
                     self.undecided += 1;
                     self.run_lanes.insert(lane);
                     if let Some(lane) = self.lane_mut(lane) {
-                        lane.successes.push(Reported { success, fired, in_time, to: from, sequence });
+                        lane.successes.push(Reported { success, fired, id, late, to: from, sequence });
                     }
                     return;
                 }
@@ -208,13 +215,13 @@ impl Dispatcher {
             let info = topic.info.clone();
             if let Some(lane) = topic.lane_mut(id) {
                 lane.runs -= 1;
-                for Reported { success: Success { position, .. }, in_time, .. } in &successes {
+                for Reported { success: Success { position, .. }, id: trigger, late, .. } in &successes {
                     // Positions listed in the entry's effects were already removed and counted.
                     if self.leases.remove_at(id, *position).is_some() {
                         lane.held.remove(position);
                         lane.ended += 1;
                     }
-                    if let Some(trigger) = in_time
+                    if !late
                         && self.lateness.is_late(time.since(position.due))
                         && rejected.binary_search(position).is_err()
                     {
@@ -293,7 +300,8 @@ impl Dispatcher {
         let max = self.config.run_rows_max.max(1);
         for id in std::mem::take(&mut self.run_lanes) {
             while let Some(lane) = self.lane_mut(id) {
-                let enough = lane.runs == 0 || lane.successes.len() >= max;
+                let count = fitting(&lane.successes, max);
+                let enough = lane.runs == 0 || count == max || count < lane.successes.len();
                 if lane.successes.is_empty() {
                     break;
                 }
@@ -301,12 +309,15 @@ impl Dispatcher {
                     self.run_lanes.insert(id);
                     break;
                 }
-                let rest = lane.successes.split_off(lane.successes.len().min(max));
+                let rest = lane.successes.split_off(count);
                 let mut successes = std::mem::replace(&mut lane.successes, rest);
                 lane.runs += 1;
                 successes.sort_unstable_by_key(|reported| reported.success.position);
                 let sorted = successes.iter().map(|reported| &reported.success);
-                let run = run_codec::encode(id, self.term.epoch, self.term.term, sorted);
+                let mut run = run_codec::encode(id, self.term.epoch, self.term.term, sorted);
+                if self.level >= LEVEL_CONTROL {
+                    run.ids = run_codec::encode_ids(successes.iter().map(|reported| &*reported.id));
+                }
                 self.propose(Kind::CompleteRun(run), Proposal::Run { lane: id, successes });
             }
         }
@@ -355,6 +366,16 @@ impl Dispatcher {
         }
         self.results.entry(to).or_default().push(OutcomeResult { sequence, verdict, receipt });
     }
+}
+
+/// Returns how many of the first successes fit into one run.
+fn fitting(successes: &[Reported], rows_max: usize) -> usize {
+    let mut bytes = 0;
+    let fits = |reported: &&Reported| {
+        bytes += reported.id.len() + reported.success.executor.len() + SUCCESS_BYTES;
+        bytes <= RUN_BYTES_MAX
+    };
+    successes.iter().take(rows_max).take_while(fits).count()
 }
 
 fn retry(report: Option<Report>, error: String, after: Delay, snooze: bool) -> Kind {

@@ -114,9 +114,13 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         self.effects.push(effect);
     }
 
+    pub(super) fn reserve_effects(&mut self, count: usize) {
+        self.effects.reserve(count);
+    }
+
     /// Notifies watchers.
     pub(super) fn changed(&mut self, namespace: &str, id: &str) {
-        self.effects.push(Effect::Changed { namespace: namespace.to_owned(), id: id.to_owned() });
+        self.effects.push(Effect::Changed { namespace: namespace.into(), id: id.to_owned() });
     }
 
     /// Returns the topic of a lane that a row refers to. A missing topic means corruption.
@@ -201,6 +205,9 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         // A minute that has passed no longer has a counter.
         if position.due > self.now && lane.class() != Class::Dead {
             self.overlay.add(&keys::count(keys::minute_of(position.due), lane), -1);
+        }
+        if position.due <= self.now {
+            self.cache.record_removal(lane, position.next());
         }
         let fired = self.topics.lane(lane).has_fired(position, self.now);
         self.effect(if fired { Effect::Ended { lane, position } } else { Effect::Removed { lane, position } });

@@ -31,7 +31,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::cache::Cache;
-use crate::command::{Command, Kind, Report};
+use crate::command::{Cancel, Command, Kind, Report, Reschedule, RunNow};
 use crate::domain::{Domain, DomainContext, DomainError, NoDomain};
 use crate::keys::{self, IdHash};
 use crate::lane::Generation;
@@ -169,7 +169,7 @@ impl<D: Domain> Machine<D> {
         }
         self.meta = meta;
         self.topics = Topics::load(store)?;
-        self.cache = Cache::load(store)?;
+        self.cache = Cache::load(store, meta.watermark())?;
         Ok(())
     }
 
@@ -314,7 +314,7 @@ fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
     }
 }
 
-/// Returns the id hashes of Schedule and Complete commands. Also prefetches, in one batch, the rows of ids that may
+/// Returns the id hashes of the most common commands. Also prefetches, in one batch, the rows of ids that may
 /// exist and the rows that the domain will read.
 fn prefetch(
     domain: &dyn Domain,
@@ -333,6 +333,9 @@ fn prefetch(
         };
         let hash = match kind {
             Kind::Schedule(schedule) => IdHash::of(&schedule.namespace, &schedule.id),
+            Kind::Cancel(Cancel { namespace, id, .. })
+            | Kind::Reschedule(Reschedule { namespace, id, .. })
+            | Kind::RunNow(RunNow { namespace, id, .. }) => IdHash::of(namespace, id),
             Kind::Complete(complete) => {
                 let report = complete.report.as_ref()?;
                 if !complete.business.is_empty() {

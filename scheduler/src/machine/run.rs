@@ -1,5 +1,8 @@
 //! The leader's commands for whole lanes: CompleteRun, RaiseFloor, Clear and Release.
 
+use std::borrow::Cow;
+use std::sync::Arc;
+
 use crate::command::{Clear, CompleteRun, RaiseFloor, Release};
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position};
@@ -12,6 +15,7 @@ use crate::sparse;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 use crate::trigger_state::{self, FireRecords};
+use crate::upgrade::LEVEL_CONTROL;
 
 use super::{ApplyContext, Stop, check};
 
@@ -46,14 +50,19 @@ impl ApplyContext<'_, '_> {
         for executor in &command.executors {
             check::executor(executor)?;
         }
-        let (candidates, others): (Vec<_>, Vec<_>) = run_codec::decode(command)
-            .map_err(malformed)?
-            .partition(|success| success.position >= marks.floor && marks.has_fired(success.position, self.now));
-        let mut rejected: Vec<Position> = others.into_iter().map(|success| success.position).collect();
-        let ids = self.ids_at(lane, &candidates)?;
+        let items: Vec<_> = run_codec::decode(command).map_err(malformed)?.collect();
+        let given =
+            if self.level >= LEVEL_CONTROL { run_codec::decode_ids(command).map_err(malformed)? } else { Vec::new() };
+        // The items are in order, so those between the floor and the last fired position are adjacent.
+        let from = items.partition_point(|success| success.position < marks.floor);
+        let to = items.partition_point(|success| marks.has_fired(success.position, self.now)).max(from);
+        let candidates = &items[from..to];
+        let mut rejected: Vec<_> = items[..from].iter().chain(&items[to..]).map(|success| success.position).collect();
+        let ids = self.ids_of(lane, candidates, given.get(from..to).unwrap_or_default())?;
         let topic = self.topic_of(lane)?;
         let visible_until = trigger_state::visible_until(self.now, topic.settings.retention_ms);
-        let namespace = topic.namespace.clone();
+        let namespace: Arc<str> = topic.namespace.as_str().into();
+        self.reserve_effects(2 * candidates.len());
 
         let mut fire_records = FireRecords::new(lane);
         let mut accepted = 0i64;
@@ -90,7 +99,7 @@ impl ApplyContext<'_, '_> {
                 }
                 accepted += 1;
                 self.effect(Effect::Ended { lane, position });
-                self.changed(&namespace, &id);
+                self.effect(Effect::Changed { namespace: namespace.clone(), id: id.into_owned() });
             }
             if run.groups.len() > groups_before {
                 self.overlay.put(&keys::run(lane, due, scheduling, self.index), run.encode());
@@ -106,12 +115,36 @@ impl ApplyContext<'_, '_> {
     }
 
     /// Returns the id of the row at each position, or `None` if there is no row.
-    fn ids_at(&self, lane: LaneId, successes: &[Item<'_>]) -> Result<Vec<Option<String>>, StoreError> {
+    ///
+    /// The leader has read these rows, and `given` has their ids or is empty. Only a row that may have been removed
+    /// since is read again. The result is the same either way, so replicas agree whatever their caches hold.
+    fn ids_of<'a>(
+        &self,
+        lane: LaneId,
+        successes: &[Item<'_>],
+        given: &[&'a str],
+    ) -> Result<Vec<Option<Cow<'a, str>>>, Stop> {
+        if given.is_empty() {
+            return Ok(self.read_ids(lane, successes)?);
+        }
+        let intact_from = self.cache.intact_from(lane);
+        let doubtful = successes.partition_point(|success| success.position < intact_from);
+        let mut ids = self.read_ids(lane, &successes[..doubtful])?;
+        ids.extend(given[doubtful..].iter().map(|id| Some(Cow::Borrowed(*id))));
+        // Tests, the simulation and the fuzzers check the shortcut against the rows.
+        let is_checked = planted::AVAILABLE || cfg!(feature = "fuzzing");
+        if is_checked && ids != self.read_ids(lane, successes)? {
+            return Err(Stop::Halt("the ids of a run differ from its rows".into()));
+        }
+        Ok(ids)
+    }
+
+    fn read_ids<'a>(&self, lane: LaneId, successes: &[Item<'_>]) -> Result<Vec<Option<Cow<'a, str>>>, StoreError> {
         let one = |success: &Item<'_>| (keys::due(lane, success.position), keys::due(lane, success.position.next()));
         let ranges: Vec<_> = successes.iter().map(one).collect();
         let mut ids = vec![None; successes.len()];
         sparse::visit(self.overlay, &ranges, |number, _, value| {
-            ids[number] = Some(trigger_id(value)?.to_owned());
+            ids[number] = Some(Cow::Owned(trigger_id(value)?.to_owned()));
             Ok(())
         })?;
         Ok(ids)
@@ -187,6 +220,7 @@ impl ApplyContext<'_, '_> {
                 && stretch.len() >= command.together_min as usize
             {
                 self.overlay.delete_range(&keys::due(lane, *first), &keys::due(lane, last.next()));
+                self.cache.record_removal(lane, last.next());
             }
         }
         Ok(Reply::Done)
@@ -235,6 +269,7 @@ fn malformed(error: run_codec::Malformed) -> Stop {
     match error {
         run_codec::Malformed::Lane(_) => invalid("lane", "of first attempts"),
         run_codec::Malformed::Length { field, .. } => invalid(field, "as many as positions ask for"),
+        run_codec::Malformed::Ids => invalid("ids", "none, or one for each position"),
         run_codec::Malformed::Token => invalid("token", "present"),
         run_codec::Malformed::Order(_) => invalid("due_deltas", "positions in order, each once"),
     }

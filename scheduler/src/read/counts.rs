@@ -44,11 +44,17 @@ pub struct TopicCounts {
 /// Future minutes are exact. The watermark's minute also includes triggers that have fired since they were scheduled.
 /// Use [`count_dues`] to correct it.
 pub fn minute_counts(store: &dyn Read) -> Result<Vec<MinuteCount>, StoreError> {
-    let from = keys::count(keys::minute_of(status(store)?.watermark()), LaneId::default());
+    minute_counts_between(store, Timestamp::MIN, Timestamp::MAX)
+}
+
+/// Like [`minute_counts`], for the minutes that begin at or after `from` and before `to`. Both must be whole minutes.
+pub fn minute_counts_between(store: &dyn Read, from: Timestamp, to: Timestamp) -> Result<Vec<MinuteCount>, StoreError> {
+    let from = keys::count(keys::minute_of(status(store)?.watermark().max(from)), LaneId::default());
     let mut counts = Vec::new();
     let mut failed = None;
     store.scan(&from, &[keys::COUNT + 1], &mut |key, value| {
         match keys::count_fields(key) {
+            Some((minute, _)) if minute >= to => return ControlFlow::Break(()),
             Some((minute, lane)) => {
                 let count = u64::try_from(decode_counter(value)).unwrap_or(0);
                 if count > 0 {

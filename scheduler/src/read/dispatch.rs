@@ -1,17 +1,18 @@
 //! Scans of lanes, for the dispatcher.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 use bytes::Bytes;
 
+use crate::dispatcher::{Row, Scanned, shard_of};
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::machine::HORIZON;
-use crate::record::{Run, Trigger, corrupt, decode_trigger, trigger_id};
+use crate::record::{Run, Trigger, TriggerRef, corrupt, decode_trigger, trigger_id};
 use crate::reply::Fired;
 use crate::sparse;
 use crate::store::{Read, StoreError};
-use crate::time::Timestamp;
+use crate::time::{Delay, Timestamp};
 use crate::trigger_state::{self, FireRecords};
 
 use super::{lane as lane_marks, status, topics};
@@ -30,8 +31,6 @@ pub struct DueRow {
     /// Number of failed attempts. The next delivery is attempt `attempt + 1`.
     pub attempt: u32,
     pub trigger: Trigger,
-    /// The stored encoding of `trigger`, shared without a copy.
-    pub value: Bytes,
 }
 
 /// Part of a lane.
@@ -56,31 +55,78 @@ pub fn due_rows(
     rows_max: usize,
     bytes_max: usize,
 ) -> Result<DueRows, StoreError> {
-    let marks = lane_marks(store, lane)?;
-    let from = after.next().max(marks.floor);
-    let up_to = up_to.min(marks.fired_up_to(status(store)?.watermark()));
-    let (mut found, mut bytes, mut next) = (Vec::new(), 0, None);
-    scan_lane(store, lane, from, up_to, |position, value| {
-        if !found.is_empty() && (found.len() >= rows_max || bytes + value.len() > bytes_max) {
-            next = found.last().map(|&(position, _)| position);
-            return ControlFlow::Break(());
-        }
-        bytes += value.len();
-        found.push((position, Bytes::copy_from_slice(value)));
-        ControlFlow::Continue(())
-    })?;
-    let positions: Vec<_> = found.iter().map(|&(position, _)| position).collect();
-    let completed = completed(store, lane, &positions)?;
-    let last = found.last().map(|&(position, _)| position);
+    let copy = |_, value: &[u8]| Ok(Bytes::copy_from_slice(value));
+    let (found, scanned) = open_rows(store, lane, after.next()..=up_to, rows_max, bytes_max, copy)?;
     let mut fire_records = FireRecords::new(lane);
-    let mut rows = Vec::with_capacity(found.len());
-    for ((position, value), completed) in found.into_iter().zip(completed) {
-        if completed {
-            continue;
-        }
-        rows.push(due_row(store, &mut fire_records, lane, position, &value)?);
+    let rows = found.iter().map(|(position, value)| due_row(store, &mut fire_records, lane, *position, value));
+    let (last, next) = (scanned.last, scanned.last.filter(|_| scanned.more));
+    Ok(DueRows { rows: rows.collect::<Result<_, _>>()?, last, next })
+}
+
+/// Like [`due_rows`], but appends the rows in the dispatcher's form, and decodes only what that needs.
+pub fn rows_to_deliver(
+    store: &dyn Read,
+    lane: LaneId,
+    range: RangeInclusive<Position>,
+    rows_max: usize,
+    bytes_max: usize,
+    rows: &mut Vec<Row>,
+) -> Result<Scanned, StoreError> {
+    let read = |position, value: &[u8]| {
+        let id = trigger_id(value)?;
+        let value = &value[2 + id.len()..];
+        let trigger = TriggerRef::parse(value).ok_or_else(|| corrupt("trigger"))?;
+        let progress = trigger.progress.as_deref();
+        let row = Row {
+            position,
+            id: id.into(),
+            shard: shard_of(if trigger.shard_key.is_empty() { id } else { trigger.shard_key }.as_bytes()),
+            attempt: progress.map_or(0, |progress| progress.attempt) + 1,
+            snoozes: progress.map_or(0, |progress| progress.snoozes),
+            fired: progress.map_or(Fired { time: Timestamp::MIN, index: 0 }, trigger_state::first_fired),
+            skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
+            value: Bytes::copy_from_slice(value),
+        };
+        Ok((row, progress.is_some()))
+    };
+    let (found, scanned) = open_rows(store, lane, range, rows_max, bytes_max, read)?;
+    let mut fire_records = FireRecords::new(lane);
+    rows.reserve(found.len());
+    for (position, (row, knows_firing)) in found {
+        let fired = if knows_firing { row.fired } else { fire_records.at(store, position)? };
+        rows.push(Row { fired, ..row });
     }
-    Ok(DueRows { rows, last, next })
+    Ok(scanned)
+}
+
+/// Converts the fired rows of a range with `read`, and returns those that have not ended.
+fn open_rows<T>(
+    store: &dyn Read,
+    lane: LaneId,
+    range: RangeInclusive<Position>,
+    rows_max: usize,
+    bytes_max: usize,
+    read: impl Fn(Position, &[u8]) -> Result<T, StoreError>,
+) -> Result<(Vec<(Position, T)>, Scanned), StoreError> {
+    let marks = lane_marks(store, lane)?;
+    let from = marks.floor.max(*range.start());
+    let up_to = marks.fired_up_to(status(store)?.watermark()).min(*range.end());
+    let (mut found, mut bytes, mut more, mut failed) = (Vec::new(), 0, false, None);
+    scan_lane(store, lane, from, up_to, |position, value| {
+        more = !found.is_empty() && (found.len() >= rows_max || bytes + value.len() > bytes_max);
+        bytes += value.len();
+        if !more {
+            failed = read(position, value).map(|row| found.push((position, row))).err();
+        }
+        if more || failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    if let Some(error) = failed {
+        return Err(error);
+    }
+    let positions: Vec<_> = found.iter().map(|&(position, _)| position).collect();
+    let mut completed = completed(store, lane, &positions)?.into_iter();
+    found.retain(|_| completed.next() == Some(false));
+    Ok((found, Scanned { last: positions.last().copied(), more }))
 }
 
 /// Decodes the row of a trigger that has fired and not ended. Call it in order of position within a lane.
@@ -92,14 +138,13 @@ pub(super) fn due_row(
     value: &Bytes,
 ) -> Result<DueRow, StoreError> {
     let (id, trigger) = decode_trigger(value)?;
-    let value = value.slice(2 + id.len()..);
     let (due, fired, attempt) = match &trigger.progress {
         Some(progress) => {
             (Timestamp::from_millis(progress.due), trigger_state::first_fired(progress), progress.attempt)
         }
         None => (position.due, fire_records.at(store, position)?, 0),
     };
-    Ok(DueRow { lane, position, id, due, fired, attempt, trigger, value })
+    Ok(DueRow { lane, position, id, due, fired, attempt, trigger })
 }
 
 /// Returns up to `max` positions of a lane with `after < position <= up_to`, in order. They include held-back rows, and

@@ -10,6 +10,7 @@ mod receipt;
 mod run;
 mod topic;
 mod trigger;
+mod trigger_ref;
 
 pub use id::{IdRecord, Origin, Remembered, Stage, Tail};
 pub use meta::{Meta, Sweep};
@@ -21,8 +22,9 @@ pub use run::{Run, RunGroup};
 pub use topic::default_settings;
 pub use topic::{Lane, Topic};
 pub(crate) use topic::{decode_topic_number, encode_topic_number};
-pub use trigger::{Progress, Trigger};
+pub use trigger::{Progress, Trigger, write_idempotency_key};
 pub(crate) use trigger::{begin_trigger, decode_trigger, encode_history, encode_trigger, trigger_id};
+pub use trigger_ref::TriggerRef;
 
 use crate::store::StoreError;
 

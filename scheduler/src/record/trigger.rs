@@ -55,17 +55,22 @@ pub struct Trigger {
 impl Trigger {
     /// Returns whether so many leases have expired that the work may be crashing its executor.
     pub fn runs_alone(&self) -> bool {
-        self.progress.as_ref().is_some_and(|progress| progress.expired_leases >= 2)
+        self.progress.as_ref().is_some_and(Progress::runs_alone)
     }
 
     /// Returns the key by which receivers detect a duplicate of this work.
     pub fn idempotency_key(&self, namespace: &str, id: &str, generation: Generation) -> String {
-        let generation = if self.key_generation == 0 { generation.number() } else { self.key_generation };
         let mut key = String::with_capacity(namespace.len() + id.len() + 22);
-        // Writing to a string cannot fail.
-        let _ = write!(key, "{namespace}/{id}/{generation}");
+        write_idempotency_key(&mut key, namespace, id, generation, self.key_generation);
         key
     }
+}
+
+/// Appends the [`Trigger::idempotency_key`] of a trigger with this [`Trigger::key_generation`].
+pub fn write_idempotency_key(key: &mut String, namespace: &str, id: &str, generation: Generation, key_generation: u64) {
+    key.extend([namespace, "/", id, "/"]);
+    // Writing to a string cannot fail.
+    let _ = write!(key, "{}", if key_generation == 0 { generation.number() } else { key_generation });
 }
 
 /// The history of a generation's attempts.
@@ -107,6 +112,13 @@ pub struct Progress {
     /// How many of the failed attempts ended with an expired lease. Since feature level 3.
     #[prost(uint32, tag = "12")]
     pub expired_leases: u32,
+}
+
+impl Progress {
+    /// See [`Trigger::runs_alone`].
+    pub fn runs_alone(&self) -> bool {
+        self.expired_leases >= 2
+    }
 }
 
 /// Encodes a trigger's row: the format byte, the id with its length, and the trigger.

@@ -8,6 +8,7 @@ mod model;
 mod pause;
 mod random;
 mod regressions;
+mod run_ids;
 mod script;
 mod split;
 mod stock;

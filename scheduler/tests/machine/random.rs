@@ -511,6 +511,7 @@ fn wild_command() -> impl Strategy<Value = Kind> {
                 executor_counts: items.iter().map(|item| if has { 1 } else { item.3 }).collect(),
                 token: token(u64::MAX),
                 counter_deltas: items.iter().skip(1).map(|item| item.2).collect(),
+                ..CompleteRun::default()
             })),
         position().prop_map(|(lane, due, generation)| Kind::Release(Release { lane, due, generation })),
         position().prop_map(|(lane, due, generation)| Kind::RaiseFloor(RaiseFloor { lane, due, generation })),

@@ -1,4 +1,4 @@
-//! Serves declared calls over gRPC. Messages are not decoded here.
+//! Serves calls over gRPC whose handlers encode their own responses: the declared calls, and the stream of work.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -6,17 +6,18 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::Request as HttpRequest;
 use bytes::Bytes;
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt, TryFutureExt};
 use node::cluster::forward::AsBytes;
+use prost::Message;
 use tonic::codec::CompressionEncoding;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 use tower::service_fn;
 
 use crate::address::address_of;
 use crate::auth::caller::Caller;
-use crate::calls::Served;
+use crate::calls::{Answers, Served};
 use crate::gateway::Gateway;
-use crate::gzip;
+use crate::{gzip, with_gzip};
 
 /// Returns a router with a route for each declared call.
 pub fn router(gateway: &Arc<Gateway>) -> Router {
@@ -24,6 +25,33 @@ pub fn router(gateway: &Arc<Gateway>) -> Router {
         let (path, gateway, served) = (served.call.path, gateway.clone(), served.clone());
         router.route_service(path, service_fn(move |request| serve(gateway.clone(), served.clone(), request)))
     })
+}
+
+/// Returns a router for a method that streams in both directions, and whose handler encodes its own responses. The
+/// route takes precedence over that of the generated service.
+pub fn stream_router<In, F>(
+    path: &'static str,
+    bytes_max: usize,
+    handle: impl Fn(Request<Answers<In>>) -> F + Clone + Send + Sync + 'static,
+) -> Router
+where
+    In: Message + Default + 'static,
+    F: Future<Output = Result<Answers<Bytes>, Status>> + Send + 'static,
+{
+    let decode = |bytes: Result<Bytes, Status>| In::decode(bytes?).map_err(|error| Status::internal(error.to_string()));
+    let method = service_fn(move |request: Request<Streaming<Bytes>>| {
+        let request = request.map(|inbound| -> Answers<In> { Box::pin(inbound.map(decode)) });
+        handle(request).map_ok(Response::new).boxed()
+    });
+    let serve = move |request: HttpRequest| {
+        let method = method.clone();
+        async move {
+            let mut grpc = with_gzip!(tonic::server::Grpc::new(AsBytes), bytes_max);
+            Ok::<_, Infallible>(grpc.streaming(method, request).await)
+        }
+        .boxed()
+    };
+    Router::new().route_service(path, service_fn(serve))
 }
 
 /// Serves one HTTP request of a declared call.

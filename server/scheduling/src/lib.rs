@@ -103,11 +103,19 @@ impl Scheduling {
             .concat()
     }
 
-    /// Adds the gRPC methods that are not declared: streams, batches and the calls of executors.
+    /// Adds the gRPC methods that are not declared: streams of triggers, batches and the unary calls of executors.
     pub fn add_grpc(&self, routes: &mut RoutesBuilder) {
         let size = self.triggers.node.config().message_bytes_max;
         routes.add_service(with_gzip!(SchedulerServiceServer::new(self.triggers.clone()), size));
         routes.add_service(with_gzip!(ExecutorServiceServer::new(self.executors.clone()), size));
+    }
+
+    /// Returns the route of the executors' stream.
+    pub fn work_route(&self) -> Router {
+        let (executors, size) = (self.executors.clone(), self.triggers.node.config().message_bytes_max);
+        rpc::grpc::stream_router("/bosingak.v1.ExecutorService/Work", size, move |request| {
+            executors.clone().open_stream(request)
+        })
     }
 
     /// Returns the HTTP routes that are not declared.

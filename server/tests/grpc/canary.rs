@@ -133,7 +133,7 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
         for change in &changes {
             match &change.what {
                 Changed::Trigger { namespace, id } => {
-                    assert!(namespace == NAMESPACE && id.starts_with(TOPIC), "{namespace}/{id}");
+                    assert!(**namespace == *NAMESPACE && id.starts_with(TOPIC), "{namespace}/{id}");
                     told += u64::from(change.index <= index);
                 }
                 Changed::Released { .. } => panic!("{change:?}"),

@@ -22,7 +22,7 @@ pub struct Change {
 #[derive(Clone, Debug)]
 pub enum Changed {
     /// A command changed the state of a trigger.
-    Trigger { namespace: String, id: String },
+    Trigger { namespace: Arc<str>, id: String },
     /// Overdue triggers fired because their topic was resumed or its rate limit let them pass.
     Released {
         lane: LaneId,

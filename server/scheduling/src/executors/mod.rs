@@ -7,6 +7,7 @@ mod poll;
 mod poll_session;
 mod readiness;
 mod relay;
+mod responses;
 mod scope;
 mod selection;
 pub mod service;

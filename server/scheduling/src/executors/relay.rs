@@ -1,9 +1,11 @@
 //! Relays an executor's stream, in both directions, to the node that leads its partition.
 
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::stream::{self, BoxStream, StreamExt};
 use node::cluster::forward;
 use node::error::Error;
+use prost::Message as _;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::work_request::Message;
@@ -12,8 +14,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 
-use super::ExecutorHandler;
-use super::service::{ANSWERS_AHEAD, go_away_message};
+use super::service::ANSWERS_AHEAD;
+use super::{ExecutorHandler, responses};
 
 impl ExecutorHandler {
     /// Opens a stream to the leader, which will not forward it again.
@@ -35,12 +37,12 @@ impl ExecutorHandler {
         leader: &str,
         hello: v1::Hello,
         inbound: Answers<v1::WorkRequest>,
-    ) -> Result<Answers<v1::WorkResponse>, Error> {
+    ) -> Result<Answers<Bytes>, Error> {
         let mut there = match self.work_at(leader, requests(hello, inbound)).await {
             Ok(there) => there,
             // The executor reconnects and finds the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
-                let message = go_away_message(reason, None);
+                let message = responses::go_away(reason, None);
                 return Ok(Box::pin(stream::once(async { Ok(message) })));
             }
             Err(error) => return Err(error),
@@ -51,6 +53,7 @@ impl ExecutorHandler {
             let relay = async {
                 while let Some(answer) = there.message().await.transpose() {
                     let last = answer.is_err();
+                    let answer = answer.map(|answer| answer.encode_to_vec().into());
                     if answers.send(answer.or_else(lost)).await.is_err() || last {
                         return;
                     }
@@ -60,7 +63,7 @@ impl ExecutorHandler {
                 () = relay => {}
                 () = answers.closed() => {}
                 () = node.stopping() => {
-                    let _ = answers.send(Ok(go_away_message("the node is shutting down".into(), None))).await;
+                    let _ = answers.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
                 }
             }
         });
@@ -76,9 +79,9 @@ fn requests(hello: v1::Hello, inbound: Answers<v1::WorkRequest>) -> BoxStream<'s
 
 /// Passes a rejection by the leader to the executor. If the leader is unreachable, makes the executor reconnect
 /// instead.
-fn lost(status: Status) -> Result<v1::WorkResponse, Status> {
+fn lost(status: Status) -> Result<Bytes, Status> {
     match forward::failed(status) {
-        Error::OutcomeUnknown { reason } => Ok(go_away_message(reason, None)),
+        Error::OutcomeUnknown { reason } => Ok(responses::go_away(reason, None)),
         error => Err(error.into()),
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
 
+use bytes::Bytes;
 use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
 use futures::future::join_all;
 use futures::{StreamExt, stream};
@@ -17,7 +18,7 @@ use rpc::calls::{Answers, Lead};
 use rpc::response_size::parts;
 use tokio::sync::mpsc;
 
-use super::ExecutorHandler;
+use super::{ExecutorHandler, responses};
 use crate::convert;
 
 /// The most lookups of one call at once. Each is a call to the leader if this node has no replica of the trigger.
@@ -153,11 +154,11 @@ pub(crate) struct Refusals(mpsc::Receiver<Answer>);
 
 impl Refusals {
     /// Merges them into the responses of the session, after its welcome.
-    pub fn among(mut self, mut answers: Answers<v1::WorkResponse>) -> Answers<v1::WorkResponse> {
+    pub fn among(mut self, mut answers: Answers<Bytes>) -> Answers<Bytes> {
         let mut welcomed = false;
         Box::pin(stream::poll_fn(move |cx| {
-            if welcomed && let std::task::Poll::Ready(message @ Some(_)) = self.0.poll_recv(cx) {
-                return std::task::Poll::Ready(Some(Ok(v1::WorkResponse { message })));
+            if welcomed && let std::task::Poll::Ready(Some(message)) = self.0.poll_recv(cx) {
+                return std::task::Poll::Ready(Some(Ok(responses::encode(message))));
             }
             let answer = answers.poll_next_unpin(cx);
             welcomed |= answer.is_ready();

@@ -2,25 +2,24 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use node::cluster::forward;
 use node::error::Error;
 use node::leadership::dispatch::{self, Event, Handle, Outbound, Unread};
 use node::validate::Violations;
 use node::wire;
-use prost::Message as _;
 use proto::v1;
 use proto::v1::executor_service_server::ExecutorService;
 use rpc::auth::caller::Caller;
 use rpc::calls::{self, Answers};
-use rpc::response_size::{LISTED_BYTES_MAX, parts};
 use scheduler::dispatcher::{Hello, SessionId};
 use scheduler::read;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
-use super::ExecutorHandler;
+use super::{ExecutorHandler, responses};
 use crate::convert;
 
 /// The maximum number of deliveries that an executor may hold at once.
@@ -33,30 +32,6 @@ pub(super) const ANSWERS_AHEAD: usize = 4;
 
 #[tonic::async_trait]
 impl ExecutorService for ExecutorHandler {
-    async fn work(
-        &self,
-        request: Request<Streaming<v1::WorkRequest>>,
-    ) -> Result<Response<Answers<v1::WorkResponse>>, Status> {
-        // A stream is forwarded at most once.
-        let may_forward = !forward::is_forwarded(request.metadata());
-        let caller = Caller::of(request.extensions());
-        let mut inbound: Answers<v1::WorkRequest> = Box::pin(request.into_inner());
-        use v1::work_request::Message;
-        let mut hello = match inbound.next().await {
-            Some(Ok(v1::WorkRequest { message: Some(Message::Hello(hello)) })) => hello,
-            Some(Err(status)) => return Err(status),
-            _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
-        };
-        let may_forward = may_forward && !hello.direct;
-        if caller.scope().is_none() {
-            return self.begin_work(hello, inbound, may_forward).await.map(Response::new);
-        }
-        caller.check_work(&hello.namespace, &hello.topics)?;
-        self.refuse_leases(&caller, &mut hello.held).await;
-        let (inbound, refusals) = self.screen(caller, inbound);
-        Ok(Response::new(refusals.among(self.begin_work(hello, inbound, may_forward).await?)))
-    }
-
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
         Caller::of(request.extensions()).check_work(&request.get_ref().namespace, &request.get_ref().topics)?;
         // A poll is limited by its own `wait`, and not by the call timeout.
@@ -117,6 +92,31 @@ impl Drop for Session {
 }
 
 impl ExecutorHandler {
+    /// Serves `Work`, the stream of an executor.
+    pub(crate) async fn open_stream(
+        self,
+        request: Request<Answers<v1::WorkRequest>>,
+    ) -> Result<Answers<Bytes>, Status> {
+        // A stream is forwarded at most once.
+        let may_forward = !forward::is_forwarded(request.metadata());
+        let caller = Caller::of(request.extensions());
+        let mut inbound = request.into_inner();
+        use v1::work_request::Message;
+        let mut hello = match inbound.next().await {
+            Some(Ok(v1::WorkRequest { message: Some(Message::Hello(hello)) })) => hello,
+            Some(Err(status)) => return Err(status),
+            _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
+        };
+        let may_forward = may_forward && !hello.direct;
+        if caller.scope().is_none() {
+            return self.begin_work(hello, inbound, may_forward).await;
+        }
+        caller.check_work(&hello.namespace, &hello.topics)?;
+        self.refuse_leases(&caller, &mut hello.held).await;
+        let (inbound, refusals) = self.screen(caller, inbound);
+        Ok(refusals.among(self.begin_work(hello, inbound, may_forward).await?))
+    }
+
     /// Returns the cluster epoch; `None` while no replica of this node is open and has applied anything.
     fn epoch(&self) -> Option<u64> {
         let mut stored = self.node.partitions().iter().filter_map(|it| it.local()?.find_local(read::status).ok());
@@ -128,7 +128,7 @@ impl ExecutorHandler {
         hello: v1::Hello,
         inbound: Answers<v1::WorkRequest>,
         may_forward: bool,
-    ) -> Result<Answers<v1::WorkResponse>, Status> {
+    ) -> Result<Answers<Bytes>, Status> {
         let partition = self.node.partition(hello.partition)?.clone();
         let number = partition.number();
         let passed_on = may_forward.then(|| hello.clone());
@@ -152,15 +152,13 @@ impl ExecutorHandler {
             _ => return Ok(go_away(partition.leader_endpoint())),
         };
         let session = Session { partition: number, id: welcome.session, dispatcher };
-        let first = v1::WorkResponse {
-            message: Some(v1::work_response::Message::Welcome(v1::Welcome {
-                session: format!("{number}-{}", welcome.session.0),
-                adopted: welcome.adopted.into_iter().map(convert::lease).collect(),
-                server_time: Some(wire::moment(self.node.clock().wall())),
-                accepts_release: true,
-                epoch: self.epoch(),
-            })),
-        };
+        let first = responses::encode(v1::work_response::Message::Welcome(v1::Welcome {
+            session: format!("{number}-{}", welcome.session.0),
+            adopted: welcome.adopted.into_iter().map(convert::lease).collect(),
+            server_time: Some(wire::moment(self.node.clock().wall())),
+            accepts_release: true,
+            epoch: self.epoch(),
+        }));
         let (answers, stream) = mpsc::channel(ANSWERS_AHEAD);
         tokio::spawn(self.clone().answer_work(session, executor, inbound, outbox, first, answers));
         Ok(Box::pin(ReceiverStream::new(stream)))
@@ -173,8 +171,8 @@ impl ExecutorHandler {
         executor: Arc<str>,
         inbound: Answers<v1::WorkRequest>,
         mut outbox: Unread,
-        first: v1::WorkResponse,
-        answers: mpsc::Sender<Result<v1::WorkResponse, Status>>,
+        first: Bytes,
+        answers: mpsc::Sender<Result<Bytes, Status>>,
     ) {
         let number = session.partition;
         // Send the welcome before reading any request, so that it is always the first response.
@@ -184,7 +182,7 @@ impl ExecutorHandler {
         let send = async {
             while let Some(outbound) = outbox.recv().await {
                 let last = matches!(outbound, Outbound::GoAway { .. });
-                if !send_in_parts(&answers, outbound_message(number, outbound)).await || last {
+                if !send_all(&answers, responses::of(number, outbound)).await || last {
                     return;
                 }
             }
@@ -196,7 +194,7 @@ impl ExecutorHandler {
             }
             () = answers.closed() => {}
             () = self.node.stopping() => {
-                let _ = answers.send(Ok(go_away_message("the node is shutting down".into(), None))).await;
+                let _ = answers.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
             }
         }
     }
@@ -245,7 +243,7 @@ async fn listen(
     session: Session,
     executor: Arc<str>,
     mut inbound: Answers<v1::WorkRequest>,
-    answers: mpsc::Sender<Result<v1::WorkResponse, Status>>,
+    answers: mpsc::Sender<Result<Bytes, Status>>,
 ) -> Error {
     while let Some(Ok(message)) = inbound.next().await {
         let parsed = match parse(session.id, &executor, message) {
@@ -253,7 +251,7 @@ async fn listen(
             Err(error) => return error,
         };
         if let Some(refused) = parsed.refused
-            && !send_in_parts(&answers, refused).await
+            && !send_all(&answers, responses::in_parts(refused)).await
         {
             break;
         }
@@ -330,61 +328,17 @@ fn split<T, U, E>(items: Vec<T>, take: impl Fn(T) -> Result<U, E>) -> (Vec<U>, V
     (taken, refused)
 }
 
-/// Sends a message, in parts if it exceeds the size that clients accept. Returns false if the executor has
-/// disconnected.
-async fn send_in_parts(
-    answers: &mpsc::Sender<Result<v1::WorkResponse, Status>>,
-    message: v1::work_response::Message,
-) -> bool {
-    use v1::work_response::Message;
-    let parts: Vec<Message> = match message {
-        Message::Results(found) => {
-            parts(found.results).into_iter().map(|results| Message::Results(v1::OutcomeResults { results })).collect()
-        }
-        Message::Extended(found) if found.encoded_len() > LISTED_BYTES_MAX => {
-            let extended = parts(found.extended).into_iter();
-            let extended = extended.map(|extended| v1::ExtendResults { extended, lost: Vec::new() });
-            let lost = parts(found.lost).into_iter().map(|lost| v1::ExtendResults { extended: Vec::new(), lost });
-            extended.chain(lost).map(Message::Extended).collect()
-        }
-        other => vec![other],
-    };
-    for message in parts {
-        if answers.send(Ok(v1::WorkResponse { message: Some(message) })).await.is_err() {
+/// Returns false if the executor has disconnected.
+async fn send_all(answers: &mpsc::Sender<Result<Bytes, Status>>, messages: Vec<Bytes>) -> bool {
+    for message in messages {
+        if answers.send(Ok(message)).await.is_err() {
             return false;
         }
     }
     true
 }
 
-fn outbound_message(partition: u32, outbound: Outbound) -> v1::work_response::Message {
-    use v1::work_response::Message;
-    match outbound {
-        Outbound::Deliveries(deliveries) => {
-            Message::Deliveries(v1::Deliveries { deliveries: convert::deliveries(partition, deliveries) })
-        }
-        Outbound::Results(results) => {
-            Message::Results(v1::OutcomeResults { results: convert::outcome_results(partition, results) })
-        }
-        Outbound::Assigned { topic, owned, version } => {
-            Message::Assignment(v1::ShardAssignment { topic: topic.to_string(), owned, total: 1_024, version })
-        }
-        Outbound::Extended(extended) => Message::Extended(v1::ExtendResults {
-            extended: extended.extended.into_iter().map(convert::lease).collect(),
-            lost: extended.lost.into_iter().map(convert::lease).collect(),
-        }),
-        Outbound::GoAway { reason, leader } => {
-            Message::GoAway(v1::GoAway { reason, leader: leader.unwrap_or_default() })
-        }
-    }
-}
-
-pub(super) fn go_away_message(reason: String, leader: Option<String>) -> v1::WorkResponse {
-    let go_away = v1::GoAway { reason, leader: leader.unwrap_or_default() };
-    v1::WorkResponse { message: Some(v1::work_response::Message::GoAway(go_away)) }
-}
-
-fn go_away(leader: Option<String>) -> Answers<v1::WorkResponse> {
-    let message = go_away_message("another node leads the partition".into(), leader);
+fn go_away(leader: Option<String>) -> Answers<Bytes> {
+    let message = responses::go_away("another node leads the partition".into(), leader);
     Box::pin(futures::stream::once(async { Ok(message) }))
 }

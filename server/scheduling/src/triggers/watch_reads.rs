@@ -234,7 +234,7 @@ impl<'a> Reader<'a> {
             return Ok(Vec::from_iter(self.get(id)?.filter(is_changed).map(|view| view.id)));
         }
         let is_ours =
-            |what: &Changed| !matches!(what, Changed::Trigger { namespace, .. } if *namespace != self.query.namespace);
+            |what: &Changed| !matches!(what, Changed::Trigger { namespace, .. } if **namespace != self.query.namespace);
         let (mut ids, mut released) = (BTreeSet::new(), BTreeMap::new());
         for change in self.replica.feed().changes_after(from.index, is_ours).ok_or(Error::StaleCursor)? {
             match change.what {
