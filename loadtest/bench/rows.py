@@ -57,14 +57,17 @@ STREAM = Row("schedule-stream", "a stream", "schedule-stream --seconds 8", has_b
 BATCH = Row("schedule-batch", "batches of 100", "schedule-batch --seconds 8", has_baseline=True)
 BURST = Row("burst", "a burst of 100,000", BURST_COMMAND, has_baseline=True)
 BURST_ALONE = Row("burst-one-node", "the burst on one node", f"{BURST_COMMAND} --spawn 1")
+BURST_POLLED = Row("burst-polled", "the burst, polled over HTTP", f"{BURST_COMMAND} --polled")
 POSTGRES = Row("postgres", "the burst in PostgreSQL", "SKIP LOCKED")
 GIFTS = Row("gift-midnight", "gifts", "gift-midnight --count 20000", has_baseline=True)
 
-COMPARED = (ECHO, ETCD, SINGLE, STREAM, BATCH, BURST, BURST_ALONE, POSTGRES, GIFTS)
+BURSTS = (BURST, BURST_ALONE, BURST_POLLED)
+COMPARED = (ECHO, ETCD, SINGLE, STREAM, BATCH, *BURSTS, POSTGRES, GIFTS)
 
 FIGURES = {row.name: Figure(row.work, row) for row in (SINGLE, STREAM, BATCH)} | {
     "burst": Figure(BURST.work, BURST, "drain_s"),
     "burst-one-node": Figure(BURST_ALONE.work, BURST_ALONE, "drain_s"),
+    "burst-polled": Figure(BURST_POLLED.work, BURST_POLLED, "drain_s"),
     "reserved": Figure("gifts reserved", GIFTS),
     "sent": Figure("gifts sent", GIFTS, "gifts_sent_per_s"),
     "echo": Figure(ECHO.work, ECHO),
@@ -80,9 +83,10 @@ FLOORS = tuple(
         ("schedule", "echo", 0.4),
         ("schedule-stream", "echo", 1.4),
         ("schedule-batch", "etcd-batch", 2.1),
-        ("burst", "postgres", 1.0),
+        ("burst", "postgres", 1.4),
         ("burst-one-node", "postgres", 1.0),
-        ("sent", None, 1.4),
+        ("sent", None, 2.2),
+        ("reserved", None, 1.2),
     )
 )
 
@@ -116,6 +120,13 @@ ONCE = (
         "a million pending against none",
         "growth --seconds 6",
         "schedules {schedule_ratio:.2f}, burst {burst_ratio:.2f} as fast; restart in {restart_s:.1f} s",
+    ),
+    Row(
+        "growth-ten-million",
+        "ten million pending against none, on one node",
+        "growth --seconds 6 --spawn 1 --pending 10000000",
+        "processor time: schedules {schedule_cpu_ratio:.2f}, cancels {cancel_cpu_ratio:.2f},"
+        " burst {burst_cpu_ratio:.2f} times as much; restart in {restart_s:.1f} s",
     ),
     Row(
         "series",

@@ -7,7 +7,7 @@ from datetime import datetime
 from pathlib import Path
 from statistics import median
 
-from rows import BURST, BURST_ALONE, BURST_COUNT, FIGURES, FLOORS, GIFTS, ONCE, POSTGRES, Figure, Floor, Reports
+from rows import BURST_COUNT, BURSTS, FIGURES, FLOORS, GIFTS, ONCE, POSTGRES, Figure, Floor, Reports
 
 NONE = "-"
 
@@ -87,7 +87,7 @@ def shares(reports: Reports) -> Iterable[list[str]]:
 
 
 def burst_shares(reports: Reports) -> Iterable[list[str]]:
-    for row in (BURST, BURST_ALONE):
+    for row in BURSTS:
         if rounds := [it["processor_seconds_burst"] for it in reports.get(row.name, [])]:
             parts = ("nodes", "executors", "generator")
             each = [median(1e6 * it[part] / BURST_COUNT for it in rounds) for part in parts]

@@ -39,11 +39,11 @@ class Page(unittest.TestCase):
             "| single calls against etcd's puts | 1.6 | 2.00 | yes |",
             "| single calls against an empty call | 0.4 | 0.20 | **no** |",
             # Fewer seconds are faster.
-            "| a burst of 100,000 against the burst in PostgreSQL | 1.0 | 0.50 | **no** |",
+            "| a burst of 100,000 against the burst in PostgreSQL | 1.4 | 0.50 | **no** |",
             "| the burst on one node against the burst in PostgreSQL | 1.0 | 2.00 | yes |",
             # What was not measured neither holds nor fails.
             "| batches of 100 against etcd's batches | 2.1 | - | - |",
-            "| gifts sent against the baseline | 1.4 | - | - |",
+            "| gifts sent against the baseline | 2.2 | - | - |",
             "| sending | 400 µs (80 %) | 50 µs (10 %) | 50 µs (10 %) | 0 µs (0 %) |",
             "| a burst of 100,000 | 30.0 µs (75 %) | 8.0 µs (20 %) | 2.0 µs (5 %) |",
             "- **Failed:** schedule-batch: exit code 1",

@@ -72,6 +72,9 @@ pub struct Arguments {
     /// Maximum number of deliveries that an executor holds, per partition.
     #[arg(long, default_value_t = 8_192, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub in_flight: u32,
+    /// burst: the executors poll and complete over HTTP/JSON, up to 1,000 deliveries per call, instead of streaming.
+    #[arg(long)]
+    pub polled: bool,
     /// growth: number of triggers to store before measuring.
     #[arg(long, default_value_t = 1_000_000)]
     pub pending: u64,
@@ -131,7 +134,7 @@ pub enum Scenario {
     Lateness,
     /// Kills a leader during repeated bursts, and measures the time until work continues.
     Failover,
-    /// Compares a cluster with many pending triggers to an empty one: rate, burst, memory and restart time.
+    /// Compares a cluster with many pending triggers to an empty one: schedules, cancels, burst, memory and restart time.
     Growth,
     /// Compares the processor time and the stored bytes of one node per trigger, on three nodes and on --spawn nodes
     /// (default: 6). Each partition has three replicas.
@@ -240,6 +243,9 @@ impl Arguments {
         }
         if self.approval && self.scenario != Scenario::FlashSale {
             return Err("--approval: allowed only with flash-sale".into());
+        }
+        if self.polled && self.scenario != Scenario::Burst {
+            return Err("--polled: allowed only with burst".into());
         }
         within("partitions", self.partitions.into(), 1, 256)?;
         within("seconds", self.seconds, 1, 86_400)?;

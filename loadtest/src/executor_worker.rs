@@ -9,14 +9,17 @@ use harness::worker::{Act, Reported, Setup, Sink, Worker};
 use proto::v1;
 
 use crate::lines::{Event, Verdict};
+use crate::polling;
 
 /// The first argument that selects this role.
 pub const ROLE: &str = "executor-worker";
+/// The same for an executor that polls over HTTP.
+pub const POLLING_ROLE: &str = "polling-worker";
 
 /// Runs the executor. The arguments are its name, the topic, the maximum of deliveries in flight, and the endpoints.
-pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
+pub async fn run(role: &str, arguments: &[String]) -> anyhow::Result<()> {
     let [name, topic, in_flight, endpoints @ ..] = arguments else {
-        anyhow::bail!("{ROLE}: expected name, topic, deliveries at once, endpoints");
+        anyhow::bail!("{role}: expected name, topic, deliveries at once, endpoints");
     };
     let lines = Arc::new(Lines::default());
     let (running, stopped) = mpsc::channel::<()>();
@@ -24,21 +27,33 @@ pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
         let lines = lines.clone();
         move || write(&lines, &stopped)
     });
-    let worker = Worker::start(Setup {
-        name: name.clone(),
-        namespace: "default".into(),
-        topics: vec![topic.clone()],
-        max_in_flight: in_flight.parse().context("deliveries at once")?,
-        endpoints: endpoints.to_vec(),
-        script: Arc::new(|_| Act::Succeed),
-        sink: lines.clone(),
-    })
-    .await?;
-    lines.add(&Event::Ready);
-    // Run until the parent closes this process's standard input.
-    let closed = tokio::task::spawn_blocking(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
-    drop(closed.await);
-    drop((worker, running));
+    let max_in_flight = in_flight.parse().context("deliveries at once")?;
+    let work = async {
+        if role == POLLING_ROLE {
+            let endpoint = endpoints.first().context("an endpoint")?;
+            return polling::run(name, topic, max_in_flight, endpoint, &|event| lines.add(event)).await;
+        }
+        let _worker = Worker::start(Setup {
+            name: name.clone(),
+            namespace: "default".into(),
+            topics: vec![topic.clone()],
+            max_in_flight,
+            endpoints: endpoints.to_vec(),
+            script: Arc::new(|_| Act::Succeed),
+            sink: lines.clone(),
+        })
+        .await?;
+        lines.add(&Event::Ready);
+        std::future::pending().await
+    };
+    // Run until the parent closes this process's standard input. A blocking task would delay the exit after an error.
+    let (open, closed) = tokio::sync::oneshot::channel::<()>();
+    std::thread::spawn(move || drop((std::io::copy(&mut std::io::stdin(), &mut std::io::sink()), open)));
+    tokio::select! {
+        failed = work => failed?,
+        _ = closed => {}
+    }
+    drop(running);
     drop(writer.join());
     Ok(())
 }

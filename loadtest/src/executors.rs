@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use harness::process::{Process, Program};
 
-use crate::executor_worker::ROLE;
+use crate::arguments::Arguments;
+use crate::executor_worker;
 use crate::lines::Event;
 use crate::oracle::Oracle;
 
@@ -31,18 +32,21 @@ impl Executors {
     /// Starts executors for a topic, and waits up to 30 s until each has a stream to every leader.
     pub async fn start(
         count: usize,
-        in_flight: u32,
+        given: &Arguments,
         topic: &str,
         endpoints: &[String],
         log_in: &std::path::Path,
         oracle: &SharedOracle,
     ) -> anyhow::Result<Self> {
+        let role = if given.polled { executor_worker::POLLING_ROLE } else { executor_worker::ROLE };
         let ready = Arc::new(AtomicUsize::new(0));
         let mut executors = Self { processes: Vec::new(), _stdins: Vec::new() };
         for number in 1..=count {
             let name = format!("executor-{number}");
-            let mut arguments = vec![ROLE.into(), name.clone().into(), topic.into(), in_flight.to_string().into()];
-            arguments.extend(endpoints.iter().map(Into::into));
+            let mut arguments =
+                vec![role.into(), name.clone().into(), topic.into(), given.in_flight.to_string().into()];
+            // A polling executor calls the first node, so each gets another one.
+            arguments.extend(endpoints.iter().cycle().skip(number).take(endpoints.len()).map(Into::into));
             let mut process = Process::start(Program {
                 log: log_in.join(format!("{name}.log")),
                 name,

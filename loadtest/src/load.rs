@@ -71,6 +71,12 @@ impl Load {
         dealer.waiting[at].drain(..count).collect()
     }
 
+    /// Returns the lowest number that has not been handed out.
+    pub fn first_unused(&self) -> u64 {
+        let dealer = self.dealer.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        dealer.waiting.iter().filter_map(|numbers| numbers.front().copied()).min().unwrap_or(dealer.next)
+    }
+
     /// Returns the id of a trigger.
     #[must_use]
     pub fn id(&self, number: u64) -> String {
@@ -101,4 +107,11 @@ impl Load {
 pub fn far(from_ms: i64, number: u64) -> i64 {
     let spread = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
     from_ms + 3_600_000 + i64::try_from(spread % 3_600_000).unwrap_or(0)
+}
+
+/// Returns a due time in the year after `from_ms`. The number determines the offset.
+#[must_use]
+pub fn within_a_year(from_ms: i64, number: u64) -> i64 {
+    let spread = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 8;
+    from_ms + i64::try_from(spread % (365 * 86_400_000)).unwrap_or(0)
 }

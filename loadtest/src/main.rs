@@ -15,7 +15,7 @@
 //! - `scenario`: one module per scenario. Start with `burst`.
 //! - `target`, `router`: the cluster under load, and calls to its leaders.
 //! - `load`, `plan`, `generate`: which triggers to schedule, when, and with which calls.
-//! - `executors`, `executor_worker`, `lines`: the executor processes and their output.
+//! - `executors`, `executor_worker`, `polling`, `lines`: the executor processes and their output.
 //! - `oracle`: tracks every trigger, and finds lost, duplicate and early ones.
 //! - `gifts`: the processes and the oracle of the gift scenarios.
 //! - `meter`, `histogram`, `trend`: rates, percentiles and long-term trends.
@@ -35,6 +35,7 @@ mod load;
 mod meter;
 mod oracle;
 mod plan;
+mod polling;
 mod progress;
 mod report;
 mod router;
@@ -75,7 +76,9 @@ fn main() -> ExitCode {
     let role = words.next();
     let rest: Vec<String> = words.collect();
     let result = match role.as_deref() {
-        Some(executor_worker::ROLE) => on_runtime(executor_worker::run(&rest)),
+        Some(role @ (executor_worker::ROLE | executor_worker::POLLING_ROLE)) => {
+            on_runtime(executor_worker::run(role, &rest))
+        }
         Some(echo::ROLE) => on_runtime(echo::run(&rest)),
         Some(gifts::provider_worker::ROLE) => on_runtime(gifts::provider_worker::run(&rest)),
         _ => return measure(),

@@ -40,6 +40,25 @@ pub async fn cancel(router: &Router, load: &Load, number: u64) {
     }
 }
 
+/// Cancels triggers of one partition in one call. Fails unless all are cancelled.
+pub async fn cancel_batch(router: &Router, load: &Load, partition: u32, numbers: &[u64]) -> anyhow::Result<()> {
+    let item = |number: &u64| v1::CancelRequest {
+        namespace: "default".into(),
+        id: load.id(*number),
+        expected_generation: 0,
+        request_id: uuid::Uuid::now_v7().to_string(),
+    };
+    let request = v1::BatchCancelRequest { items: numbers.iter().map(item).collect() };
+    let call = |channel| {
+        let request = request.clone();
+        async move { caller::scheduler(channel).batch_cancel(request).await }
+    };
+    let answer = router.call(partition, CALL_WITHIN, |reason| lock(&load.oracle).retry(reason), call).await?;
+    let failed = answer.results.iter().find(|one| !matches!(one.result, Some(v1::batch_cancel_result::Result::Ok(_))));
+    anyhow::ensure!(failed.is_none(), "a trigger was not cancelled: {failed:?}");
+    Ok(())
+}
+
 /// Returns the fire time from a rejection, or `None` if the rejection has another reason.
 fn fired_ms(problem: &Problem) -> Option<i64> {
     if !matches!(problem.reason.as_str(), "ALREADY_FIRED" | "ALREADY_ENDED") {

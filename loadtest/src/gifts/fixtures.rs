@@ -13,6 +13,10 @@ pub const PER_SENDER: u64 = 100;
 /// The number of distinct phone numbers.
 pub const NUMBERS_MAX: u64 = 10_000_000;
 
+/// Two numbers whose product is 1, modulo 2^64.
+const SCRAMBLE: u64 = 0x9e37_79b9_7f4a_7c15;
+const UNSCRAMBLE: u64 = 0xf1de_83e1_9937_733d;
+
 /// The prefixes of phone numbers. The gift's number follows in seven digits.
 const RECIPIENTS: &str = "0102";
 const SENDERS: &str = "0103";
@@ -42,10 +46,17 @@ pub fn sender(number: u64) -> String {
     format!("sender-{}", number / PER_SENDER)
 }
 
+/// Returns the id of a gift. Like real ids, those of neighbouring numbers are far apart in the store.
+#[must_use]
+pub fn id(prefix: &str, number: u64) -> String {
+    format!("{prefix}-{:016x}", number.wrapping_mul(SCRAMBLE))
+}
+
 /// Extracts the number from a gift's id.
 #[must_use]
 pub fn number(prefix: &str, id: &str) -> Option<u64> {
-    id.strip_prefix(prefix)?.strip_prefix('-')?.parse().ok()
+    let scrambled = u64::from_str_radix(id.strip_prefix(prefix)?.strip_prefix('-')?, 16).ok()?;
+    Some(scrambled.wrapping_mul(UNSCRAMBLE))
 }
 
 /// Returns the number of the gift whose recipient has this phone number.
@@ -104,7 +115,8 @@ mod tests {
             assert_eq!((number_of_recipient(&sender), number_of_sender(&recipient)), (None, None));
             assert_eq!(request.payment.unwrap().amount_won, price(number));
         }
-        assert_eq!(super::number("night", "night-17"), Some(17));
-        assert_eq!(super::number("night", "day-17"), None);
+        assert_eq!(super::number("night", &id("night", 17)), Some(17));
+        assert_eq!(super::number("night", &id("day", 17)), None);
+        assert!(!(0..10).map(|number| id("night", number)).is_sorted());
     }
 }

@@ -93,7 +93,7 @@ impl World {
     /// Returns the id of a gift.
     #[must_use]
     pub fn id(&self, number: u64) -> String {
-        format!("{}-{number}", self.prefix)
+        fixtures::id(&self.prefix, number)
     }
 
     /// Returns the number of a gift, or `None` if the id is not from this run.

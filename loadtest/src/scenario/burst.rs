@@ -18,26 +18,33 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let target = Target::start(&run.arguments).await?;
     let mut report = target.report("burst");
-    let drain_s = measure(run, &target, &mut report, run.arguments.count.unwrap_or(100_000)).await?;
-    report.drain_s = drain_s;
+    report.drain_s = measure(run, &target, &mut report, run.arguments.count.unwrap_or(100_000)).await?.drain_s;
     target.account(&mut report);
     Ok(report)
 }
 
-/// Stores a burst and waits for it. Returns the seconds from its due time to the last completion.
-pub async fn measure(run: &Run, target: &Target, report: &mut Report, count: u64) -> anyhow::Result<f64> {
+/// The measurements of a burst.
+pub struct Burst {
+    /// The seconds from its due time to the last completion.
+    pub drain_s: f64,
+    /// The processor time of the nodes meanwhile.
+    pub nodes_cpu_s: f64,
+}
+
+/// Stores a burst and waits for it.
+pub async fn measure(run: &Run, target: &Target, report: &mut Report, count: u64) -> anyhow::Result<Burst> {
     let load = run.load("burst", target.router.partitions());
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(4);
     let mut executors =
-        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
-            .await?;
+        Executors::start(processes, &run.arguments, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
     let due_ms = store(run, target, &load, count).await?;
     let live = run.progress.live(&load.oracle);
     until_ms(due_ms).await;
     let before = cpu_s(target, &executors);
     let complete = drained(&load.oracle, PATIENCE).await;
-    let spent = cpu_s(target, &executors).into_iter().zip(before);
+    let after = cpu_s(target, &executors);
+    let spent = after.into_iter().zip(before);
     let spent =
         spent.map(|((part, now), (_, then))| (part.to_owned(), (((now - then) * 100.0).round() / 100.0).into()));
     report.add("processor_seconds_burst", serde_json::Value::Object(spent.collect()));
@@ -55,10 +62,10 @@ pub async fn measure(run: &Run, target: &Target, report: &mut Report, count: u64
         report.throughput_per_s = report.ok as f64 / drain_s;
     }
     report.add("executors", processes as u64);
-    Ok(drain_s)
+    Ok(Burst { drain_s, nodes_cpu_s: after[0].1 - before[0].1 })
 }
 
-/// Returns the CPU time of each part so far.
+/// Returns the CPU time of each part so far, the nodes first.
 fn cpu_s(target: &Target, executors: &Executors) -> [(&'static str, f64); 3] {
     [
         ("nodes", target.cluster.as_ref().map_or(0.0, |cluster| cluster.usage().cpu_s)),

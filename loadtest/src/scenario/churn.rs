@@ -28,8 +28,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(2);
     let mut executors =
-        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
-            .await?;
+        Executors::start(processes, &run.arguments, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
     let (rate, seconds) = (run.arguments.rate.unwrap_or(500), run.arguments.seconds);
     run.progress
         .say(&format!("{rate} holds per second for {seconds} s, of which 95 % are cancelled before they expire"));

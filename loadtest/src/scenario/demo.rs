@@ -35,8 +35,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(2);
     let mut executors =
-        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
-            .await?;
+        Executors::start(processes, &run.arguments, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
     run.progress.say(&format!("{processes} executors connected"));
     // The steady load starts afterwards: on two cores it would make the time for storing unpredictable.
     let due_ms = store_within(run, &target, &load, count, lead_s).await?;

@@ -30,8 +30,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(2);
     let mut executors =
-        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
-            .await?;
+        Executors::start(processes, &run.arguments, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
     let count = run.arguments.count.unwrap_or(30_000);
     let live = run.progress.live(&load.oracle);
     let mut times = Times::default();

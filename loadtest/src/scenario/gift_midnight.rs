@@ -8,6 +8,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let count = run.arguments.count.unwrap_or(200_000);
     let (mut world, mut report) = gifts::start(run, count, "gift-midnight").await?;
     let eve = gifts::reserve(run, &world, count).await?;
+    gifts::restart(run, &mut world).await?;
     gifts::to_midnight(&mut world).await?;
     run.progress.say(&format!("it is midnight: {} gifts are due", grouped(count)));
     let before = world.spent().await?;
@@ -29,6 +30,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     }
     report.add("processors_reserving", eve.spent.1.processors_since(&eve.spent.0));
     report.add("processors_sending", arrived.processors_since(&before));
+    report.add("processors_until_senders_are_told", after.processors_since(&before));
     report.add("limit_reserving", eve.spent.1.limit_since(&eve.spent.0, world.target.sync_p50()));
     report.add("limit_sending", arrived.limit_since(&before, world.target.sync_p50()));
     report.add("news_of_sending_told_after_s", after.seconds_since(&before));

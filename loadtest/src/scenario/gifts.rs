@@ -80,6 +80,19 @@ pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Resul
     Ok(Reservations { spent: (before, after), per_s })
 }
 
+/// Restarts each node in turn, so that the gifts come from disk at midnight, as those reserved weeks before do.
+/// The totals of processor time and memory in the report begin at this restart.
+pub async fn restart(run: &Run, world: &mut Arc<World>) -> anyhow::Result<()> {
+    run.progress.say("restarting the nodes");
+    let cluster = Arc::get_mut(world).context("the world is in use")?.target.own()?;
+    for id in cluster.ids() {
+        cluster.terminate(id)?;
+        cluster.spawn(id)?;
+        cluster.ready().await?;
+    }
+    Ok(())
+}
+
 /// Advances the clocks to shortly before midnight, and waits for it. Returns that time by the machine's clock. Fails if
 /// `world` is shared.
 pub async fn to_midnight(world: &mut Arc<World>) -> anyhow::Result<i64> {

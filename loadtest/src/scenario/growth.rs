@@ -1,23 +1,33 @@
-//! Compares a cluster with many pending triggers to an empty one: schedule rate, burst, memory and restart time.
+//! Compares a cluster with many pending triggers to an empty one: schedules, cancels, burst, memory and restart time.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use futures::{StreamExt, TryStreamExt};
 use harness::caller::Caller;
 
 use super::{Run, burst, idle, schedule};
 use crate::arguments::Scenario;
 use crate::executors::lock;
 use crate::generate;
-use crate::load::far;
+use crate::load::{Load, within_a_year};
 use crate::report::{Report, grouped};
 use crate::target::Target;
+
+/// The number of cancels, unless fewer triggers are pending.
+const CANCELS: u64 = 50_000;
+/// The number of batches of cancels in flight.
+const CALLERS: usize = 16;
 
 /// The measurements of one cluster, empty or full.
 struct Twin {
     schedule_per_s: f64,
     drain_s: f64,
     rss_bytes: u64,
+    /// The processor time of the nodes for one schedule, one cancel and one trigger of the burst, in microseconds.
+    cpu_us: [f64; 3],
     /// The number of triggers that the measurement has stored.
     stored: u64,
 }
@@ -26,14 +36,18 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let count = run.arguments.count.unwrap_or(100_000);
     run.progress.say("measuring an empty cluster");
     let empty = {
-        let target = Target::start(&run.arguments).await?;
+        let mut target = Target::start(&run.arguments).await?;
         let mut report = target.report("growth");
-        twin(run, &target, &mut report, count).await?
+        // It needs triggers to cancel.
+        let few = run.arguments.pending.min(CANCELS + CANCELS / 10);
+        let load = fill(run, &target, &mut report, few).await?;
+        idle::wait(run, &mut target).await?;
+        twin(run, &target, &mut report, count, &load).await?
     };
     let mut target = Target::start(&run.arguments).await?;
     let mut report = target.report("growth");
     let rss_before = target.own()?.usage().rss_bytes;
-    fill(run, &target, &mut report).await?;
+    let load = fill(run, &target, &mut report, run.arguments.pending).await?;
     let rss_after = target.own()?.usage().rss_bytes;
     report.add("memory_bytes_empty", rss_before);
     report.add("memory_bytes_full", rss_after);
@@ -41,7 +55,12 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     report.add("pending", run.arguments.pending);
     // Measure the cost of having many pending triggers, not the background work of storing them.
     report.add("settle_s", idle::wait(run, &mut target).await?);
-    let full = twin(run, &target, &mut report, count).await?;
+    let full = twin(run, &target, &mut report, count, &load).await?;
+    for (place, work) in ["schedule", "cancel", "burst"].into_iter().enumerate() {
+        report.add(&format!("{work}_cpu_us_empty"), empty.cpu_us[place]);
+        report.add(&format!("{work}_cpu_us_full"), full.cpu_us[place]);
+        report.add(&format!("{work}_cpu_ratio"), full.cpu_us[place] / empty.cpu_us[place]);
+    }
     report.add("schedule_per_s_empty", empty.schedule_per_s);
     report.add("schedule_per_s_full", full.schedule_per_s);
     report.add("schedule_ratio", full.schedule_per_s / empty.schedule_per_s);
@@ -62,32 +81,59 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-async fn twin(run: &Run, target: &Target, report: &mut Report, count: u64) -> anyhow::Result<Twin> {
+/// Measures a cluster. `pending` has the triggers that it stores.
+async fn twin(run: &Run, target: &Target, report: &mut Report, count: u64, pending: &Load) -> anyhow::Result<Twin> {
+    let cluster = target.cluster.as_ref().context("the cluster is external")?;
+    let began_s = cluster.usage().cpu_s;
+    let cancelled = cancel(run, target, pending).await?;
+    let cancelled_s = cluster.usage().cpu_s;
     let load = run.load("rate", target.router.partitions());
     run.progress.say(&format!("schedule-batch for {} s", run.arguments.seconds));
     let meter = schedule::measure(run, &target.router, &load, Scenario::ScheduleBatch).await;
+    let scheduled_s = cluster.usage().cpu_s;
     let errors: u64 = lock(&load.oracle).errors().values().sum();
     anyhow::ensure!(errors == 0, "{errors} schedules failed: {:?}", lock(&load.oracle).errors());
     let (scheduled, ..) = lock(&load.oracle).progress();
-    let drain_s = burst::measure(run, target, report, count).await?;
-    let cluster = target.cluster.as_ref().context("the cluster is external")?;
+    let burst = burst::measure(run, target, report, count).await?;
     Ok(Twin {
         schedule_per_s: meter.sustained(),
-        drain_s,
+        drain_s: burst.drain_s,
         rss_bytes: cluster.usage().rss_bytes,
+        cpu_us: [
+            (scheduled_s - cancelled_s, scheduled),
+            (cancelled_s - began_s, cancelled),
+            (burst.nodes_cpu_s, count),
+        ]
+        .map(|(seconds, count)| each_us(seconds, count)),
         stored: scheduled + count,
     })
 }
 
-/// Stores the pending triggers.
-async fn fill(run: &Run, target: &Target, report: &mut Report) -> anyhow::Result<()> {
-    let pending = run.arguments.pending;
+/// Cancels triggers that are spread over the stored ones, in batches. Returns how many.
+async fn cancel(run: &Run, target: &Target, load: &Load) -> anyhow::Result<u64> {
+    let stored = load.first_unused();
+    let count = CANCELS.min(stored);
+    run.progress.say(&format!("cancelling {} triggers", grouped(count)));
+    let mut by_partition = BTreeMap::<u32, Vec<u64>>::new();
+    for number in (0..count).map(|place| place * stored / count) {
+        by_partition.entry(target.router.partition(&load.id(number))).or_default().push(number);
+    }
+    let batches = by_partition
+        .iter()
+        .flat_map(|(partition, numbers)| numbers.chunks(run.arguments.batch).map(move |numbers| (*partition, numbers)));
+    let calls = batches.map(|(partition, numbers)| generate::cancel_batch(&target.router, load, partition, numbers));
+    futures::stream::iter(calls.collect::<Vec<_>>()).buffer_unordered(CALLERS).try_collect::<()>().await?;
+    Ok(count)
+}
+
+/// Stores triggers that are due over a year.
+async fn fill(run: &Run, target: &Target, report: &mut Report, pending: u64) -> anyhow::Result<Arc<Load>> {
     run.progress.say(&format!("storing {} pending triggers", grouped(pending)));
     let load = run.load("pending", target.router.partitions());
     let bar = run.progress.bar("pending", pending);
     let began = Instant::now();
     let from_ms = harness::clock::now_ms() + 24 * 3_600_000;
-    generate::preload(&target.router, &load, pending, false, move |number| far(from_ms, number), {
+    generate::preload(&target.router, &load, pending, false, move |number| within_a_year(from_ms, number), {
         let bar = bar.clone();
         move |stored| bar.inc(stored)
     })
@@ -96,7 +142,7 @@ async fn fill(run: &Run, target: &Target, report: &mut Report) -> anyhow::Result
     report.add("fill_s", began.elapsed().as_secs_f64());
     let (acknowledged, ..) = lock(&load.oracle).progress();
     anyhow::ensure!(acknowledged == pending, "{acknowledged} of {pending} stored: {:?}", lock(&load.oracle).errors());
-    Ok(())
+    Ok(load)
 }
 
 /// Kills and restarts one node. Returns the seconds until it has applied all committed entries and answers a
@@ -144,4 +190,9 @@ async fn restart(run: &Run, target: &mut Target) -> anyhow::Result<f64> {
 #[expect(clippy::cast_precision_loss, reason = "a figure for people")]
 fn slope(before: u64, after: u64, pending: u64) -> f64 {
     (after as f64 - before as f64) / pending as f64
+}
+
+#[expect(clippy::cast_precision_loss, reason = "a figure for people")]
+fn each_us(seconds: f64, count: u64) -> f64 {
+    seconds * 1e6 / count.max(1) as f64
 }

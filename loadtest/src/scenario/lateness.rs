@@ -17,8 +17,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(2);
     let mut executors =
-        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
-            .await?;
+        Executors::start(processes, &run.arguments, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
     let rate = run.arguments.rate.unwrap_or(50);
     run.progress.say(&format!("{rate} triggers per second for {} s", run.arguments.seconds));
     let meter = Arc::new(Meter::new(WARM_UP, run.arguments.seconds));

@@ -23,8 +23,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(4);
     let mut executors =
-        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
-            .await?;
+        Executors::start(processes, &run.arguments, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
     let (rate, seconds) = (run.arguments.rate.unwrap_or(100), run.arguments.seconds);
     let day = Day::new(rate, seconds, run.arguments.seed);
     run.progress.say(&format!(

@@ -25,8 +25,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let load = run.load("series", target.router.partitions());
     let logs = tempfile::tempdir()?;
     let mut executors =
-        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
-            .await?;
+        Executors::start(processes, &run.arguments, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
 
     // The default is an estimate for a slow machine. A slower one needs --lead.
     let lead_s = run.arguments.lead.unwrap_or(6 + count / 4_000);

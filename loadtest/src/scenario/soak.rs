@@ -36,8 +36,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(2);
     let mut executors =
-        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
-            .await?;
+        Executors::start(processes, &run.arguments, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
     let (rate, seconds) = (run.arguments.rate.unwrap_or(200), run.arguments.seconds);
     run.progress.say(&format!("{rate} triggers per second for {seconds} s, a fifth cancelled, a fifth moved"));
     let live = run.progress.live(&load.oracle);

@@ -19,7 +19,7 @@ use crate::caller::{self, Caller};
 use crate::{Result, wait};
 
 /// The action for a delivery.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
     /// Report success at once.
     Succeed,

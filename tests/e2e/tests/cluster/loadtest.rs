@@ -68,6 +68,13 @@ fn number(report: &Value, field: &str) -> u64 {
     report[field].as_u64().unwrap_or_else(|| panic!("{field} in {report}"))
 }
 
+/// Fails if the polling executor misreads the JSON of deliveries or verdicts.
+#[tokio::test]
+async fn a_polled_burst_is_good_on_one_node() {
+    let report = good(&["burst", "--polled", "--spawn", "1", "--count", "40", "--executors", "2"]).await;
+    assert_eq!((number(&report, "count"), number(&report, "ok")), (40, 40), "{report}");
+}
+
 /// Fails if a cancelled hold fires, or if a hold neither fires nor is cancelled.
 #[tokio::test]
 async fn churn_is_good_on_one_node() {

@@ -16,7 +16,7 @@ use crate::{caller, clock};
 /// A delivery whose report has no final verdict yet.
 struct Held {
     reported: Reported,
-    outcome: Option<v1::delivery_outcome::Outcome>,
+    act: Act,
     /// Whether the report must be sent again, because the server did not know its outcome.
     repeat: bool,
 }
@@ -154,8 +154,8 @@ impl State {
                         .any(|lease| lease.id == held.reported.id && lease.generation == held.reported.generation)
                 };
                 // Finished work is reported to any leader. Unfinished work is dropped unless the leader adopted it.
-                self.held.retain(|_, held| held.outcome.is_some() || adopted(held));
-                self.report(|held| held.outcome.is_some(), to_server);
+                self.held.retain(|_, held| held.act != Act::Hold || adopted(held));
+                self.report(|held| held.act != Act::Hold, to_server);
                 connected.send_replace(true);
             }
             Message::Deliveries(deliveries) => self.work(deliveries.deliveries, to_server),
@@ -173,7 +173,7 @@ impl State {
             self.setup.sink.delivered(&self.setup.name, &delivery, received_us);
             let act = (self.setup.script)(&delivery);
             self.sequence += 1;
-            let (report, outcome) = said(&act);
+            let (report, _) = said(&act);
             let held = Held {
                 reported: Reported {
                     namespace: delivery.namespace,
@@ -185,7 +185,7 @@ impl State {
                     report,
                     stream_term: 0,
                 },
-                outcome,
+                act,
                 repeat: false,
             };
             outcomes.extend(outcome_of(self.sequence, &held));
@@ -217,8 +217,8 @@ impl State {
     }
 
     fn finish(&mut self, id: &str, act: &Act, to_server: &ToServer) {
-        for held in self.held.values_mut().filter(|held| held.reported.id == id && held.outcome.is_none()) {
-            (held.reported.report, held.outcome) = said(act);
+        for held in self.held.values_mut().filter(|held| held.reported.id == id && held.act == Act::Hold) {
+            (held.reported.report, held.act) = (said(act).0, act.clone());
             held.repeat = true;
         }
         self.report(|held| std::mem::take(&mut held.repeat), to_server);
@@ -285,7 +285,7 @@ fn outcome_of(sequence: u64, held: &Held) -> Option<v1::DeliveryOutcome> {
         id: reported.id.clone(),
         generation: reported.generation,
         token: reported.token,
-        outcome: Some(held.outcome.clone()?),
+        outcome: Some(said(&held.act).1?),
         sequence,
         partition: reported.partition,
         attempt: reported.attempt,
