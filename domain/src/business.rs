@@ -31,6 +31,13 @@ pub trait Business {
     fn reads(command: &Self::Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
         let _ = (command, namespace, call);
     }
+
+    /// Returns how many triggers a command about many records may schedule, so that its log entry has room for them.
+    /// Every command has room for the few triggers of one record.
+    fn triggers(command: &Self::Command) -> usize {
+        let _ = command;
+        0
+    }
 }
 
 /// An answer with the data of its receipt.

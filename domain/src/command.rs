@@ -143,6 +143,8 @@ fn check_first_lengths(kind: &Kind) -> Result<(), Refusal> {
     }
 }
 
+/// Applies a command. Its stack frame is large, so callers must not inline it.
+#[inline(never)]
 pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, kind: Kind) -> Result<Reply, DomainError> {
     if !cx.is_corrected() {
         check_first_lengths(&kind)?;
@@ -158,6 +160,7 @@ pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, kind: Kind) -> Result<Repl
         Kind::Edit(command) => gift::edit(cx, command)?.into(),
         Kind::Cancel(command) => gift::cancel(cx, command)?.into(),
         Kind::BeginSend(command) => gift::begin_send(cx, command)?.into(),
+        Kind::Sent(command) if gift::prepared::record_sent(cx, &command)? => Reply::default(),
         Kind::Sent(command) => gift::sent(cx, command)?.into(),
         Kind::SendLater(command) => gift::send_later(cx, command)?.into(),
         Kind::SendUnknown(command) => gift::send_unknown(cx, command)?.into(),
@@ -177,7 +180,7 @@ pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, kind: Kind) -> Result<Repl
         Kind::ResolvePayment(command) => with_owner!(payment::resolve, cx, command),
         Kind::ResolveRefund(command) => with_owner!(payment::resolve_refund, cx, command),
         Kind::RetryRefund(command) => with_owner!(payment::retry_refund, cx, command),
-        Kind::Own(command) => registry::apply(cx, command)?,
+        Kind::Own(command) => registry::apply(cx, command)?.map(|own| Reply { own, ..Reply::default() }).into(),
     };
     if reply.log_index == 0 {
         (reply.log_index, reply.time) = (log_index, time);

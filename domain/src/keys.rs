@@ -105,6 +105,14 @@ pub const LEAVERS: u8 = 0xb4;
 pub const GIFT_RETENTION: u8 = 0xb8;
 /// (namespace, payment) → the amounts of a captured payment that was deleted.
 pub const ARCHIVED_PAYMENT: u8 = 0xb9;
+/// (namespace, day, gift) → the gift's send time. From feature level 3 on.
+pub const GIFT_OF_DAY: u8 = 0xba;
+/// () → how far older gifts have been added to [`GIFT_OF_DAY`].
+pub const GIFT_BACKFILL: u8 = 0xbb;
+/// (namespace, gift) → the preparation of a gift that is not settled. From feature level 3 on.
+pub const PREPARED: u8 = 0xbc;
+/// (version), for all namespaces → a prepared gift that was sent and waits to be settled.
+pub const UNSETTLED: u8 = 0xbd;
 
 fn table(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
@@ -171,6 +179,30 @@ pub fn gift_of_sender(namespace: &str, sender: &str, made: Generation) -> Vec<u8
     let mut key = gifts_of_sender(namespace, sender);
     key.extend_from_slice(&(!made.number()).to_be_bytes());
     key
+}
+
+/// Returns the key of a gift in the index of send times. `day` is a [`Day`](crate::ledger::Day).
+pub fn gift_of_day(namespace: &str, day: u32, id: &str) -> Vec<u8> {
+    let mut key = named(GIFT_OF_DAY, namespace, &day.to_be_bytes());
+    key.extend_from_slice(id.as_bytes());
+    key
+}
+
+/// Returns the day and the gift in a key of [`gift_of_day`].
+pub(crate) fn gift_of_day_fields(key: &[u8]) -> Option<(u32, &str)> {
+    let namespace_end = key.iter().position(|byte| *byte == 0)?;
+    let (day, id) = key[namespace_end + 1..].split_first_chunk()?;
+    Some((u32::from_be_bytes(*day), std::str::from_utf8(id).ok()?))
+}
+
+/// Returns the key of a gift's preparation.
+pub fn prepared(namespace: &str, id: &str) -> Vec<u8> {
+    named(PREPARED, namespace, id.as_bytes())
+}
+
+/// Returns the key of a gift that waits to be settled. `version` is the number of the command that reported it as sent.
+pub fn unsettled(version: u64) -> Vec<u8> {
+    [&[UNSETTLED][..], &version.to_be_bytes()].concat()
 }
 
 /// Returns the key that maps a link to its gift.

@@ -95,7 +95,12 @@ pub struct Domains;
 
 impl Domain for Domains {
     fn apply(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, body: &Bytes) -> Result<Bytes, DomainError> {
-        Ok(applied(cx, namespace, body)?.encode_to_vec().into())
+        let (kind, cx) = (decoded(namespace, body)?, &mut Context::new(cx, namespace));
+        match kind {
+            // A `Reply` takes kilobytes, because it has room for every record. These commands do not need one.
+            Kind::Own(own) => Ok(reply::encode_own(registry::apply(cx, own)?).into()),
+            kind => Ok(command::apply(cx, kind)?.encode_to_vec().into()),
+        }
     }
 
     fn apply_reported(
@@ -104,7 +109,11 @@ impl Domain for Domains {
         namespace: &str,
         body: &Bytes,
     ) -> Result<(), DomainError> {
-        applied(cx, namespace, body).map(|_| ())
+        let (kind, cx) = (decoded(namespace, body)?, &mut Context::new(cx, namespace));
+        match kind {
+            Kind::Own(own) => registry::apply(cx, own).map(drop),
+            kind => command::apply(cx, kind).map(drop),
+        }
     }
 
     fn reads(&self, namespace: &str, body: &Bytes, call: &mut dyn FnMut(Vec<u8>)) {
@@ -135,7 +144,7 @@ impl Domain for Domains {
     }
 }
 
-fn applied(cx: &mut DomainContext<'_, '_, '_>, namespace: &str, body: &Bytes) -> Result<Reply, DomainError> {
+fn decoded(namespace: &str, body: &Bytes) -> Result<Kind, DomainError> {
     let command = Command::decode(body.clone())
         .map_err(|error| DomainError::Halt(format!("business command cannot be decoded: {error}")))?;
     let Some(kind) = command.kind else {
@@ -146,5 +155,5 @@ fn applied(cx: &mut DomainContext<'_, '_, '_>, namespace: &str, body: &Bytes) ->
     if !allowed || !(1..=64).contains(&namespace.len()) {
         return Err(Refusal::invalid("namespace", "1..64 characters of [a-z0-9-]").into());
     }
-    command::apply(&mut Context::new(cx, namespace), kind)
+    Ok(kind)
 }

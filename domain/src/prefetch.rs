@@ -23,15 +23,14 @@ pub(crate) fn of(kind: &Kind, namespace: &str, mut call: impl FnMut(Vec<u8>)) {
         }
         Kind::BeginSend(command) => {
             call(keys::gift(namespace, &command.gift));
+            call(keys::prepared(namespace, &command.gift));
             if let Some((link, code)) = command.draw.as_ref().and_then(|draw| draw.whole()) {
                 call(keys::link(namespace, &link.hash));
                 call(keys::code(namespace, &code.hash));
             }
         }
-        Kind::Sent(command) => {
-            call(keys::gift(namespace, &command.gift));
-            call(keys::notifications(namespace, &command.gift));
-        }
+        // The gifts of a burst are prepared, and then this is the only row that the report reads.
+        Kind::Sent(command) => call(keys::prepared(namespace, &command.gift)),
         Kind::Told(command) => call(keys::notifications(namespace, &command.gift)),
         Kind::Own(command) => registry::reads(command, namespace, &mut call),
         _ => {}

@@ -9,6 +9,7 @@ use scheduler::upgrade::LEVEL_CORRECTED;
 
 use crate::business::{Answered, Business};
 use crate::context::Context;
+use crate::gift::prepared::Prepared;
 use crate::gift::{self, Gift, State};
 use crate::{keys, stored};
 
@@ -74,7 +75,13 @@ pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, Stri
         }
         ControlFlow::Continue(())
     })?;
-    Ok(found)
+    let mut unsent = Vec::with_capacity(found.len());
+    for (namespace, id) in found {
+        if Prepared::get(rows, &namespace, &id)?.is_none_or(|prepared| prepared.sent.is_none()) {
+            unsent.push((namespace, id));
+        }
+    }
+    Ok(unsent)
 }
 
 /// Visits the records of a table in all namespaces, each with its namespace.

@@ -4,15 +4,14 @@ use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
 
-use crate::business::{Business, Own};
+use crate::business::{Answered, Business, Own};
 use crate::context::Context;
-use crate::reply::Reply;
 use crate::{audit, calendar, debounce, gift, recovery, sale, series, users, wallet};
 
 /// Defines `apply` and `reads`, which dispatch a command by the number of its business.
 macro_rules! businesses {
     ($($business:ty),+ $(,)?) => {
-        pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, own: Own) -> Result<Reply, DomainError> {
+        pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, own: Own) -> Result<Answered<Bytes>, DomainError> {
             match own.business {
                 $(<$business>::NUMBER => apply_to::<$business>(cx, own.command),)+
                 number => Err(DomainError::Halt(format!("a command of business {number}, which this build does not know"))),
@@ -41,17 +40,23 @@ businesses!(
     series::Recurring,
     calendar::Calendars,
     gift::Privacy,
-    gift::Moves
+    gift::Moves,
+    gift::Backfill,
+    gift::prepared::Preparation
 );
 
-fn apply_to<B: Business>(cx: &mut Context<'_, '_, '_, '_>, command: Bytes) -> Result<Reply, DomainError> {
+fn apply_to<B: Business>(cx: &mut Context<'_, '_, '_, '_>, command: Bytes) -> Result<Answered<Bytes>, DomainError> {
     if cx.level() < B::LEVEL {
         return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
     }
     let command = B::Command::decode(command).map_err(|error| {
         DomainError::Halt(format!("a command of business {} cannot be decoded: {error}", B::NUMBER))
     })?;
-    Ok(B::apply(cx, command)?.map(|answer| Reply { own: answer.encode_to_vec().into(), ..Reply::default() }).into())
+    let mut answered = B::apply(cx, command)?.map(|answer| answer.encode_to_vec().into());
+    if answered.log_index == 0 {
+        (answered.log_index, answered.time) = (cx.index(), cx.now().as_millis());
+    }
+    Ok(answered)
 }
 
 fn reads_of<B: Business>(own: &Own, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {

@@ -55,6 +55,24 @@ impl Reply {
     }
 }
 
+/// The fields of a [`Reply`] that the answer of a [`Business`] uses.
+#[derive(prost::Message)]
+struct OwnReply {
+    #[prost(bool, tag = "4")]
+    replayed: bool,
+    #[prost(uint64, tag = "6")]
+    log_index: u64,
+    #[prost(uint64, tag = "7")]
+    time: u64,
+    #[prost(bytes = "bytes", tag = "11")]
+    own: Bytes,
+}
+
+/// Encodes the answer of a [`Business`] as a [`Reply`].
+pub(crate) fn encode_own(Answered { answer, replayed, log_index, time }: Answered<Bytes>) -> Vec<u8> {
+    OwnReply { replayed, log_index, time, own: answer }.encode_to_vec()
+}
+
 impl<A: Into<Reply>> From<Answered<A>> for Reply {
     fn from(Answered { answer, replayed, log_index, time }: Answered<A>) -> Reply {
         Reply { replayed, log_index, time, ..answer.into() }

@@ -6,6 +6,7 @@
 use scheduler::split::{Children, Owner, Split};
 use scheduler::store::{Read, StoreError};
 
+use crate::gift::prepared::Unsettled;
 use crate::users::Erasure;
 use crate::wallet::Wallet;
 use crate::{keys, stored, subject};
@@ -35,6 +36,8 @@ enum Record {
     Key,
     /// The first field of the key is a [`subject`]. An order belongs to its sale.
     SubjectInKey,
+    /// The key has a day, and then the id of a gift.
+    GiftAfterDay,
     /// The value is the id of a gift.
     GiftInValue,
     /// The value is an [`OrderIndex`].
@@ -45,6 +48,8 @@ enum Record {
     UserInValue,
     /// The value is an [`Erasure`].
     ErasedUser,
+    /// The value is an [`Unsettled`].
+    UnsettledGift,
 }
 
 /// The first field of the index rows that lead to an order or to its voucher.
@@ -58,18 +63,20 @@ struct OrderIndex {
 fn rule(tag: u8) -> Option<Rule> {
     use keys::*;
     Some(match tag {
-        PRODUCT | GIFT | ATTENTION | NOTIFICATIONS | GIFT_UNKNOWN | SHOP | TERMINAL
+        PRODUCT | GIFT | ATTENTION | NOTIFICATIONS | GIFT_UNKNOWN | PREPARED | SHOP | TERMINAL
         | SALE | ITEM | COUNTS | ORDER | UNPAID | BUYER | SEAT | ORDER_ATTENTION | ORDER_UNKNOWN
         | LINE | PLACE | LEAVERS
         | WALLET | WALLET_MOVEMENT | WALLET_HISTORY
         | SERIES | SERIES_SKIPPING | DEBOUNCE => Rule::BySlot(Record::Key),
         PAYMENT | ARCHIVED_PAYMENT | REQUEST | VOUCHER_USE | VOUCHER_REQUEST => Rule::BySlot(Record::SubjectInKey),
         GIFT_OF_SENDER | LINK | CODE => Rule::BySlot(Record::GiftInValue),
+        GIFT_OF_DAY => Rule::BySlot(Record::GiftAfterDay),
         ORDER_OF_USER | VOUCHER => Rule::BySlot(Record::SaleInValue),
         USER => Rule::BySlot(Record::UserInKey),
         LOGIN => Rule::BySlot(Record::UserInValue),
         ERASURE => Rule::BySlot(Record::ErasedUser),
-        CALENDAR | CALENDAR_CHANGES => Rule::Copied,
+        UNSETTLED => Rule::BySlot(Record::UnsettledGift),
+        CALENDAR | CALENDAR_CHANGES | GIFT_BACKFILL => Rule::Copied,
         // These are only read as sums over all partitions. The movement of a wallet does not name its user.
         JOURNAL | DAY | SEND_OUTCOMES | PAYMENT_OUTCOMES | SERIES_NOT_RUN => Rule::LeftWithParent,
         // These belong to partition 0.
@@ -106,11 +113,16 @@ fn child_of_row(split: &Split<'_>, record: Record, key: &[u8], value: &[u8]) -> 
             let subject = first_field();
             of_id(subject::order_of(&subject).map_or(subject.as_str(), |(sale, _)| sale))
         }
+        Record::GiftAfterDay => of_id(keys::gift_of_day_fields(key).unwrap_or_default().1),
         Record::GiftInValue => of_id(&String::from_utf8_lossy(value)),
         Record::SaleInValue => of_id(&stored::decode::<OrderIndex>("order index", value)?.sale),
         Record::UserInKey => of_user(&first_field()),
         Record::UserInValue => of_user(&stored::decode::<String>("login", value)?),
         Record::ErasedUser => of_user(&stored::decode::<Erasure>("erasure", value)?.user),
+        Record::UnsettledGift => {
+            let Unsettled { namespace, gift } = &stored::decode("unsettled gift", value)?;
+            split.child_of(Owner::Id { namespace, id: gift })
+        }
     }
 }
 
@@ -197,6 +209,8 @@ mod tests {
         ];
         let gift = vec![
             keys::gift(NS, "gift"),
+            keys::gift_of_day(NS, 256, "gift"),
+            keys::prepared(NS, "gift"),
             keys::attention(NS, "gift"),
             keys::notifications(NS, "gift"),
             keys::gift_unknown(NS, "gift"),
@@ -205,6 +219,7 @@ mod tests {
             keys::request(NS, "gift", &hash),
         ];
         let gift_indexes = vec![keys::gift_of_sender(NS, "kim", made), keys::link(NS, &hash), keys::code(NS, &hash)];
+        let unsettled = stored::encode(&Unsettled { namespace: NS.into(), gift: "gift".into() });
         let sale = vec![
             keys::sale(NS, "sale"),
             keys::item_of_sale(NS, "sale", "item"),
@@ -246,7 +261,7 @@ mod tests {
         ];
         [
             rows(b"value", parent),
-            [rows(b"value", gift), rows(b"gift", gift_indexes)].concat(),
+            [rows(b"value", gift), rows(b"gift", gift_indexes), rows(&unsettled, vec![keys::unsettled(9)])].concat(),
             [rows(b"value", sale), rows(&stored::encode(&OrderIndex { sale: "sale".into() }), sale_indexes)].concat(),
             [rows(b"value", others), wallet].concat(),
             user,
@@ -255,7 +270,11 @@ mod tests {
 
     #[test]
     fn every_table_has_a_rule_that_keeps_its_rows_with_their_record() {
-        let copied = [(keys::calendar(NS, "office"), vec![1]), (keys::calendar_changes(NS), vec![2])];
+        let copied = [
+            (keys::calendar(NS, "office"), vec![1]),
+            (keys::calendar_changes(NS), vec![2]),
+            (vec![keys::GIFT_BACKFILL], vec![3]),
+        ];
         let parent = store(own_rows().concat().into_iter().chain(copied.clone()));
         let examples: BTreeSet<u8> = parent.rows().keys().map(|key| key[0]).collect();
         let tables = golden::table_tags(include_str!("keys.rs"));

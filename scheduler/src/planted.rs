@@ -65,6 +65,8 @@ pub enum Bug {
     LeaseByOpenraft,
     /// Every attempt to send a gift generates a new code and link.
     DrawsEveryTurn,
+    /// A prepared gift gets a turn that the log does not record.
+    GrantsUnloggedTurn,
     /// A transferred gift keeps the code that its previous holder has seen.
     KeepsOldCode,
     /// Units of unpaid orders count as free.
@@ -104,7 +106,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    pub const ALL: [Bug; 45] = [
+    pub const ALL: [Bug; 46] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
         Bug::SnapshotForgetsIds,
@@ -132,6 +134,7 @@ impl Bug {
         Bug::TrustsAfterHandOver,
         Bug::LeaseByOpenraft,
         Bug::DrawsEveryTurn,
+        Bug::GrantsUnloggedTurn,
         Bug::KeepsOldCode,
         Bug::SellsHeldUnits,
         Bug::FreesSeatBeingPaid,

@@ -4,9 +4,9 @@ use scheduler::domain::DomainError;
 
 use crate::context::Context;
 use crate::triggers::{Named, Purpose};
-use crate::{keys, notification, payment};
+use crate::{notification, payment};
 
-use super::{Gift, Gifts, State, needs_attention, send, undelivered};
+use super::{Gifts, State, get, needs_attention, send, undelivered};
 
 /// Updates a gift after one of its triggers has become a dead letter. This cannot be rejected.
 ///
@@ -19,8 +19,7 @@ pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger:
             _ => Ok(()),
         };
     }
-    let key = keys::gift(cx.namespace(), &trigger.subject);
-    let Some(gift) = cx.get::<Gift>("gift", &key)? else { return Ok(()) };
+    let Some(gift) = get(cx, cx.namespace(), &trigger.subject)? else { return Ok(()) };
     let payment = payment::find(cx, &gift.id)?;
     let is_waited_for = match trigger.purpose {
         Purpose::Find => gift.state() == State::SendUnknown,
@@ -31,7 +30,7 @@ pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger:
         Purpose::Pay | Purpose::Query | Purpose::Refund => {
             payment::dead_lettered(cx, &Gifts, id, trigger.purpose, payment)?;
         }
-        Purpose::Send if gift.send_trigger == id => send::dead_lettered(cx, gift)?,
+        Purpose::Send if gift.send_trigger == id => send::dead_lettered(cx, &gift.id)?,
         purpose if is_waited_for => {
             drop(needs_attention(cx, &gift.id, &format!("the trigger that was to {} was given up", purpose.name()))?)
         }

@@ -11,11 +11,10 @@ use scheduler::time::Delay;
 
 use crate::business::Answered;
 use crate::context::Context;
-use crate::keys;
 use crate::notification::{self, Channel, Fate, News, Notification, Told};
 use crate::triggers::{self, Planned, Purpose};
 
-use super::{Found, Gift, ResolveSend, SendWork, State, add_event, notify, save, undelivered};
+use super::{Found, Gift, ResolveSend, SendWork, State, add_event, load, notify, save, undelivered};
 
 /// The delay before the first check. Most messages have arrived or failed by then.
 const ASK_AFTER: Delay = Delay::from_secs(300);
@@ -39,7 +38,7 @@ fn link_told(cx: &mut Context<'_, '_, '_, '_>, id: &str, news: &Notification) ->
     if !brings_gift && !cx.is_corrected() {
         return Ok(());
     }
-    let Some(mut gift) = cx.get::<Gift>("gift", &keys::gift(cx.namespace(), id))? else { return Ok(()) };
+    let Some(mut gift) = load(cx, id)? else { return Ok(()) };
     // An obsolete notification, or one for an earlier holder, did not deliver the current link.
     let has_link = news.fate() == Fate::Told && (news.holder == 0 || news.holder == gift.holder);
     if cx.is_corrected() && !has_link {

@@ -5,7 +5,7 @@ use scheduler::domain::DomainError;
 
 use super::Gift;
 use super::read::{get, list_of_sender};
-use super::store::save;
+use super::store::{find, save};
 use crate::context::Context;
 use crate::refusal::Refusal;
 
@@ -36,14 +36,13 @@ pub(super) fn erase(cx: &mut Context<'_, '_, '_, '_>, command: &Erase) -> Result
     if command.gifts.len() > ERASE_GIFTS_MAX {
         return Err(Refusal::invalid("gifts", format!("at most {ERASE_GIFTS_MAX}")).into());
     }
-    let mut gifts = Vec::new();
     for read in &command.gifts {
-        match get(cx, cx.namespace(), &read.id)? {
-            Some(gift) if gift.version == read.version => gifts.push(gift),
-            _ => return Ok(false),
+        if get(cx, cx.namespace(), &read.id)?.is_none_or(|gift| gift.version != read.version) {
+            return Ok(false);
         }
     }
-    for mut gift in gifts {
+    for read in &command.gifts {
+        let mut gift = find(cx, &read.id)?;
         if command.recipient {
             gift.recipient_erased = true;
         } else {
@@ -59,7 +58,8 @@ pub(super) fn erase(cx: &mut Context<'_, '_, '_, '_>, command: &Erase) -> Result
 pub(crate) fn erase_of_sender(cx: &mut Context<'_, '_, '_, '_>, sender: &str, before: u64) -> Result<u64, DomainError> {
     let gifts = list_of_sender(cx, cx.namespace(), sender, before, ERASE_GIFTS_MAX)?;
     let next = gifts.last().map_or(0, |last| last.made);
-    for mut gift in gifts.into_iter().filter(|gift| !gift.erased) {
+    for listed in gifts.iter().filter(|gift| !gift.erased) {
+        let mut gift = find(cx, &listed.id)?;
         mark_sender(&mut gift);
         save(cx, &mut gift)?;
     }

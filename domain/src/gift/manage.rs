@@ -15,7 +15,7 @@ use crate::refusal::Refusal;
 
 use super::{
     Cancel, EDIT_BEFORE, Edit, Gift, State, add_event, change_state, expect_version, find, notify, receive, save,
-    start_refund, undelivered, validate,
+    start_refund, time_index, undelivered, validate,
 };
 
 pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Answered<Gift>, DomainError> {
@@ -47,7 +47,7 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
     if command.send_at != 0 {
         validate::send_at(command.send_at, cx.now())?;
         validate::local(command.local.as_ref())?;
-        gift.send_at = command.send_at;
+        time_index::set_send_time(cx, &mut gift, command.send_at)?;
         gift.local = command.local;
         let moved = cx.reschedule(Reschedule {
             namespace: cx.namespace().to_owned(),

@@ -3,6 +3,8 @@
 //! A gift, its payment and its triggers are in the partition of the gift's id. A command whose preconditions do not
 //! hold is rejected and changes nothing. [`State::next`] lists all transitions.
 
+pub mod prepared;
+
 mod address;
 mod announce;
 mod attention;
@@ -26,6 +28,7 @@ mod restored;
 mod retention;
 mod send;
 mod store;
+mod time_index;
 mod undelivered;
 mod validate;
 mod zone_moves;
@@ -47,7 +50,7 @@ pub(crate) use manage::{cancel, edit};
 pub use outcomes::send_outcomes;
 pub(crate) use owner::Gifts;
 pub use privacy::{Privacy, PrivacyCommand, PrivacyKind};
-pub use read::{by_code, by_link, get, list, list_attention, list_of_sender};
+pub use read::{by_code, by_link, get, get_with_preparation, list, list_attention, list_of_sender};
 pub(crate) use receive::{accept, redeem, transfer};
 pub use record::{Attempt, Draw, Event, Gift, Sending};
 pub(crate) use reserve::reserve;
@@ -56,9 +59,10 @@ pub use retention::{DELETE_GIFTS_MAX, Delete, FirstLinks, KEEP_DAYS, OldGift, fi
 pub use send::rounds_within;
 pub(crate) use send::{begin_send, resolve_send, send_later, send_unknown, sent};
 pub use store::watched;
+pub use time_index::{Backfill, has_gifts, is_indexed, list_in_period};
 pub use validate::{EDIT_BEFORE, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party};
 pub use zone_moves::{LocalGift, Move, Moves, local_gifts};
 
 use attention::{needs_attention, settle_attention};
 use refund::start_refund;
-use store::{add_event, change_state, expect_version, find, find_by, save};
+use store::{add_event, change_state, expect_version, find, find_by, load, save};

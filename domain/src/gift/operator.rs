@@ -7,20 +7,25 @@ use scheduler::time::{Delay, Timestamp};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::idempotency::Request;
+use crate::refusal::Refusal;
 
-use super::{Gift, add_event, find, save, settle_attention};
+use super::{Gift, add_event, find, get, save, settle_attention};
 
 /// The time in which a payment's queries run out if an executor runs them.
 const STALLED_AFTER: Delay = Delay::from_secs(86_400);
 
+fn read(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, DomainError> {
+    Ok(get(cx, cx.namespace(), id)?.ok_or_else(|| Refusal::not_found("gift"))?)
+}
+
 /// Returns whether the gift was reserved so long ago that its payment should have a result.
 pub(crate) fn is_stalled(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
-    Ok(cx.now() >= Timestamp::from_millis(find(cx, id)?.created).after(STALLED_AFTER))
+    Ok(cx.now() >= Timestamp::from_millis(read(cx, id)?.created).after(STALLED_AFTER))
 }
 
 /// Returns whether the gift is on the review list.
 pub(crate) fn needs_review(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
-    Ok(find(cx, id)?.attention)
+    Ok(read(cx, id)?.attention)
 }
 
 /// Returns the answer to a request that was already applied.
@@ -29,7 +34,7 @@ pub(crate) fn decided_before(
     id: &str,
     request: &Request,
 ) -> Result<Option<Answered<Gift>>, DomainError> {
-    let gift = find(cx, id)?;
+    let gift = read(cx, id)?;
     Ok(request.decided(cx, id, &gift.requests)?.map(|first| first.again(gift)))
 }
 

@@ -51,4 +51,11 @@ impl Business for Privacy {
         };
         is_complete.map(Answered::now)
     }
+
+    fn triggers(command: &PrivacyCommand) -> usize {
+        match &command.kind {
+            Some(PrivacyKind::Erase(erase)) => erase.gifts.len() * super::prepared::SETTLE_TRIGGERS,
+            _ => 0,
+        }
+    }
 }

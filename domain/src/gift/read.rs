@@ -7,11 +7,34 @@ use scheduler::store::{Read, StoreError};
 
 use crate::{keys, stored};
 
-use super::Gift;
+use super::prepared::Prepared;
+use super::{Draw, Gift, State};
 
 /// Returns the gift with this id.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Gift>, StoreError> {
-    stored::read(rows, "gift", &keys::gift(namespace, id))
+    Ok(get_with_preparation(rows, namespace, id)?.map(|(gift, _)| gift))
+}
+
+/// Like [`get`]. For a prepared gift that has had no turn, it also returns the link and the code that it will get.
+pub fn get_with_preparation(
+    rows: &dyn Read,
+    namespace: &str,
+    id: &str,
+) -> Result<Option<(Gift, Option<Draw>)>, StoreError> {
+    let Some(mut gift) = stored::read(rows, "gift", &keys::gift(namespace, id))? else { return Ok(None) };
+    let draw = complete(rows, namespace, &mut gift)?;
+    Ok(Some((gift, draw)))
+}
+
+/// Adds the steps that a prepared gift has taken since its row was written. If it has taken none, returns its draw.
+fn complete(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Result<Option<Draw>, StoreError> {
+    let prepared = if gift.state() == State::Reserved { Prepared::get(rows, namespace, &gift.id)? } else { None };
+    match prepared {
+        Some(Prepared { begun: None, draw, .. }) => return Ok(draw),
+        Some(prepared) => prepared.add_to(gift),
+        None => {}
+    }
+    Ok(None)
 }
 
 /// Returns the gift of a link, by the hash of its token. The link may be an earlier holder's.
@@ -26,7 +49,8 @@ pub fn by_code(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<G
 
 fn led_to(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, StoreError> {
     match rows.get(key)? {
-        Some(id) => get(rows, namespace, text(&id)?),
+        // The link and code of a prepared gift do not work before its first turn.
+        Some(id) => Ok(get(rows, namespace, text(&id)?)?.filter(|gift| gift.draw.is_some())),
         None => Ok(None),
     }
 }
@@ -34,7 +58,9 @@ fn led_to(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, 
 /// Returns at most `max` gifts whose ids follow `after`, in order.
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
     let (_, to) = keys::namespace_range(keys::GIFT, namespace);
-    stored::scan(rows, "gift", &[keys::gift(namespace, after), vec![0]].concat(), &to, max)
+    let mut gifts = stored::scan(rows, "gift", &[keys::gift(namespace, after), vec![0]].concat(), &to, max)?;
+    gifts.iter_mut().try_for_each(|gift| complete(rows, namespace, gift).map(drop))?;
+    Ok(gifts)
 }
 
 /// Returns at most `max` of a sender's gifts in this partition, newest first. Unless `before` is 0, they were created

@@ -117,7 +117,7 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
 }
 
 /// Returns the gift of a link. Rejects the link of an earlier holder.
-fn held(cx: &Context<'_, '_, '_, '_>, link: &[u8], wanted: State) -> Result<Gift, DomainError> {
+fn held(cx: &mut Context<'_, '_, '_, '_>, link: &[u8], wanted: State) -> Result<Gift, DomainError> {
     let gift = find_by(cx, &keys::link(cx.namespace(), link), "link")?;
     let current = gift.draw.as_ref().and_then(|draw| draw.link.as_ref());
     if current.is_none_or(|current| current.hash != link) {

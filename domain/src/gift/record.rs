@@ -12,7 +12,7 @@ use crate::product::Product;
 use super::State;
 
 /// The most events that a gift keeps. When it is full, the second oldest is dropped.
-pub(crate) const EVENTS_MAX: usize = 48;
+const EVENTS_MAX: usize = 48;
 
 /// Defaults for the accessors. Every reserved gift has its own parties and product.
 static EMPTY_PARTY: LazyLock<Party> = LazyLock::new(Party::default);
@@ -235,6 +235,14 @@ impl Gift {
                 self.trouble.clear();
             }
         }
+    }
+
+    /// Appends an event to the history.
+    pub(super) fn push_event(&mut self, event: Event) {
+        if self.events.len() >= EVENTS_MAX {
+            self.events.remove(1);
+        }
+        self.events.push(event);
     }
 
     pub(crate) fn price(&self) -> u64 {

@@ -18,8 +18,8 @@ use crate::triggers::{self, Planned, Purpose};
 
 use super::manage::take_back;
 use super::{
-    Gift, Reserve, SendWork, State, add_event, change_state, find, notify, save, settle_attention, start_refund,
-    validate,
+    Gift, Reserve, SendWork, State, add_event, change_state, find, get, notify, save, settle_attention, start_refund,
+    time_index, validate,
 };
 
 /// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
@@ -29,8 +29,7 @@ const ANSWERED_WITHIN: Delay = Delay::from_secs(10);
 const PAID_LATE_MAX: Delay = Delay::from_secs(3_600);
 
 pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Result<Answered<Gift>, DomainError> {
-    let key = keys::gift(cx.namespace(), &command.gift);
-    if let Some(found) = cx.get::<Gift>("gift", &key)? {
+    if let Some(found) = get(cx, cx.namespace(), &command.gift)? {
         return match found.fingerprint == command.fingerprint {
             true => {
                 // The first event is never dropped.
@@ -70,6 +69,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
     payment::begin(cx, &gift.id, payment, gift.price())?;
     let listed = keys::gift_of_sender(cx.namespace(), &gift.sender().id, made);
     cx.put_raw(&listed, gift.id.as_bytes())?;
+    time_index::add(cx, &gift)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -151,6 +151,7 @@ pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(),
     for key in [own, payment, listed, attention, news] {
         cx.delete(&key)?;
     }
+    time_index::remove(cx, &gift)?;
     cx.changed(&super::watched(id));
     Ok(())
 }

@@ -45,6 +45,14 @@ const VALID_MAX: Delay = Delay::from_days(product::VALID_DAYS_MAX as u64 + 2);
 /// The delay before the provider is asked whether a message was sent.
 const FIND_AFTER: Delay = Delay::from_secs(60);
 
+/// The event of the first turn.
+pub(super) const BEGUN_EVENT: &str = "a gifticon was drawn, it is being sent";
+
+/// Returns the event of a message that a provider has accepted.
+pub(super) fn sent_event(channel: Channel) -> String {
+    format!("sent by {}", channel.name())
+}
+
 /// Returns the most rounds that sending can take in `ms` milliseconds, with at most a day of outages in total.
 pub fn rounds_within(ms: u64) -> u32 {
     let outages = ms.min(OUTAGE_MAX.as_millis()) / OUTAGE_PAUSE.as_millis();
@@ -96,7 +104,8 @@ pub(crate) fn begin_send(
     let resumed = begun.is_some();
     if !resumed {
         // The validity starts now, however long the earlier rounds took.
-        validity(cx, &mut gift, command.expires_at, command.remind_at)?;
+        check_validity(cx, command.expires_at, &command.remind_at)?;
+        (gift.expires_at, gift.remind_at) = (command.expires_at, command.remind_at);
     }
     let begun = begun.unwrap_or(Attempt { channel: channel.into(), at: cx.now().as_millis(), ..Attempt::default() });
     let begun_at = begun.at;
@@ -111,13 +120,8 @@ pub(crate) fn begin_send(
     Ok(Answered::now((gift, turn)))
 }
 
-/// Validates and stores the expiry and the reminders of a gift that is sent now.
-fn validity(
-    cx: &Context<'_, '_, '_, '_>,
-    gift: &mut Gift,
-    expires_at: u64,
-    remind_at: Vec<u64>,
-) -> Result<(), Refusal> {
+/// Validates the expiry and the reminders of a gift that is sent now.
+pub(super) fn check_validity(cx: &Context<'_, '_, '_, '_>, expires_at: u64, remind_at: &[u64]) -> Result<(), Refusal> {
     let at = Timestamp::from_millis(expires_at);
     let within = at > cx.now() && at <= cx.now().after(VALID_MAX);
     let in_order = remind_at.is_sorted() && remind_at.iter().all(|at| *at < expires_at);
@@ -127,8 +131,6 @@ fn validity(
             "after now, at most 3,652 days, and after each of at most 8 reminders",
         ));
     }
-    gift.expires_at = expires_at;
-    gift.remind_at = remind_at;
     Ok(())
 }
 
@@ -143,23 +145,35 @@ fn first_turn(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, command: &Begin
     gift.draw = Some(draw_anew(cx, gift, command)?);
     gift.holder = 1;
     gift.sending = Some(Sending { round: command.round, ..Sending::default() });
-    change_state(cx, gift, State::Sending, "a gifticon was drawn, it is being sent")?;
+    change_state(cx, gift, State::Sending, BEGUN_EVENT)?;
     ledger::post(cx, &gift.id, Account::Held, Account::InTransit, gift.price())
 }
 
 /// Indexes the command's link and code for this gift. Rejects them if another gift has one of them.
 fn draw_anew(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, command: &BeginSend) -> Result<Draw, DomainError> {
-    let drawn = command.draw.as_ref().and_then(|draw| Some((draw, draw.whole()?)));
-    let Some((draw, (link, code))) = drawn else {
+    let Some(draw) = command.draw.as_ref().filter(|draw| draw.whole().is_some()) else {
         return Err(Refusal::invalid("draw", "a link and a code").into());
     };
+    if claim(cx, &gift.id, draw)? { Ok(draw.clone()) } else { Err(Refusal::collision("the code or link").into()) }
+}
+
+/// Indexes a link and a code for a gift. Returns false if one of them is invalid or belongs to another gift.
+pub(super) fn claim(cx: &mut Context<'_, '_, '_, '_>, id: &str, draw: &Draw) -> Result<bool, DomainError> {
+    let Some((link, code)) = draw.whole() else { return Ok(false) };
     let (link, code) = (keys::link(cx.namespace(), &link.hash), keys::code(cx.namespace(), &code.hash));
     if cx.raw(&link)?.is_some() || cx.raw(&code)?.is_some() {
-        return Err(Refusal::collision("the code or link").into());
+        return Ok(false);
     }
-    cx.put_raw(&link, gift.id.as_bytes())?;
-    cx.put_raw(&code, gift.id.as_bytes())?;
-    Ok(draw.clone())
+    cx.put_raw(&link, id.as_bytes())?;
+    cx.put_raw(&code, id.as_bytes())?;
+    Ok(true)
+}
+
+/// Removes a link and a code from the indexes.
+pub(super) fn release(cx: &mut Context<'_, '_, '_, '_>, draw: &Draw) -> Result<(), DomainError> {
+    let Some((link, code)) = draw.whole() else { return Ok(()) };
+    cx.delete(&keys::link(cx.namespace(), &link.hash))?;
+    cx.delete(&keys::code(cx.namespace(), &code.hash))
 }
 
 fn over(gift: Gift) -> Answered<(Gift, Turn)> {
@@ -167,7 +181,11 @@ fn over(gift: Gift) -> Answered<(Gift, Turn)> {
 }
 
 /// Returns the gift if it is being sent in this round. Otherwise the inner error is the answer to the outdated report.
-fn in_round(cx: &Context<'_, '_, '_, '_>, id: &str, round: u32) -> Result<Result<Gift, Answered<Gift>>, DomainError> {
+fn in_round(
+    cx: &mut Context<'_, '_, '_, '_>,
+    id: &str,
+    round: u32,
+) -> Result<Result<Gift, Answered<Gift>>, DomainError> {
     let gift = find(cx, id)?;
     let current = gift.sending.as_ref().is_some_and(|sending| sending.round == round);
     Ok(if gift.state() == State::Sending && current { Ok(gift) } else { Err(Answered::again(gift)) })
@@ -213,19 +231,25 @@ fn has_arrived(
     provider_id: String,
 ) -> Result<(), DomainError> {
     let (at, provider_id) = (cx.now().as_millis(), cut(provider_id, 128));
-    let attempt = Attempt { channel: channel.into(), at, provider_id: provider_id.clone(), ..Attempt::default() };
+    let attempt = Attempt { channel: channel.into(), at, provider_id, ..Attempt::default() };
     let sending = gift.sending.get_or_insert_default();
     sending.begun = None;
     sending.sent = Some(attempt);
-    change_state(cx, gift, State::Sent, &format!("sent by {}", channel.name()))?;
+    change_state(cx, gift, State::Sent, &sent_event(channel))?;
     super::outcomes::count(cx, State::Sent)?;
     ledger::post(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
+    follow_up(cx, gift)?;
+    save(cx, gift)
+}
+
+/// Schedules what follows the sending of a gift: its first timer, the delivery check and the sender's notification.
+pub(super) fn follow_up(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     settle_attention(cx, gift)?;
     lifetime::plan_next(cx, gift, 0)?;
-    delivery_reports::schedule_check(cx, gift, channel, &provider_id)?;
-    let news = if channel == Channel::Unspecified { News::PassOn } else { News::Sent };
-    notify::send(cx, gift, news)?;
-    save(cx, gift)
+    let Some(sent) = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()) else { return Ok(()) };
+    delivery_reports::schedule_check(cx, gift, sent.channel(), &sent.provider_id)?;
+    let news = if sent.channel() == Channel::Unspecified { News::PassOn } else { News::Sent };
+    notify::send(cx, gift, news).map(drop)
 }
 
 pub(crate) fn send_later(cx: &mut Context<'_, '_, '_, '_>, command: SendLater) -> Result<Answered<Gift>, DomainError> {
@@ -345,7 +369,8 @@ pub(crate) fn resolve_send(
 }
 
 /// Handles a send trigger that became a dead letter because its executors kept crashing.
-pub(super) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift) -> Result<(), DomainError> {
+pub(super) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
+    let mut gift = find(cx, id)?;
     gift.trouble = "every attempt to send it was given up".to_owned();
     let begun = gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some());
     match gift.state() {
@@ -364,10 +389,8 @@ fn fail(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, why: &str) -> Result<
     }
     change_state(cx, gift, State::Failed, why)?;
     super::outcomes::count(cx, State::Failed)?;
-    if let Some((link, code)) = gift.draw.as_ref().and_then(super::Draw::whole) {
-        let (link, code) = (keys::link(cx.namespace(), &link.hash), keys::code(cx.namespace(), &code.hash));
-        cx.delete(&link)?;
-        cx.delete(&code)?;
+    if let Some(draw) = &gift.draw {
+        release(cx, draw)?;
     }
     settle_attention(cx, gift)?;
     start_refund(cx, gift, from, "the gift could not be sent")?;

@@ -6,25 +6,40 @@ use crate::context::Context;
 use crate::keys;
 use crate::refusal::Refusal;
 
-use super::record::{EVENTS_MAX, Event, Gift};
-use super::{State, announce};
+use super::record::{Event, Gift};
+use super::{State, announce, prepared};
 
-/// Returns the gift, or rejects with NOT_FOUND.
-pub(super) fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, DomainError> {
-    let found = cx.get("gift", &keys::gift(cx.namespace(), id))?;
-    Ok(found.ok_or_else(|| Refusal::not_found("gift"))?)
+/// Returns a gift that the command may change. If it is prepared, this settles it first.
+pub(super) fn load(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Option<Gift>, DomainError> {
+    let mut found = cx.get("gift", &keys::gift(cx.namespace(), id))?;
+    if let Some(gift) = &mut found {
+        prepared::settle(cx, gift)?;
+    }
+    Ok(found)
 }
 
-/// Returns the gift that an index row points to, or rejects with NOT_FOUND for `what`.
-pub(super) fn find_by(cx: &Context<'_, '_, '_, '_>, key: &[u8], what: &str) -> Result<Gift, DomainError> {
+/// Like [`load`], but rejects with NOT_FOUND.
+pub(super) fn find(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, DomainError> {
+    Ok(load(cx, id)?.ok_or_else(|| Refusal::not_found("gift"))?)
+}
+
+/// Loads the gift of a link or a code, or rejects with NOT_FOUND for `what`.
+pub(super) fn find_by(cx: &mut Context<'_, '_, '_, '_>, key: &[u8], what: &str) -> Result<Gift, DomainError> {
     let id = cx.raw(key)?.ok_or_else(|| Refusal::not_found(what))?;
     let id = std::str::from_utf8(&id).map_err(|_| DomainError::Halt(format!("the {what} of a gift cannot be read")))?;
-    find(cx, id)
+    let gift = find(cx, id)?;
+    // The link and code of a prepared gift do not work before its first turn.
+    if gift.draw.is_some() { Ok(gift) } else { Err(Refusal::not_found(what).into()) }
 }
 
-/// Writes the gift with a new version, schedules the event for its change, and notifies watchers.
+/// Writes the gift with a new version.
 pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     gift.version = cx.generation().number();
+    write(cx, gift)
+}
+
+/// Writes the gift, schedules the event for its change, and notifies watchers.
+pub(super) fn write(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.erased || gift.recipient_erased {
         overwrite(cx, gift)?;
     }
@@ -77,11 +92,8 @@ pub(super) fn change_state(
 
 /// Appends an event to the gift's history.
 pub(super) fn add_event(cx: &Context<'_, '_, '_, '_>, gift: &mut Gift, what: &str) {
-    let event = Event { at: cx.now().as_millis(), state: gift.state, what: what.to_owned(), log_index: cx.index() };
-    if gift.events.len() >= EVENTS_MAX {
-        gift.events.remove(1);
-    }
-    gift.events.push(event);
+    let (at, log_index) = (cx.now().as_millis(), cx.index());
+    gift.push_event(Event { at, state: gift.state, what: what.to_owned(), log_index });
 }
 
 pub(super) fn expect_version(gift: &Gift, expected: u64) -> Result<(), Refusal> {

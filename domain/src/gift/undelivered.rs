@@ -6,10 +6,9 @@
 use scheduler::domain::DomainError;
 
 use crate::context::Context;
-use crate::keys;
 use crate::notification::{News, Notification};
 
-use super::{Gift, find, needs_attention, save, settle_attention};
+use super::{Gift, find, get, needs_attention, save, settle_attention};
 
 /// The review reason of such a gift.
 const TROUBLE: &str = "its link reached nobody: tell it again, or pass it on by hand";
@@ -25,7 +24,7 @@ pub(super) fn dead_lettered(
     id: &str,
     news: &Notification,
 ) -> Result<(), DomainError> {
-    let Some(gift) = cx.get::<Gift>("gift", &keys::gift(cx.namespace(), id))? else { return Ok(()) };
+    let Some(gift) = get(cx, cx.namespace(), id)? else { return Ok(()) };
     let is_current = match news.holder {
         // The first holder's link is useless after a transfer.
         0 => news.news() == News::Arrived || !gift.transferred,

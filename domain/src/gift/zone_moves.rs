@@ -5,7 +5,7 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_CORRECTED;
 
-use super::{Gift, State, add_event, find, save, validate};
+use super::{Gift, State, add_event, find, save, time_index, validate};
 use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::{keys, stored};
@@ -57,7 +57,8 @@ impl Business for Moves {
                 return Ok(Answered::now(false));
             }
         }
-        (gift.send_at, gift.local) = (command.to, command.local);
+        time_index::set_send_time(cx, &mut gift, command.to)?;
+        gift.local = command.local;
         add_event(cx, &mut gift, "moved, because the rules of its time zone have changed");
         save(cx, &mut gift)?;
         Ok(Answered::now(true))

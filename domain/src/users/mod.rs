@@ -54,6 +54,13 @@ impl Business for Users {
         }
         Ok(Answered::now(answer))
     }
+
+    fn triggers(command: &Command) -> usize {
+        match command.kind {
+            Some(Kind::EraseGifts(_)) => gift::ERASE_GIFTS_MAX * gift::prepared::SETTLE_TRIGGERS,
+            _ => 0,
+        }
+    }
 }
 
 /// Returns the user with this id.

@@ -64,7 +64,7 @@ fn a_gift_keeps_to_its_budget_of_rows_and_bytes() {
     let tables = written(&world, first);
     let all = tables.values().fold((0, 0), |sum, table| (sum.0 + table.0, sum.1 + table.1));
     let gift = tables[&keys::gift(SHOP, "gift-2")[0]];
-    let budget = [(44, 5_272), (4, 1_998), (4, 227)];
+    let budget = [(45, 5_296), (4, 1_998), (4, 227)];
     let found = [all, gift, tables[&HISTORY]];
     assert!(
         found.iter().zip(budget).all(|(found, most)| found.0 <= most.0 && found.1 <= most.1),

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
+use domain::gift::prepared::Prepared;
 use domain::gift::{Gift, State};
-use domain::ledger::report;
+use domain::ledger::{Day, report};
 use domain::notification::{self, Fate};
 use domain::payment::{Payment, PaymentState, RefundState};
 use domain::shop::{FAILURES_MAX, Shop, Terminal};
@@ -16,6 +17,7 @@ use scheduler::read::{self, TriggerView};
 use scheduler::reply::Outcome;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_CONTROL;
 use serde_json::{Value, json};
 
 use crate::world::{SHOP, list, list_all};
@@ -40,7 +42,8 @@ fn records<M: Message + Default>(store: &MemoryStore, tag: u8) -> BTreeMap<Strin
 }
 
 pub fn gifts(store: &MemoryStore) -> BTreeMap<String, Gift> {
-    records(store, keys::GIFT)
+    let gifts = domain::gift::list(store, SHOP, "", usize::MAX).expect("read");
+    gifts.into_iter().map(|gift| (gift.id.clone(), gift)).collect()
 }
 
 pub fn live(store: &MemoryStore) -> Vec<TriggerView> {
@@ -53,12 +56,14 @@ pub fn check(before: &MemoryStore, store: &MemoryStore, now: u64, commands: usiz
     let payments: BTreeMap<String, Payment> = records(store, keys::PAYMENT);
     transitions(&earlier, &gifts, commands);
     if commands <= 1 {
-        events(store, &earlier, &gifts);
+        events(before, store);
     }
+    let prepared = preparations(store);
     money(store, &gifts, &payments, now);
-    secrets(store, &gifts);
+    secrets(store, &gifts, &prepared);
     lists(store, &gifts);
-    progress(store, &gifts, &payments);
+    send_times(before, store, &earlier, &gifts);
+    progress(store, &gifts, &payments, &prepared);
     news(store, &gifts);
     shops(store, now);
 }
@@ -73,7 +78,12 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
         assert!(from == gift.state() || from.leads_to(gift.state()), "{id}: {from:?} → {:?}", gift.state());
         let version = before.get(id).map_or(0, |gift| gift.version);
         assert!(gift.version >= version, "{id}: version {version} → {}", gift.version);
-        assert!(before.get(id) == Some(gift) || gift.version > version, "{id} changed and kept its version");
+        // Settling a prepared gift gives it its first timer.
+        let settled = |old: &Gift| {
+            old.clock_trigger.is_empty() && Gift { clock_trigger: String::new(), reminded: 0, ..gift.clone() } == *old
+        };
+        let is_same = before.get(id).is_some_and(|old| old == gift || settled(old));
+        assert!(is_same || gift.version > version, "{id} changed and kept its version");
     }
     for (id, gift) in before {
         let may_go = gift.state() == State::PendingPayment || gift.has_ended() && !gift.attention;
@@ -83,7 +93,9 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
 
 /// Checks that a command has scheduled an event exactly if it transferred a gift with a topic or gave it a reported
 /// state, and that the event has the gift's new state.
-fn events(store: &MemoryStore, before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>) {
+fn events(earlier: &MemoryStore, store: &MemoryStore) {
+    // An event is scheduled when the gift's own row is written, which for a prepared gift is when it is settled.
+    let (before, after) = (&records::<Gift>(earlier, keys::GIFT), &records::<Gift>(store, keys::GIFT));
     // Listing the triggers is slow, and most entries change no gift with a topic.
     if after.iter().all(|(id, gift)| gift.product().topic.is_empty() || before.get(id) == Some(gift)) {
         return;
@@ -91,6 +103,10 @@ fn events(store: &MemoryStore, before: &BTreeMap<String, Gift>, after: &BTreeMap
     let live = live(store);
     for (id, gift) in after {
         let old = before.get(id).cloned().unwrap_or_default();
+        // A command that settles a prepared gift may make a second transition.
+        let mut new_states = gift.events.iter().skip(old.events.len()).map(|event| event.state());
+        let settles = old.state() == State::Reserved && new_states.any(|state| state == State::Sent);
+        let is_sent_alone = gift.state() == State::Sent && !gift.transferred;
         let name = match gift.state() {
             _ if gift.product().topic.is_empty() => None,
             _ if gift.transferred != old.transferred => Some("transferred"),
@@ -99,7 +115,7 @@ fn events(store: &MemoryStore, before: &BTreeMap<String, Gift>, after: &BTreeMap
         };
         let is_new = |view: &&TriggerView| {
             let named = triggers::parse(&view.id).expect("a trigger of a gift");
-            named.purpose == Purpose::Event && named.subject == *id && named.number > old.version
+            named.purpose == Purpose::Event && named.subject == *id && read::get(earlier, SHOP, &view.id) == Ok(None)
         };
         let reported = |view: &TriggerView| {
             let content = read::get(store, SHOP, &view.id).expect("read").and_then(|view| view.content);
@@ -110,7 +126,9 @@ fn events(store: &MemoryStore, before: &BTreeMap<String, Gift>, after: &BTreeMap
         };
         let state = format!("GIFT_STATE_{}", gift.state().name());
         let expected = name.map(|name| json!([format!("gift.{}", name.to_lowercase()), state]));
-        assert_eq!(live.iter().filter(is_new).map(reported).collect::<Vec<_>>(), Vec::from_iter(expected), "{id}");
+        let first = (settles && !is_sent_alone && name.is_some()).then(|| json!(["gift.sent", "GIFT_STATE_SENT"]));
+        let expected = Vec::from_iter(first.into_iter().chain(expected));
+        assert_eq!(live.iter().filter(is_new).map(reported).collect::<Vec<_>>(), expected, "{id}");
     }
 }
 
@@ -147,8 +165,27 @@ fn money(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMa
     assert_eq!(said, [held, in_transit, delivered, refunded], "the ledger, and the sum over gifts");
 }
 
+/// Checks that prepared gifts are stored as RESERVED, and that exactly the sent ones wait to be settled.
+fn preparations(store: &MemoryStore) -> BTreeMap<String, Prepared> {
+    let prepared: BTreeMap<String, Prepared> = records(store, keys::PREPARED);
+    for (id, row) in &prepared {
+        let gift: Gift = stored::read(store, "gift", &keys::gift(SHOP, id)).expect("read").expect("a gift");
+        assert_eq!((gift.state(), gift.send_at), (State::Reserved, row.send_at), "{id}");
+        assert_eq!(row.begun.is_none(), row.version == gift.version, "{id}");
+    }
+    let waiting = domain::gift::prepared::unsettled(store, 0, usize::MAX).expect("read");
+    let sent = prepared.iter().filter(|(_, row)| row.sent.is_some()).map(|(id, row)| (row.version, id.clone()));
+    assert_eq!(BTreeMap::from_iter(waiting.into_iter().map(|(number, one)| (number, one.gift))), sent.collect());
+    prepared
+}
+
 /// Checks that a gift has one live code and one current link, and that index rows point to existing gifts.
-fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
+fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTreeMap<String, Prepared>) {
+    let mut gifts = gifts.clone();
+    for (id, row) in prepared {
+        gifts.get_mut(id).expect("a gift").draw.clone_from(&row.draw);
+    }
+    let gifts = &gifts;
     let owner = |value: Vec<u8>| String::from_utf8(value).expect("an id");
     let mut with_code = BTreeSet::new();
     for (hash, id) in rows(store, keys::CODE) {
@@ -176,7 +213,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
         let expected = if has { 1 + usize::from(gift.transferred) } else { 0 };
         assert_eq!(links.get(id).copied().unwrap_or(0), expected, "{id}: links");
         let drawn = !matches!(gift.state(), State::PendingPayment | State::Reserved | State::Cancelled);
-        assert!(gift.draw.is_none() || drawn, "{id} has a code in {:?}", gift.state());
+        assert!(gift.draw.is_none() || drawn || prepared.contains_key(id), "{id} has a code in {:?}", gift.state());
         let usable = matches!(gift.state(), State::Sending | State::SendUnknown | State::Sent | State::Accepted);
         assert!(!usable || has, "{id} has no code in {:?}", gift.state());
     }
@@ -195,8 +232,36 @@ fn lists(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     }
 }
 
+/// Checks that the index of send times has no stale row, and lacks only gifts from before feature level 3.
+fn send_times(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift>, gifts: &BTreeMap<String, Gift>) {
+    let indexed = |store| -> BTreeMap<String, Vec<u8>> {
+        let by_id = |(key, value): (Vec<u8>, Vec<u8>)| {
+            (String::from_utf8(key[4..].to_vec()).expect("an id"), [&key[..4], &value].concat())
+        };
+        rows(store, keys::GIFT_OF_DAY).into_iter().map(by_id).collect()
+    };
+    let (earlier, index) = (indexed(before), indexed(store));
+    assert_eq!(index.len(), rows(store, keys::GIFT_OF_DAY).len(), "a gift is indexed on two days");
+    for (id, row) in &index {
+        let send_at = gifts[id].send_at;
+        let day = Day::of(Timestamp::from_millis(send_at)).0;
+        assert_eq!(*row, [&day.to_be_bytes()[..], &stored::encode(&send_at)].concat(), "{id}");
+    }
+    let has_level = read::status(store).expect("read").feature_level >= LEVEL_CONTROL;
+    let is_complete = domain::gift::is_indexed(store).expect("read");
+    assert!(has_level || index.is_empty());
+    for id in gifts.keys().filter(|id| has_level && !index.contains_key(*id)) {
+        assert!(old.contains_key(id) && !earlier.contains_key(id) && !is_complete, "{id} is not indexed");
+    }
+}
+
 /// Checks that no gift is stuck: it has a live trigger or is marked for review. Also limits its number of triggers.
-fn progress(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMap<String, Payment>) {
+fn progress(
+    store: &MemoryStore,
+    gifts: &BTreeMap<String, Gift>,
+    payments: &BTreeMap<String, Payment>,
+    prepared: &BTreeMap<String, Prepared>,
+) {
     let live = live(store);
     let ids: BTreeSet<&str> = live.iter().map(|view| view.id.as_str()).collect();
     let mut of: BTreeMap<String, Vec<(Purpose, Outcome)>> = BTreeMap::new();
@@ -212,6 +277,7 @@ fn progress(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTre
             State::PendingPayment => ids.contains(payment.trigger.as_str()),
             State::Reserved | State::Sending => ids.contains(gift.send_trigger.as_str()),
             State::SendUnknown => any(Purpose::Find),
+            State::Sent if prepared.contains_key(id) => true,
             State::Sent | State::Accepted => ids.contains(gift.clock_trigger.as_str()),
             State::Failed | State::Cancelled | State::Expired => {
                 payment.refund() == RefundState::None || any(Purpose::Refund)

@@ -5,8 +5,9 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use domain::gift::State;
+use domain::gift::prepared::{self, Prepare};
 use domain::notification::Channel;
-use domain::triggers::{self, Purpose};
+use domain::triggers;
 use domain::{Domains, Kind, keys};
 use scheduler::command::Complete;
 use scheduler::command::{Command, Entry, Kind as Asked};
@@ -25,7 +26,10 @@ struct Many<'a> {
 
 impl Read for Many<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let is_of_gift = matches!(key[0], keys::GIFT | keys::LINK | keys::CODE | keys::PAYMENT | keys::NOTIFICATIONS);
+        let is_of_gift = matches!(
+            key[0],
+            keys::GIFT | keys::PREPARED | keys::LINK | keys::CODE | keys::PAYMENT | keys::NOTIFICATIONS
+        );
         self.single.set(self.single.get() + usize::from(is_of_gift || key[0] == scheduler::keys::ID));
         self.rows.get(key)
     }
@@ -60,8 +64,8 @@ fn sending_reads_no_row_alone() {
     let mut world = World::default();
     let gifts = ["g1", "g2"];
     let send_at = gifts.map(|id| world.paid(id));
+    world.paid("unprepared");
     world.told();
-    world.pass_to(send_at[1]);
     let single = |world: &mut World, commands: Vec<Asked>| {
         let index = world.machine.applied() + 1;
         let all = commands.iter().cloned().map(|kind| Command { kind: Some(kind) }).collect();
@@ -74,9 +78,15 @@ fn sending_reads_no_row_alone() {
         world.entry(commands);
         count
     };
-    let begins = gifts.map(|id| business(Kind::BeginSend(world.begin_send(id, 1)))).to_vec();
-    assert_eq!(single(&mut world, begins), 0);
-    let works: Vec<Work> = world.fired().into_iter().filter(|work| work.purpose() == Purpose::Send).collect();
+    let prepare = gifts.map(|id| Prepare { gift: id.into(), draw: Some(world.draw()) }).to_vec();
+    let prepared = |command| vec![business(crate::prepared::kind(command))];
+    assert_eq!(single(&mut world, prepared(prepared::Command { prepare, ..Default::default() })), 0);
+    world.pass_to(send_at[1]);
+    let begin = gifts.map(|id| crate::prepared::begin_command(&world, id, world.gift(id).version)).to_vec();
+    assert_eq!(single(&mut world, prepared(prepared::Command { begin, ..Default::default() })), 0);
+    let usual = vec![business(Kind::BeginSend(world.begin_send("unprepared", 1)))];
+    assert_eq!(single(&mut world, usual), 0);
+    let works: Vec<Work> = world.fired().into_iter().filter(|work| !work.id.contains("unprepared")).collect();
     let report = |work: &Work| {
         let id = triggers::parse(&work.id).expect("of a gift").subject;
         let business = encoded(taken(&id, 1, Channel::Kakao.into()));
@@ -84,5 +94,7 @@ fn sending_reads_no_row_alone() {
     };
     let done = works.iter().map(report).collect();
     assert_eq!(single(&mut world, done), 0);
-    assert_eq!(gifts.map(|id| world.state(id)), [State::Sent; 2]);
+    let settle = gifts.map(str::to_owned).to_vec();
+    assert_eq!(single(&mut world, prepared(prepared::Command { settle, ..Default::default() })), 0);
+    assert_eq!((gifts.map(|id| world.state(id)), world.news().len()), ([State::Sent; 2], 2));
 }

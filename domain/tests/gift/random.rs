@@ -2,6 +2,7 @@
 //! hold after every entry.
 
 use bytes::Bytes;
+use domain::gift::prepared::{Command as PreparedCommand, Prepare};
 use domain::gift::{
     Accept, Attempt, BeginSend, Cancel, Edit, Expire, Found, Party, Redeem, Remind, ResolveSend, SendLater,
     SendUnknown, State, Transfer,
@@ -19,6 +20,7 @@ use scheduler::read;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
 use scheduler::time::Timestamp;
 
+use crate::prepared;
 use crate::world::*;
 
 /// The random numbers of one step.
@@ -64,7 +66,7 @@ fn command(world: &mut World, step: &Step) -> Kind {
         found.as_ref().map_or(0, |gift| gift.version * u64::from(step.number == 1))
     };
     let odd_time = [0, world.now, world.now + 11 * MINUTE, world.now + DAY, u64::MAX][(step.dice % 5) as usize];
-    match (step.dice >> 8) % 22 {
+    match (step.dice >> 8) % 26 {
         0 | 1 => {
             world.topic = if step.gift == 0 { "" } else { "gift-events" };
             let mut command = world.reserve(&gift);
@@ -142,6 +144,15 @@ fn command(world: &mut World, step: &Step) -> Kind {
         }
         19 => Kind::ResolveRefund(ResolveRefund { request, ..resolve_refund(&gift) }),
         20 => Kind::RetryRefund(RetryRefund { request, ..retry_refund(&gift) }),
+        21 | 22 => {
+            let draw = Some(if step.number == 3 { draw(step.dice >> 60) } else { world.draw() });
+            prepared::kind(PreparedCommand { prepare: vec![Prepare { gift, draw }], ..Default::default() })
+        }
+        23 => {
+            let begin = vec![prepared::begin_command(world, &gift, found.map_or(0, |gift| gift.version))];
+            prepared::kind(PreparedCommand { begin, ..Default::default() })
+        }
+        24 => prepared::kind(PreparedCommand { settle: vec![gift], ..Default::default() }),
         _ => Kind::Expire(Expire { gift }),
     }
 }
@@ -185,11 +196,11 @@ fn work(world: &mut World, step: &Step) {
                 }
                 Purpose::Send => {
                     let round = work.round();
-                    let command = world.begin_send(&gift, round);
-                    let turn = match world.ask(Kind::BeginSend(command)) {
-                        Ok(reply) => reply.turn.expect("a turn"),
-                        Err(_) => return,
-                    };
+                    let turn = prepared::begin(world, &gift).or_else(|| {
+                        let command = world.begin_send(&gift, round);
+                        world.ask(Kind::BeginSend(command)).ok()?.turn
+                    });
+                    let Some(turn) = turn else { return };
                     match luck {
                         _ if turn.over => None,
                         // The executor crashes during its turn.
@@ -222,6 +233,11 @@ fn work(world: &mut World, step: &Step) {
                 | Purpose::Approve => unreachable!("internal"),
             };
             world.done(&work, report);
+            if work.purpose() == Purpose::Pay && step.number < 2 {
+                let gift = domain::triggers::parse(&work.id).expect("a trigger of a gift").subject;
+                let prepare = vec![Prepare { gift, draw: Some(world.draw()) }];
+                world.ask(prepared::kind(PreparedCommand { prepare, ..Default::default() })).expect("applied");
+            }
         }
     }
 }
@@ -318,6 +334,10 @@ proptest! {
         for _ in 0..4_000 {
             let fired = world.all_fired();
             let Some(work) = fired.first().cloned() else {
+                if !domain::gift::prepared::unsettled(&world.store, 0, 1).expect("read").is_empty() {
+                    prepared::settle_all(&mut world);
+                    continue;
+                }
                 let due = world.live().into_iter().map(|view| view.retry_at.unwrap_or(view.due).as_millis());
                 let Some(next) = due.filter(|due| *due > world.now).min() else { break };
                 world.pass_to(next);

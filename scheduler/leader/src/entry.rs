@@ -6,9 +6,9 @@ use scheduler::command::{Change, Command, Kind, When};
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
 
-/// Generation numbers reserved for a business command: its own, and one for each trigger that it schedules. None
-/// schedules more than three.
-const BUSINESS_PLACES: usize = 4;
+/// Generation numbers reserved for a business command: its own, and one for each trigger that it schedules. One
+/// about a single record schedules at most seven. Others use [`Commands::with_room_for`].
+const BUSINESS_PLACES: usize = 8;
 
 /// Returns how many of the entry's generation numbers the command may need. A command that can create a dead letter
 /// notifies the business domain, which may schedule triggers in response.
@@ -51,6 +51,12 @@ impl Commands {
         let mut commands = Commands::default();
         commands.push(&Command { kind: Some(kind) }, 0);
         commands
+    }
+
+    /// Reserves generation numbers for further triggers that the commands may schedule.
+    #[must_use]
+    pub fn with_room_for(self, triggers: usize) -> Commands {
+        Commands { places: self.places + triggers, ..self }
     }
 
     /// Adds a command. Returns false if it would exceed `bytes_max` or the generation numbers of one entry. The first
@@ -124,6 +130,13 @@ mod tests {
         assert!(all[1..].iter().all(|command| two.push(command, 1_024)));
         let written = encode(Timestamp::from_millis(5), [&Commands::of(cancel), &two].into_iter(), 3);
         assert_eq!(written, Entry { time: 5, commands: all, level: 3 }.encode_to_vec());
+    }
+
+    #[test]
+    fn reserved_room_is_not_given_to_other_commands() {
+        let mut commands = Commands::of(schedule(When::At(1)).kind.unwrap()).with_room_for(400);
+        while commands.push(&schedule(When::At(1)), usize::MAX) {}
+        assert_eq!(commands.count(), Generation::COMMANDS_PER_ENTRY_MAX - 400);
     }
 
     #[test]

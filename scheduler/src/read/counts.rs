@@ -47,6 +47,12 @@ pub fn minute_counts(store: &dyn Read) -> Result<Vec<MinuteCount>, StoreError> {
     minute_counts_between(store, Timestamp::MIN, Timestamp::MAX)
 }
 
+/// Like [`minute_counts`], for one future minute of one lane.
+pub fn minute_count(store: &dyn Read, minute: Timestamp, lane: LaneId) -> Result<u64, StoreError> {
+    let count = store.get(&keys::count(minute, lane))?.map_or(0, |value| decode_counter(&value));
+    Ok(u64::try_from(count).unwrap_or(0))
+}
+
 /// Like [`minute_counts`], for the minutes that begin at or after `from` and before `to`. Both must be whole minutes.
 pub fn minute_counts_between(store: &dyn Read, from: Timestamp, to: Timestamp) -> Result<Vec<MinuteCount>, StoreError> {
     let from = keys::count(keys::minute_of(status(store)?.watermark().max(from)), LaneId::default());

@@ -168,6 +168,26 @@ pub fn due_positions(
     Ok(positions)
 }
 
+/// Returns the positions and ids of at most `max` rows of a lane, from `from` on, that are due before `end`. It is
+/// meant for rows that have not fired: others may have completed.
+pub fn ids_before(
+    store: &dyn Read,
+    lane: LaneId,
+    from: Position,
+    end: Timestamp,
+    max: usize,
+) -> Result<Vec<(Position, String)>, StoreError> {
+    let mut found = Vec::new();
+    scan_lane(store, lane, from, Position::end_of(end), |position, value| {
+        if position.due >= end || found.len() >= max {
+            return ControlFlow::Break(());
+        }
+        found.push(trigger_id(value).map(|id| (position, id.to_owned())));
+        ControlFlow::Continue(())
+    })?;
+    found.into_iter().collect()
+}
+
 /// Returns the ids and generations of a namespace's triggers that begin with `prefix` and are due or wait for a retry.
 /// Some of them may have completed a moment ago. The cost grows with the namespace's backlog, not with its history.
 pub fn pending_with_prefix(

@@ -23,10 +23,12 @@ use crate::store::{Read, StoreError};
 use crate::topics::Topics;
 
 pub use counts::{
-    MinuteCount, TopicCounts, count_dues, dead_letter_count, lane_counts, minute_counts, minute_counts_between,
-    topic_counts,
+    MinuteCount, TopicCounts, count_dues, dead_letter_count, lane_counts, minute_count, minute_counts,
+    minute_counts_between, topic_counts,
 };
-pub use dispatch::{DueRow, DueRows, due_positions, due_rows, ended_positions, pending_with_prefix, rows_to_deliver};
+pub use dispatch::{
+    DueRow, DueRows, due_positions, due_rows, ended_positions, ids_before, pending_with_prefix, rows_to_deliver,
+};
 pub(crate) use dispatch::{all_ended, completed, rows_between};
 pub use held::held_rows;
 pub use list::{Cursor, DeadPage, ListQuery, Page, dead_letters, list};

@@ -89,7 +89,12 @@ impl Commerce {
         node.serve::<subscription::NextChange>();
         Ok(Commerce {
             node: node.clone(),
-            gifts: GiftHandler { node: node.clone(), directory, products: ProductHandler { node: node.clone() } },
+            gifts: GiftHandler {
+                node: node.clone(),
+                directory,
+                products: ProductHandler { node: node.clone() },
+                last_turn: Default::default(),
+            },
             users: UserHandler { node: node.clone(), memory, sales: sales.clone() },
             steps: StepHandler { node: node.clone(), fences: Arc::default() },
             sales,
@@ -103,6 +108,9 @@ impl Commerce {
             tasks.push(steps::run(self.steps.clone(), partition.clone()).boxed());
             tasks.push(users::run(self.users.clone(), partition.clone()).boxed());
             tasks.push(gift::delete_ended(self.gifts.clone(), partition.clone()).boxed());
+            tasks.push(gift::prepare_bursts(self.node.clone(), partition.clone()).boxed());
+            tasks.push(gift::settle_sent(self.gifts.last_turn.clone(), partition.clone()).boxed());
+            tasks.push(gift::complete_index(partition.clone()).boxed());
         }
         tasks
     }

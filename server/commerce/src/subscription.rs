@@ -37,7 +37,18 @@ impl Subscription {
     /// Subscribes to a record. `record` is its id in the domain's change effects, and `key` is the key of its row.
     pub fn new(node: &Node, partition: &Partition, namespace: &str, record: String, key: Vec<u8>) -> Subscription {
         let local = Subscription::local(node, partition, namespace, &record);
-        Subscription { query: Some(NextChange { namespace: namespace.to_owned(), record, key, seen: 0 }), ..local }
+        Subscription {
+            query: Some(NextChange { namespace: namespace.to_owned(), record, key, ..Default::default() }),
+            ..local
+        }
+    }
+
+    /// Adds a second row that holds a part of the record.
+    pub fn with_row(mut self, key: Vec<u8>) -> Subscription {
+        if let Some(query) = &mut self.query {
+            query.second_key = key;
+        }
+        self
     }
 
     /// Subscribes to a record only while this node has a replica of it.
@@ -96,6 +107,9 @@ pub(crate) struct NextChange {
     /// The digest from the previous response, or 0. If the row has changed since, the query returns immediately.
     #[prost(fixed64, tag = "4")]
     seen: u64,
+    /// The key of a second row of the record, or empty.
+    #[prost(bytes = "vec", tag = "5")]
+    second_key: Vec<u8>,
 }
 
 impl Query for NextChange {
@@ -115,7 +129,13 @@ impl Query for NextChange {
 
 impl NextChange {
     fn digest(&self, replica: &Replica) -> Result<u64, Error> {
-        let hash = Sha256::digest(replica.find_local(|rows| rows.get(&self.key))?.unwrap_or_default());
+        let hash = replica.find_local(|rows| {
+            let mut hash = Sha256::new();
+            for key in [&self.key, &self.second_key].into_iter().filter(|key| !key.is_empty()) {
+                hash.update(rows.get(key)?.unwrap_or_default());
+            }
+            Ok(hash.finalize())
+        })?;
         Ok(u64::from_le_bytes(std::array::from_fn(|at| hash[at])))
     }
 }

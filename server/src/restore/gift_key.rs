@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use domain::gift::Gift;
+use domain::gift::{Gift, prepared};
 use domain::sale::Order;
 use domain::{keys, recovery};
 use node::config::Config;
@@ -11,6 +11,9 @@ use node::security::vault::Vault;
 use super::Error;
 use super::replica::Replica;
 use crate::backup::manifest::{Manifest, fingerprint};
+
+/// The number of prepared gifts of a partition whose links are tried.
+const PREPARED_TRIED: usize = 100;
 
 /// Compares the configured key with the fingerprint in a backup's manifest.
 pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<(), Error> {
@@ -39,6 +42,9 @@ pub(super) fn check_secrets(config: &Config, replicas: &[Replica]) -> Result<(),
         recovery::each(&replica.rows(), keys::GIFT, |namespace, gift: Gift| {
             open(&["link", &namespace, &gift.id], gift.draw.as_ref().and_then(|draw| draw.link.as_ref()))
         })?;
+        for (namespace, gift, prepared) in prepared::first(&replica.rows(), PREPARED_TRIED)? {
+            let _ = open(&["link", &namespace, &gift], prepared.draw.as_ref().and_then(|draw| draw.link.as_ref()));
+        }
         recovery::each(&replica.rows(), keys::ORDER, |namespace, order: Order| {
             let names = commerce::sale::names_of_code(&namespace, &order.sale, &order.id);
             open(&names, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))

@@ -4,6 +4,7 @@ mod events;
 mod notifications;
 mod over_http;
 mod payments;
+mod prepared;
 mod privacy;
 mod refusals;
 mod requests;

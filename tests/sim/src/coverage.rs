@@ -190,6 +190,10 @@ counters! {
     gifts: "required",
     /// Gift messages that providers accepted.
     gifts_sent: "required",
+    /// First turns that prepared gifts got.
+    turns_prepared: "required",
+    /// Prepared gifts that a leader proposed to settle.
+    gifts_settled: "required",
     /// Gift cancellations that succeeded.
     gifts_cancelled: "required",
     /// Gift cancellations that were too late.

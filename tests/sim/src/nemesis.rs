@@ -16,6 +16,8 @@ pub enum Relief {
     NewBuild(usize),
     /// Suspend all machines until this time, in milliseconds.
     SleepUntil(u64),
+    /// Let the leader prepare and settle gifts.
+    TendGifts,
 }
 
 impl World {
@@ -184,6 +186,7 @@ impl World {
             Relief::Disk(node) => self.slow[node] = 0,
             Relief::NewBuild(node) => self.exchange(node),
             Relief::SleepUntil(moment) => self.sleep_until(moment),
+            Relief::TendGifts => self.tend_gifts(),
         }
     }
 

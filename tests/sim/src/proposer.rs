@@ -44,6 +44,8 @@ pub enum ReplyTo {
     },
     /// The dispatcher of the term.
     Dispatcher(Proposal),
+    /// A task of the leader that sees the result in the rows.
+    Nobody,
 }
 
 /// A proposed entry that is not decided yet.
@@ -289,6 +291,7 @@ impl World {
                     self.answer_caller(number, caller, call, attempt, answer);
                 }
                 ReplyTo::Dispatcher(proposal) => self.decided(number, proposal, Some((index, time, reply))),
+                ReplyTo::Nobody => {}
             }
         }
     }
@@ -300,6 +303,7 @@ impl World {
                 self.answer_caller(number, caller, call, attempt, Err(error));
             }
             ReplyTo::Dispatcher(proposal) => self.decided(number, proposal, None),
+            ReplyTo::Nobody => {}
         }
     }
 
@@ -341,6 +345,12 @@ impl World {
     /// Queues a command of the dispatcher.
     pub fn propose_internal(&mut self, number: usize, kind: Kind, proposal: Proposal) {
         self.nodes[number].queue.push(Commands::of(kind), ReplyTo::Dispatcher(proposal));
+    }
+
+    /// Proposes a command whose reply nobody waits for.
+    pub fn propose_unawaited(&mut self, number: usize, kind: Kind) {
+        self.nodes[number].queue.push(Commands::of(kind), ReplyTo::Nobody);
+        self.propose_soon(number);
     }
 
     /// Handles a call that arrives at a node.

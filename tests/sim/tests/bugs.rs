@@ -55,6 +55,7 @@ found! {
     gates_on_build Ideal GatesOnBuild
     writes_own_level Ideal WritesOwnLevel
     draws_every_turn Ideal DrawsEveryTurn
+    grants_unlogged_turn Ideal GrantsUnloggedTurn
     keeps_old_code Ideal KeepsOldCode
     takes_silence_for_absence Ideal TakesSilenceForAbsence
     sends_again_unseen Ideal SendsAgainUnseen

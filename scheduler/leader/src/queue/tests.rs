@@ -53,7 +53,7 @@ fn an_entry_has_room_for_what_its_commands_schedule() {
     for number in 0..Generation::COMMANDS_PER_ENTRY_MAX {
         queue.push(Commands::of(Kind::Business(Business::default())), number);
     }
-    assert_eq!(next(&mut queue, 0, 0), Some(Generation::COMMANDS_PER_ENTRY_MAX / 4));
+    assert_eq!(next(&mut queue, 0, 0), Some(Generation::COMMANDS_PER_ENTRY_MAX / 8));
 }
 
 /// Fails if a command that should be proposed does not wake the proposer, or if every command wakes it.

@@ -1,14 +1,12 @@
-//! The calls that executors make while they send gifts: starting a send attempt (a turn), and getting a gift's link.
+//! Starts a send attempt (a turn) of a gift that is not prepared, and tells executors a gift's link.
 
 use domain::Kind;
-use domain::gift::{self, Attempt, Gift};
-use futures::future::join_all;
-use node::call::Call;
+use domain::gift::{self, Attempt, Draw, Gift, Turn};
 use node::error::{Error, not_found};
 use node::partition::Replica;
-use node::wire::{moment, status};
+use node::wire::moment;
 use proto::gift::v1;
-use rpc::calls::{Anywhere, At, Lead};
+use rpc::calls::{At, Lead};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
@@ -18,8 +16,6 @@ use crate::collisions;
 
 /// The maximum number of channel rejections that one call may report.
 const REJECTED_MAX: usize = 8;
-/// The maximum number of send attempts that one batch may start.
-const TURNS_MAX: usize = 100;
 
 /// Returns the time at which a gift counts as sent, given that an executor holds its send trigger. A new leader's
 /// watermark may still be before the send time. At midnight that is the previous day, and the gift would expire a day
@@ -28,15 +24,9 @@ fn sent_at(gift: &Gift, watermark: Timestamp) -> Timestamp {
     watermark.max(Timestamp::from_millis(gift.send_at))
 }
 
-impl Lead<v1::BeginSendRequest> for GiftHandler {
-    async fn lead(&self, at: At<'_>, message: v1::BeginSendRequest) -> Result<v1::BeginSendResponse, Error> {
-        self.turn(at.partition, at.namespace, message, None).await
-    }
-}
-
 impl GiftHandler {
     /// Starts or resumes a send attempt. `known` is the gift from the local replica, if the caller has already read it.
-    async fn turn(
+    pub(super) async fn turn(
         &self,
         partition: &Replica,
         namespace: &str,
@@ -59,8 +49,7 @@ impl GiftHandler {
             },
         };
         let gift = found.ok_or_else(|| not_found(partition.number(), "gift"))?;
-        let sent = sent_at(&gift, partition.feed().watermark());
-        let moments = calendar::moments(self.node.zones(), &gift.recipient().zone, gift.product(), sent)?;
+        let moments = self.moments(partition, &gift)?;
         let rejected: Vec<Attempt> = message
             .rejected
             .iter()
@@ -97,84 +86,41 @@ impl GiftHandler {
         if turn.later {
             return Ok(v1::BeginSendResponse { later: true, turn: turn.number, ..Default::default() });
         }
-        Ok(v1::BeginSendResponse {
-            over: false,
-            later: false,
-            turn: turn.number,
-            channel: convert::shown_channel(turn.channel()).into(),
-            resumed: turn.resumed || gift.restored_at != 0,
-            lost: restored::lost_sends(namespace, &gift, turn.resumed),
-            begun: Some(restored::begun(&gift, turn.begun_at)),
-            idempotency_key: key(namespace, &gift, turn.channel().name()),
-            link: self.link_of(namespace, &gift)?,
-            sender_name: gift.sender.unwrap_or_default().name,
-            product: Some(crate::product::shown(gift.product.unwrap_or_default())),
-            expires_at: Some(moment(Timestamp::from_millis(gift.expires_at))),
-            recipient: Some(people::shown(gift.recipient.unwrap_or_default())),
-            message: gift.message,
-        })
+        let link = self.link_of(namespace, &gift.id, gift.draw.as_ref())?;
+        Ok(granted(namespace, gift, &turn, link))
     }
 
-    /// Reads the requested gifts from the partitions that this node leads, with one snapshot per partition. An element
-    /// is `None` if its gift cannot be read here; the send attempt then reports the reason.
-    fn gifts_here(&self, items: &[v1::BeginSendRequest]) -> Vec<Option<Gift>> {
-        let mut known = vec![None; items.len()];
-        let mut places: Vec<(Replica, usize, String)> = Vec::with_capacity(items.len());
-        for (place, item) in items.iter().enumerate() {
-            if let Ok((namespace, partition)) = self.place(&item.namespace, &item.gift_id)
-                && let Some(partition) = partition.led_here()
-            {
-                places.push((partition, place, namespace));
-            }
-        }
-        places.sort_by_key(|(partition, ..)| partition.number());
-        for places in places.chunk_by(|(one, ..), (other, ..)| one.number() == other.number()) {
-            let gifts = places[0].0.find_local(|rows| {
-                let gifts =
-                    places.iter().map(|(_, place, namespace)| gift::get(rows, namespace, &items[*place].gift_id));
-                gifts.collect::<Result<Vec<_>, _>>()
-            });
-            for ((_, place, _), gift) in places.iter().zip(gifts.unwrap_or_default()) {
-                known[*place] = gift;
-            }
-        }
-        known
+    /// Computes the expiry and the reminders of a gift whose turn begins now.
+    pub(super) fn moments(&self, partition: &Replica, gift: &Gift) -> Result<calendar::Moments, Error> {
+        let sent = sent_at(gift, partition.feed().watermark());
+        calendar::moments(self.node.zones(), &gift.recipient().zone, gift.product(), sent)
     }
 
-    fn link_of(&self, namespace: &str, gift: &Gift) -> Result<String, Error> {
+    pub(super) fn link_of(&self, namespace: &str, id: &str, draw: Option<&Draw>) -> Result<String, Error> {
         let vault = self.node.gift_vault()?;
-        let secret = gift.draw.as_ref().and_then(|draw| draw.link.as_ref());
-        let token = link::open(vault, "link", namespace, &gift.id, secret)?;
+        let secret = draw.and_then(|draw| draw.link.as_ref());
+        let token = link::open(vault, "link", namespace, id, secret)?;
         Ok(format!("{}{}", self.node.config().gift_link_base, link::last_part(namespace, &token)))
     }
 }
 
-/// Handles each item like a single `BeginSend` call. Items run concurrently, so those of one partition are committed
-/// together.
-impl Anywhere<v1::BatchBeginSendRequest> for GiftHandler {
-    async fn anywhere(
-        &self,
-        _: &str,
-        message: v1::BatchBeginSendRequest,
-        call: Call,
-    ) -> Result<v1::BatchBeginSendResponse, Error> {
-        use v1::batch_begin_send_result::Result as Item;
-        if message.items.len() > TURNS_MAX {
-            return Err(Error::invalid("items", format!("expected at most {TURNS_MAX}, got {}", message.items.len())));
-        }
-        let known = self.gifts_here(&message.items);
-        let turns = message.items.into_iter().zip(known).map(async |(item, known)| {
-            let (namespace, partition) = self.place(&item.namespace, &item.gift_id)?;
-            match self.node.forward_to_leader(partition, &item, call).await? {
-                Some(answer) => Ok(answer),
-                None => self.turn(&partition.replica()?, &namespace, item, known).await,
-            }
-        });
-        let results = join_all(turns).await.into_iter().map(|turn| {
-            let result = turn.map_or_else(|error| Item::Error(status::rpc_status(error)), Item::Ok);
-            v1::BatchBeginSendResult { result: Some(result) }
-        });
-        Ok(v1::BatchBeginSendResponse { results: results.collect() })
+/// Builds the response for a turn that has begun.
+pub(super) fn granted(namespace: &str, gift: Gift, turn: &Turn, link: String) -> v1::BeginSendResponse {
+    v1::BeginSendResponse {
+        over: false,
+        later: false,
+        turn: turn.number,
+        channel: convert::shown_channel(turn.channel()).into(),
+        resumed: turn.resumed || gift.restored_at != 0,
+        lost: restored::lost_sends(namespace, &gift, turn.resumed),
+        begun: Some(restored::begun(&gift, turn.begun_at)),
+        idempotency_key: key(namespace, &gift, turn.channel().name()),
+        link,
+        sender_name: gift.sender.unwrap_or_default().name,
+        product: Some(crate::product::shown(gift.product.unwrap_or_default())),
+        expires_at: Some(moment(Timestamp::from_millis(gift.expires_at))),
+        recipient: Some(people::shown(gift.recipient.unwrap_or_default())),
+        message: gift.message,
     }
 }
 
@@ -186,7 +132,11 @@ impl Lead<v1::GetLinkRequest> for GiftHandler {
         let gift = found.ok_or_else(|| not_found(at.partition.number(), "gift"))?;
         let attempt = gift.sending.clone().and_then(|sending| sending.begun.or(sending.sent)).unwrap_or_default();
         let is_theirs = message.holder == 0 || message.holder == gift.holder;
-        let link = if gift.state().is_held() && is_theirs { self.link_of(at.namespace, &gift)? } else { String::new() };
+        let link = if gift.state().is_held() && is_theirs {
+            self.link_of(at.namespace, &gift.id, gift.draw.as_ref())?
+        } else {
+            String::new()
+        };
         Ok(v1::GetLinkResponse {
             link,
             channel: convert::shown_channel(attempt.channel()).into(),

@@ -73,15 +73,16 @@ impl List for Search {
 
     fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Gift>, StoreError> {
         let Search { namespace, sender, shop, from_ms, to_ms } = self;
-        let found = match sender.as_str() {
-            "" => gift::list(from.rows, namespace, after, most)?,
-            sender => gift::list_of_sender(from.rows, namespace, sender, after.parse().unwrap_or_default(), most)?,
+        let period = *from_ms..*to_ms;
+        let found = if sender.is_empty() {
+            gift::list_in_period(from.rows, namespace, &period, after, most)?
+        } else {
+            let gifts = gift::list_of_sender(from.rows, namespace, sender, after.parse().unwrap_or_default(), most)?;
+            let row = |gift: Gift| (gift.made.to_string(), period.contains(&gift.send_at).then_some(gift));
+            gifts.into_iter().map(row).collect()
         };
-        let matches = |gift: &Gift| {
-            (*from_ms..*to_ms).contains(&gift.send_at) && (shop.is_empty() || input::text::line(&gift.shop) == *shop)
-        };
-        let place = |gift: &Gift| if sender.is_empty() { gift.id.clone() } else { gift.made.to_string() };
-        Ok(found.into_iter().map(|gift| (place(&gift), Some(gift).filter(matches).map(convert::shown))).collect())
+        let at_shop = |gift: &Gift| shop.is_empty() || input::text::line(&gift.shop) == *shop;
+        Ok(found.into_iter().map(|(place, gift)| (place, gift.filter(at_shop).map(convert::shown))).collect())
     }
 }
 

@@ -1,5 +1,6 @@
 //! The handlers of `GiftService` and `GiftDeliveryService`, which cover a gift from reservation to redemption.
 
+mod backfill;
 mod calendar;
 mod convert;
 mod deliver;
@@ -11,12 +12,15 @@ mod manage;
 pub(crate) mod page;
 mod people;
 mod person;
+mod prepare;
 mod receive;
 mod reserve;
 mod restored;
 mod retention;
+mod settle;
 mod summary;
 mod terminal;
+mod turns;
 mod watch;
 
 use futures::TryStreamExt;
@@ -29,12 +33,15 @@ use rpc::auth::caller::Caller;
 use rpc::calls::Answers;
 use tonic::{Request, Response, Status};
 
+pub(crate) use backfill::run as complete_index;
 pub(crate) use convert::shown_channel;
 pub(crate) use link::{code_hash, take_apart};
 pub use people::Directory;
 pub(crate) use people::{Contact, contact};
+pub(crate) use prepare::run as prepare_bursts;
 pub(crate) use reserve::gift_id;
 pub(crate) use retention::run as delete_ended;
+pub(crate) use settle::run as settle_sent;
 pub use summary::figures;
 
 use crate::product::ProductHandler;
@@ -46,6 +53,7 @@ pub(crate) struct GiftHandler {
     /// The directory that resolves Kakao ids. It is empty without `gift.key_file`.
     pub(crate) directory: Directory,
     pub(crate) products: ProductHandler,
+    pub(crate) last_turn: settle::LastTurn,
 }
 
 rpc::handler! {

@@ -84,10 +84,11 @@ impl Query for Count {
 
     async fn run(&self, replica: &Replica) -> Result<v1::SummarizeGiftsResponse, Error> {
         let now = replica.log_time();
-        let gifts = replica.read_local(|rows| gift::list(rows, &self.namespace, &self.after, CHUNK))?;
-        let next_page_token = gifts.get(CHUNK - 1).map(|last| last.id.clone()).unwrap_or_default();
+        let (namespace, period) = (&self.namespace, self.from_ms..self.to_ms);
+        let gifts = replica.read_local(|rows| gift::list_in_period(rows, namespace, &period, &self.after, CHUNK))?;
+        let next_page_token = gifts.get(CHUNK - 1).map(|(id, _)| id.clone()).unwrap_or_default();
         let mut summary = v1::SummarizeGiftsResponse { next_page_token, ..Default::default() };
-        for gift in gifts.iter().filter(|gift| (self.from_ms..self.to_ms).contains(&gift.send_at)) {
+        for gift in gifts.iter().filter_map(|(_, gift)| gift.as_ref()) {
             count(&mut summary, gift, now);
         }
         Ok(summary)

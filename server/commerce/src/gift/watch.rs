@@ -42,7 +42,8 @@ impl GiftHandler {
     ) -> Result<impl Stream<Item = Result<v1::Gift, Error>> + use<>, Error> {
         let (namespace, partition) = self.place(&message.namespace, &message.gift_id)?;
         let (record, key) = (gift::watched(&message.gift_id), keys::gift(&namespace, &message.gift_id));
-        let subscription = Subscription::new(&self.node, partition, &namespace, record, key);
+        let subscription = Subscription::new(&self.node, partition, &namespace, record, key)
+            .with_row(keys::prepared(&namespace, &message.gift_id));
         let request = v1::GetGiftRequest { namespace, gift_id: message.gift_id, sender_id: message.sender_id };
         let (partition, reason) =
             (partition.number(), "this node does not have the gift, and the leader does not answer");

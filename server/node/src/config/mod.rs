@@ -159,6 +159,8 @@ pub struct Config {
     pub gift_id_length_min: usize,
     /// `time_zone.database`.
     pub time_zone_database: Option<PathBuf>,
+    /// `gift.prepare_from`; 0 is never.
+    pub gift_prepare_from: u64,
     /// `gift.page_rate`; `None` is unlimited.
     pub gift_page_rate: Option<NonZeroU32>,
     /// `limits.event_heartbeat`.
@@ -316,6 +318,7 @@ impl Config {
             gift_kakao_directory: path(values, "gift.kakao_directory")?,
             gift_id_length_min: values.integer("gift.id_length_min")? as usize,
             time_zone_database: path(values, "time_zone.database")?,
+            gift_prepare_from: values.integer("gift.prepare_from")?,
             gift_page_rate: u32::try_from(values.integer("gift.page_rate")?).ok().and_then(NonZeroU32::new),
             event_heartbeat: values.duration("limits.event_heartbeat")?,
             virtual_clock,

@@ -475,6 +475,13 @@ pub const OPTIONS: &[Opt] = &[
         default: "1",
     },
     Opt {
+        key: "gift.prepare_from",
+        meaning: "Number of gifts that must be due in one minute in a partition for its leader to prepare them in the \
+                  hour before. Prepared gifts are sent faster, and their senders are notified later. 0 means never.",
+        kind: Kind::Integer(0, 1_000_000_000),
+        default: "200",
+    },
+    Opt {
         key: "gift.page_rate",
         meaning: "Requests per second for gift pages that a client may send to one node, averaged over ten seconds. A \
                   client is an IPv4 address or an IPv6 /64 network. 0 means no limit.",

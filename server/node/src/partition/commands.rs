@@ -19,11 +19,16 @@ impl Partition {
     /// Proposes a command of gifts, products, shops or payments, and waits until a majority has stored it. A rejection
     /// is an error.
     pub async fn commit(&self, namespace: &str, kind: Kind) -> Result<Reply, Error> {
+        self.commit_with_room(namespace, kind, 0).await
+    }
+
+    async fn commit_with_room(&self, namespace: &str, kind: Kind, triggers: usize) -> Result<Reply, Error> {
         let mut v = Violations::new();
         v.not_reserved_namespace("namespace", namespace);
         v.finish(())?;
         let command = Proposed::Business(Wrapped { namespace: namespace.to_owned(), body: encode(kind) });
-        reply_of(self.decide(command).await)
+        let answer = self.proposer().propose_with_room(command, triggers)?.answer().await?;
+        reply_of(answer.accepted(self.number()))
     }
 
     /// Like [`commit`](Self::commit), for a business that has its own command and answer types.
@@ -33,7 +38,8 @@ impl Partition {
         command: B::Command,
     ) -> Result<Answered<B::Answer>, Error> {
         require_level(self, B::LEVEL)?;
-        self.commit(namespace, Kind::Own(Own::of::<B>(&command))).await?.own::<B>().map_err(unreadable)
+        let kind = Kind::Own(Own::of::<B>(&command));
+        self.commit_with_room(namespace, kind, B::triggers(&command)).await?.own::<B>().map_err(unreadable)
     }
 
     /// Like [`commit_as`](Self::commit_as), for small commands that must succeed while the disk is low, such as an
@@ -44,7 +50,8 @@ impl Partition {
         command: B::Command,
     ) -> Result<Answered<B::Answer>, Error> {
         require_level(self, B::LEVEL)?;
-        let answer = self.proposer().propose_internal(wrapped::<B>(namespace, &command))?.answer().await?;
+        let (wrapped, triggers) = (wrapped::<B>(namespace, &command), B::triggers(&command));
+        let answer = self.proposer().propose_internal_with_room(wrapped, triggers)?.answer().await?;
         reply_of(answer.accepted(self.number()))?.own::<B>().map_err(unreadable)
     }
 }

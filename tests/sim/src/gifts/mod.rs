@@ -17,6 +17,7 @@ pub mod judge;
 pub mod paying;
 pub mod provider;
 pub mod sending;
+pub mod upkeep;
 
 use std::collections::BTreeMap;
 
@@ -78,6 +79,8 @@ pub struct Gifts {
     pub calls: Vec<history::Call>,
     /// The names of the events that executors handled, by gift and version.
     pub events: BTreeMap<(String, u64), String>,
+    /// The gifts that a leader has tried to prepare, as it read them. They may have changed since.
+    pub prepared: BTreeMap<String, ::domain::gift::Gift>,
 }
 
 impl Gifts {
@@ -96,6 +99,7 @@ impl Gifts {
                 provider,
                 calls: Vec::new(),
                 events: BTreeMap::new(),
+                prepared: BTreeMap::new(),
             })
         })
     }
@@ -164,6 +168,7 @@ impl World {
             gifts.provider.down = Some((out, out + back));
         }
         let begin = gifts.began_ms;
+        self.queue.at(SECOND, Event::Relief(Relief::TendGifts));
         for (at, count) in [(first, 1), (second, 2)] {
             self.queue.at(at, Event::Relief(Relief::SleepUntil(begin + count * MIDNIGHT_MS - 300)));
         }
@@ -190,11 +195,14 @@ impl World {
     }
 
     /// Returns the due time of the next gift trigger in the leader's rows, in milliseconds, or `None` if there is none.
-    /// A trigger that has already fired counts as 0.
+    /// A trigger that has already fired counts as 0, and so does a gift that waits to be settled.
     fn next_of_gifts(&self) -> Option<u64> {
         let Some(leader) = (0..NODES).find(|&node| self.nodes[node].office.is_some()) else {
             return Some(0);
         };
+        if ::domain::gift::prepared::unsettled(&self.nodes[leader].store, 0, 1) != Ok(Vec::new()) {
+            return Some(0);
+        }
         let query = ListQuery {
             namespace: NAMESPACE.to_owned(),
             topic: None,

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use checkers::gifts::history::Kind as Sort;
 use domain::Kind;
-use domain::gift::{Attempt, BeginSend, Found, Gift, ResolveSend, SendLater, SendUnknown, SendWork, Sent};
+use domain::gift::{Attempt, BeginSend, Found, Gift, ResolveSend, SendLater, SendUnknown, SendWork, Sent, prepared};
 use domain::notification::Channel;
 use executor::Outcome;
 use scheduler::planted::{self, Bug};
@@ -50,6 +50,8 @@ struct Turn {
 /// The current step of a send job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
+    /// Requesting the first turn of a prepared gift.
+    AsksPrepared,
     /// Requesting a turn.
     Asks,
     /// Requesting a turn to replace an unused one.
@@ -75,7 +77,10 @@ impl Sending {
     /// Returns the next step, given the result of the last one.
     pub fn next(&mut self, gifts: &mut Gifts, coverage: &mut Coverage, what: Happened, true_ms: u64) -> Next {
         match what {
-            Happened::Begun => self.ask(gifts, Place::Asks, true_ms),
+            Happened::Begun => self.ask_first(gifts, true_ms),
+            Happened::Decided(Ok(reply)) if self.at == Place::AsksPrepared => {
+                self.begin_prepared(gifts, coverage, *reply, true_ms)
+            }
             Happened::Decided(Ok(reply)) => self.begin(gifts, coverage, *reply, true_ms),
             Happened::Decided(Err(Refused(why))) | Happened::Read(Err(Refused(why))) => Next::again(&why, None),
             Happened::Rested => self.look(Place::LooksAgain),
@@ -84,16 +89,46 @@ impl Sending {
         }
     }
 
+    /// Requests a prepared turn even if the gift has had one, as a server with a stale read would.
+    fn ask_first(&mut self, gifts: &mut Gifts, true_ms: u64) -> Next {
+        let Some(version) = gifts.prepared.get(&self.work.gift).filter(|_| self.work.round == 1).map(|it| it.version)
+        else {
+            return self.ask(gifts, Place::Asks, true_ms);
+        };
+        (self.at, self.requested_ms) = (Place::AsksPrepared, true_ms);
+        let (expires_at, remind_at) = validity(gifts, true_ms);
+        let begin = vec![prepared::Begin { gift: self.work.gift.clone(), version, expires_at, remind_at }];
+        Next::Command(Box::new(super::upkeep::kind(&prepared::Command { begin, ..Default::default() })))
+    }
+
+    fn begin_prepared(
+        &mut self,
+        gifts: &mut Gifts,
+        coverage: &mut Coverage,
+        reply: domain::Reply,
+        true_ms: u64,
+    ) -> Next {
+        let granted = reply.own::<prepared::Preparation>().ok().and_then(|mut reply| reply.answer.granted.pop());
+        let Some((granted, mut gift)) = granted.zip(gifts.prepared.get(&self.work.gift).cloned()) else {
+            return self.ask(gifts, Place::Asks, true_ms);
+        };
+        coverage.turns_prepared += 1;
+        let turn = Some(granted.turn());
+        gift.sending.get_or_insert_default().round = 1;
+        gift.draw.get_or_insert_default().link = granted.link;
+        self.begin(gifts, coverage, domain::Reply { turn, gift: Some(gift), ..Default::default() }, true_ms)
+    }
+
     fn ask(&mut self, gifts: &mut Gifts, at: Place, true_ms: u64) -> Next {
         (self.at, self.requested_ms) = (at, true_ms);
-        let expires_at = true_ms + gifts.rng.between(90, 400) * 60_000;
+        let (expires_at, remind_at) = validity(gifts, true_ms);
         Next::Command(Box::new(Kind::BeginSend(BeginSend {
             gift: self.work.gift.clone(),
             round: self.work.round,
             rejected: self.rejected.clone(),
             draw: Some(gifts.draw()),
             expires_at,
-            remind_at: vec![expires_at - 3_600_000, expires_at - 1_800_000],
+            remind_at,
             turn: self.number(),
         })))
     }
@@ -196,6 +231,12 @@ impl Sending {
         let (SendWork { gift, round, .. }, turn) = (self.work.clone(), self.number());
         Next::report(Kind::SendUnknown(SendUnknown { gift, round, error: "no answer".to_owned(), turn }))
     }
+}
+
+/// Returns a random expiry and its reminders.
+fn validity(gifts: &mut Gifts, true_ms: u64) -> (u64, Vec<u64>) {
+    let expires_at = true_ms + gifts.rng.between(90, 400) * 60_000;
+    (expires_at, vec![expires_at - 3_600_000, expires_at - 1_800_000])
 }
 
 /// The state of a job that finds out whether a gift was sent.

@@ -89,9 +89,14 @@ impl Proposer {
     /// Fails without any effect if this node does not lead, if the queue or the disk is full, or if the command has a
     /// relative due time while time is held.
     pub fn propose(&self, kind: Kind) -> Result<Awaited, Error> {
+        self.propose_with_room(kind, 0)
+    }
+
+    /// Like [`propose`](Self::propose), for a business command that may schedule this many further triggers.
+    pub fn propose_with_room(&self, kind: Kind, triggers: usize) -> Result<Awaited, Error> {
         self.0.disk.check()?;
         let (reply, awaited) = ReplyTo::one(ReplyTo::Client);
-        self.enqueue(Commands::of(kind), reply).map(|()| awaited)
+        self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| awaited)
     }
 
     /// Like [`propose`](Self::propose), for several commands of one client that go into one entry. They may have at
@@ -110,8 +115,13 @@ impl Proposer {
     /// Like [`propose`](Self::propose), for the node's own commands. These tend to free space, so they are accepted
     /// even if the disk is full.
     pub fn propose_internal(&self, kind: Kind) -> Result<Awaited, Error> {
+        self.propose_internal_with_room(kind, 0)
+    }
+
+    /// Like [`propose_with_room`](Self::propose_with_room), for the node's own commands.
+    pub fn propose_internal_with_room(&self, kind: Kind, triggers: usize) -> Result<Awaited, Error> {
         let (reply, awaited) = ReplyTo::one(ReplyTo::Node);
-        self.enqueue(Commands::of(kind), reply).map(|()| awaited)
+        self.enqueue(Commands::of(kind).with_room_for(triggers), reply).map(|()| awaited)
     }
 
     fn enqueue(&self, commands: Commands, reply: ReplyTo) -> Result<(), Error> {

@@ -1,0 +1,76 @@
+//! The stored row of a prepared gift.
+
+use scheduler::store::{Read, StoreError};
+
+use crate::gift::send::{BEGUN_EVENT, sent_event};
+use crate::gift::{Attempt, Draw, Event, Gift, Sending, State};
+use crate::notification::Channel;
+use crate::{keys, stored};
+
+/// What a gift needs to be sent, and how far sending has come. It holds no personal data.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Prepared {
+    /// The gift's version, including the steps that only this row has.
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(uint64, tag = "2")]
+    pub send_at: u64,
+    #[prost(uint64, tag = "3")]
+    pub price_won: u64,
+    /// The channel of the first turn. Once the gift is sent, the channel that accepted it.
+    #[prost(enumeration = "Channel", tag = "4")]
+    pub channel: i32,
+    #[prost(message, optional, tag = "5")]
+    pub draw: Option<Draw>,
+    /// The start of the first turn.
+    #[prost(message, optional, tag = "6")]
+    pub begun: Option<Logged>,
+    /// The expiry and the reminders are set with the turn.
+    #[prost(uint64, tag = "7")]
+    pub expires_at: u64,
+    #[prost(uint64, repeated, tag = "8")]
+    pub remind_at: Vec<u64>,
+    /// The report that a provider accepted the message.
+    #[prost(message, optional, tag = "9")]
+    pub sent: Option<Logged>,
+    #[prost(string, tag = "10")]
+    pub provider_id: String,
+}
+
+/// The log entry of a step.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct Logged {
+    #[prost(uint64, tag = "1")]
+    pub at: u64,
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+}
+
+impl Prepared {
+    /// Returns the row of a gift, if it is prepared and not settled.
+    pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Prepared>, StoreError> {
+        stored::read(rows, "prepared gift", &keys::prepared(namespace, id))
+    }
+
+    /// Returns whether a gift is prepared and not settled.
+    pub fn exists(rows: &dyn Read, namespace: &str, id: &str) -> Result<bool, StoreError> {
+        Ok(rows.get(&keys::prepared(namespace, id))?.is_some())
+    }
+
+    /// Updates the stored gift to what it would be if it had been sent without preparation, except for its triggers.
+    pub(in crate::gift) fn add_to(self, gift: &mut Gift) {
+        let Some(begun) = self.begun else { return };
+        let mut step = |Logged { at, log_index }: Logged, state: State, what: String| {
+            gift.state = state.into();
+            gift.push_event(Event { at, state: state.into(), what, log_index });
+            Attempt { channel: self.channel, at, ..Attempt::default() }
+        };
+        let begun = step(begun, State::Sending, BEGUN_EVENT.to_owned());
+        let sent = self.sent.map(|sent| step(sent, State::Sent, sent_event(self.channel())));
+        let sent = sent.map(|sent| Attempt { provider_id: self.provider_id, ..sent });
+        let begun = sent.is_none().then_some(begun);
+        gift.sending = Some(Sending { round: 1, turns: 1, begun, sent, ..Sending::default() });
+        (gift.version, gift.draw, gift.holder) = (self.version, self.draw, 1);
+        (gift.expires_at, gift.remind_at) = (self.expires_at, self.remind_at);
+    }
+}

@@ -1,0 +1,88 @@
+//! Searches for gifts to prepare, for prepared gifts, and for those to settle.
+
+use std::ops::ControlFlow;
+
+use scheduler::lane::{LaneId, Position};
+use scheduler::read;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::{Delay, Timestamp};
+
+use super::Prepared;
+use crate::gift::{EDIT_BEFORE, Gift, State};
+use crate::{keys, stored, triggers};
+
+const MINUTE: Delay = Delay::from_secs(60);
+
+/// A sent gift that waits to be settled.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Unsettled {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub gift: String,
+}
+
+impl Gift {
+    /// Returns whether the gift waits for its send time, and nothing unusual has happened to it.
+    pub(super) fn can_be_prepared(&self, now: Timestamp) -> bool {
+        self.state() == State::Reserved && now.as_millis() < self.send_at && self.restored_at == 0 && !self.attention
+    }
+}
+
+/// Returns the coming minutes in which at least `least` triggers of a lane are due, and whose gifts can no longer be
+/// edited.
+pub fn busy_minutes(rows: &dyn Read, lane: LaneId, now: Timestamp, least: u64) -> Result<Vec<Timestamp>, StoreError> {
+    let mut busy = Vec::new();
+    let mut minute = scheduler::keys::minute_of(now).after(MINUTE);
+    while minute.after(MINUTE) <= now.after(EDIT_BEFORE) {
+        if read::minute_count(rows, minute, lane)? >= least {
+            busy.push(minute);
+        }
+        minute = minute.after(MINUTE);
+    }
+    Ok(busy)
+}
+
+/// Reads at most `max` send triggers of a lane, from `from` to the end of that minute. Returns their gifts that can be
+/// prepared, and the position of the last trigger.
+pub fn due_gifts(
+    rows: &dyn Read,
+    namespace: &str,
+    (lane, from): (LaneId, Position),
+    now: Timestamp,
+    max: usize,
+) -> Result<(Vec<Gift>, Option<Position>), StoreError> {
+    let end = scheduler::keys::minute_of(from.due).after(MINUTE);
+    let found = read::ids_before(rows, lane, from, end, max)?;
+    let mut gifts = Vec::with_capacity(found.len());
+    for named in found.iter().filter_map(|(_, id)| triggers::parse(id)) {
+        if !Prepared::exists(rows, namespace, &named.subject)? {
+            let gift = stored::read::<Gift>(rows, "gift", &keys::gift(namespace, &named.subject))?;
+            gifts.extend(gift.filter(|gift| gift.can_be_prepared(now)));
+        }
+    }
+    Ok((gifts, found.last().map(|(position, _)| *position)))
+}
+
+/// Returns at most `max` gifts that wait to be settled, in the order in which they were sent. Each has a number, which
+/// is at least `from`.
+pub fn unsettled(rows: &dyn Read, from: u64, max: usize) -> Result<Vec<(u64, Unsettled)>, StoreError> {
+    let mut found = Vec::new();
+    rows.scan(&keys::unsettled(from), &[keys::UNSETTLED + 1], &mut |key, value| {
+        let number = key.last_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
+        found.push(stored::decode("unsettled gift", value).map(|gift| (number, gift)));
+        if found.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    found.into_iter().collect()
+}
+
+/// Returns the first `max` prepared gifts of all namespaces, as (namespace, id, row).
+pub fn first(rows: &dyn Read, max: usize) -> Result<Vec<(String, String, Prepared)>, StoreError> {
+    let mut found = Vec::new();
+    rows.scan(&[keys::PREPARED], &[keys::PREPARED + 1], &mut |key, value| {
+        let row = stored::decode("prepared gift", value);
+        found.push(row.map(|row| (keys::namespace_of(key), keys::pair_of(key).0, row)));
+        if found.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    found.into_iter().collect()
+}

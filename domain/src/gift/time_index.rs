@@ -1,0 +1,181 @@
+//! The index of gifts by the day of their send time, which summaries and searches use.
+//!
+//! Commands maintain the index from feature level 3 on. [`Backfill`] adds the older gifts. Until it has finished in a
+//! partition, queries read all gifts. Either way they return gifts in the order of their ids, so a page token stays valid.
+
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+
+use bytes::Bytes;
+use scheduler::domain::DomainError;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_CONTROL;
+
+use super::{Gift, get, list};
+use crate::business::{Answered, Business};
+use crate::context::Context;
+use crate::ledger::Day;
+use crate::{keys, stored};
+
+/// The number of gifts that one [`Backfill`] command indexes.
+const BACKFILL_GIFTS: usize = 200;
+/// The most days with gifts that a query merges. Each costs a seek, so a longer period reads all gifts instead.
+const MERGED_DAYS_MAX: usize = 100;
+
+/// Indexes the partition's next gifts, in all namespaces. It answers whether the index is complete.
+#[derive(Clone, Copy, Debug)]
+pub struct Backfill;
+
+/// The stored progress of [`Backfill`].
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+struct Progress {
+    /// The key from which gifts may lack their index row. Empty: the first gift.
+    #[prost(bytes = "bytes", tag = "1")]
+    next: Bytes,
+    #[prost(bool, tag = "2")]
+    is_complete: bool,
+}
+
+impl Business for Backfill {
+    const NUMBER: u32 = 11;
+    const LEVEL: u32 = LEVEL_CONTROL;
+    type Command = ();
+    type Answer = bool;
+
+    fn apply(cx: &mut Context<'_, '_, '_, '_>, (): ()) -> Result<Answered<bool>, DomainError> {
+        let before = progress(cx)?;
+        if before.is_complete {
+            return Ok(Answered::again(true));
+        }
+        let from = Some(&before.next[..]).filter(|key| !key.is_empty());
+        let (gifts, next) = stored::page::<Gift>(cx, "gift", keys::GIFT, from, BACKFILL_GIFTS)?;
+        for (namespace, gift) in &gifts {
+            cx.put(&key(namespace, gift), &gift.send_at)?;
+        }
+        let after = Progress { is_complete: next.is_none(), next: next.unwrap_or_default().into() };
+        cx.put(&[keys::GIFT_BACKFILL], &after)?;
+        Ok(Answered::now(after.is_complete))
+    }
+}
+
+fn progress(rows: &dyn Read) -> Result<Progress, StoreError> {
+    Ok(stored::read(rows, "gift backfill", &[keys::GIFT_BACKFILL])?.unwrap_or_default())
+}
+
+/// Returns whether every gift of the partition is in the index, now and from now on.
+pub fn is_indexed(rows: &dyn Read) -> Result<bool, StoreError> {
+    Ok(progress(rows)?.is_complete)
+}
+
+/// Returns whether the partition has a gift in any namespace.
+pub fn has_gifts(rows: &dyn Read) -> Result<bool, StoreError> {
+    Ok(!stored::page::<Gift>(rows, "gift", keys::GIFT, None, 1)?.0.is_empty())
+}
+
+fn day_of(ms: u64) -> u32 {
+    Day::of(Timestamp::from_millis(ms)).0
+}
+
+fn key(namespace: &str, gift: &Gift) -> Vec<u8> {
+    keys::gift_of_day(namespace, day_of(gift.send_at), &gift.id)
+}
+
+/// Indexes a gift under its current send time.
+pub(super) fn add(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift) -> Result<(), DomainError> {
+    if cx.has_control_level() { cx.put(&key(cx.namespace(), gift), &gift.send_at) } else { Ok(()) }
+}
+
+/// Removes a gift from the index.
+pub(super) fn remove(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift) -> Result<(), DomainError> {
+    if cx.has_control_level() { cx.delete(&key(cx.namespace(), gift)) } else { Ok(()) }
+}
+
+/// Changes the send time of a gift, and its place in the index.
+pub(super) fn set_send_time(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, to: u64) -> Result<(), DomainError> {
+    remove(cx, gift)?;
+    gift.send_at = to;
+    add(cx, gift)
+}
+
+/// Examines at most `max` gifts whose ids follow `after`, in order. Returns the id of each, with the gift if its send
+/// time is in `period` (in milliseconds). Fewer than `max` results mean that no further gift is in the period.
+pub fn list_in_period(
+    rows: &dyn Read,
+    namespace: &str,
+    period: &Range<u64>,
+    after: &str,
+    max: usize,
+) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
+    let is_useful = *period != (0..u64::MAX) && is_indexed(rows)?;
+    let days = if is_useful { days_with_gifts(rows, namespace, period)? } else { None };
+    let Some(days) = days else {
+        let row = |gift: Gift| (gift.id.clone(), period.contains(&gift.send_at).then_some(gift));
+        return Ok(list(rows, namespace, after, max)?.into_iter().map(row).collect());
+    };
+    let mut first = BTreeMap::new();
+    for day in days {
+        merge_day(rows, namespace, day, after, max, &mut first)?;
+    }
+    let row = |(id, send_at): (String, u64)| {
+        let gift = if period.contains(&send_at) { get(rows, namespace, &id)? } else { None };
+        Ok((id, gift))
+    };
+    first.into_iter().map(row).collect()
+}
+
+/// Returns the days of a period that have gifts, or `None` if there are too many to merge.
+fn days_with_gifts(rows: &dyn Read, namespace: &str, period: &Range<u64>) -> Result<Option<Vec<u32>>, StoreError> {
+    let mut days = Vec::new();
+    if period.is_empty() {
+        return Ok(Some(days));
+    }
+    let end = keys::gift_of_day(namespace, day_of(period.end - 1).saturating_add(1), "");
+    let mut from = keys::gift_of_day(namespace, day_of(period.start), "");
+    while days.len() <= MERGED_DAYS_MAX {
+        let mut found = None;
+        if from < end {
+            rows.scan(&from, &end, &mut |key, _| {
+                found = Some(fields(key).map(|(day, _)| day));
+                ControlFlow::Break(())
+            })?;
+        }
+        let Some(day) = found.transpose()? else { return Ok(Some(days)) };
+        days.push(day);
+        from = keys::gift_of_day(namespace, day + 1, "");
+    }
+    Ok(None)
+}
+
+/// Adds the ids and send times of one day to `first`, which keeps the `max` lowest ids after `after`.
+fn merge_day(
+    rows: &dyn Read,
+    namespace: &str,
+    day: u32,
+    after: &str,
+    max: usize,
+    first: &mut BTreeMap<String, u64>,
+) -> Result<(), StoreError> {
+    let from = [keys::gift_of_day(namespace, day, after), vec![0]].concat();
+    let mut add = |key: &[u8], value: &[u8]| -> Result<bool, StoreError> {
+        let (_, id) = fields(key)?;
+        if first.len() >= max && first.last_key_value().is_none_or(|(last, _)| last.as_str() < id) {
+            return Ok(false);
+        }
+        first.insert(id.to_owned(), stored::decode("gift index", value)?);
+        if first.len() > max {
+            first.pop_last();
+        }
+        Ok(true)
+    };
+    let mut goes_on = Ok(true);
+    rows.scan(&from, &keys::gift_of_day(namespace, day + 1, ""), &mut |key, value| {
+        goes_on = add(key, value);
+        if matches!(goes_on, Ok(true)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    goes_on.map(drop)
+}
+
+fn fields(key: &[u8]) -> Result<(u32, &str), StoreError> {
+    keys::gift_of_day_fields(key).ok_or_else(|| StoreError("a key of the gift index cannot be read".to_owned()))
+}

@@ -1,0 +1,277 @@
+//! Prepared gifts must behave like all others, except that what follows their sending may come later.
+
+use bytes::Bytes;
+use domain::gift::prepared::{self, Begin, Command, Preparation, Prepare, Prepared};
+use domain::gift::{self, Accept, Cancel, Edit, Erase, Gift, GiftVersion, Redeem, SendLater, State, Turn};
+use domain::gift::{Privacy, PrivacyCommand, PrivacyKind};
+use domain::notification::{Channel, News};
+use domain::triggers::Purpose;
+use domain::{Kind, Own, Reason, keys, recovery};
+use golden::Golden;
+use prost::Message;
+use scheduler::lane::{Class, Position};
+use scheduler::store::Read;
+use scheduler::time::Timestamp;
+
+use crate::world::*;
+
+const PRICE_WON: i64 = PRICE as i64;
+
+pub fn kind(command: Command) -> Kind {
+    Kind::Own(Own::of::<Preparation>(&command))
+}
+
+fn ask(world: &mut World, command: Command) -> prepared::Answer {
+    world.ask(kind(command)).expect("applied").own::<Preparation>().expect("an answer").answer
+}
+
+fn prepare(world: &mut World, id: &str, draw_number: u64) {
+    ask(
+        world,
+        Command { prepare: vec![Prepare { gift: id.into(), draw: Some(draw(draw_number)) }], ..Command::default() },
+    );
+}
+
+pub fn begin_command(world: &World, id: &str, version: u64) -> Begin {
+    let expires_at = world.now + 30 * DAY;
+    Begin { gift: id.into(), version, expires_at, remind_at: vec![expires_at - 3 * DAY, expires_at - DAY] }
+}
+
+pub fn begin(world: &mut World, id: &str) -> Option<Turn> {
+    let begin = vec![begin_command(world, id, world.gift(id).version)];
+    ask(world, Command { begin, ..Command::default() }).granted.first().map(prepared::Granted::turn)
+}
+
+pub fn settle_all(world: &mut World) {
+    let waiting = prepared::unsettled(&world.store, 0, 100).expect("read");
+    ask(world, Command { settle: waiting.into_iter().map(|(_, one)| one.gift).collect(), ..Command::default() });
+}
+
+fn is_prepared(world: &World, id: &str) -> bool {
+    Prepared::exists(&world.store, SHOP, id).expect("read")
+}
+
+fn with_events() -> World {
+    let mut world = World::default();
+    world.topic = "gift-events";
+    world
+}
+
+/// Returns a partition with the prepared gift `g1`, and its send time.
+fn ready() -> (World, u64) {
+    let mut world = with_events();
+    let send_at = world.paid("g1");
+    world.told();
+    prepare(&mut world, "g1", 1);
+    (world, send_at)
+}
+
+/// Returns a partition in which `g1` has its first turn, and the gift's trigger.
+fn in_turn() -> (World, Work) {
+    let (mut world, send_at) = ready();
+    world.pass_to(send_at);
+    assert!(begin(&mut world, "g1").is_some());
+    let work = world.work(Purpose::Send);
+    (world, work)
+}
+
+fn sent_unsettled() -> World {
+    let (mut world, work) = in_turn();
+    world.done(&work, Some(taken("g1", 1, Channel::Kakao.into())));
+    world
+}
+
+#[test]
+fn it_looks_like_an_unprepared_gift_at_every_step() {
+    let (mut fast, send_at) = ready();
+    let mut usual = with_events();
+    usual.paid("g1");
+    usual.told();
+    usual.pass(0);
+    let assert_same = |fast: &World, usual: &World| {
+        let shown = |world: &World| Gift { version: 0, clock_trigger: String::new(), ..world.gift("g1") };
+        assert_eq!((shown(fast), fast.report()), (shown(usual), usual.report()));
+        assert_eq!(gift::list(&fast.store, SHOP, "", 9), Ok(vec![fast.gift("g1")]));
+        assert_eq!(gift::send_outcomes(&fast.store, SHOP), gift::send_outcomes(&usual.store, SHOP));
+    };
+    assert_same(&fast, &usual);
+    fast.pass_to(send_at);
+    usual.pass_to(send_at);
+    assert_eq!(begin(&mut fast, "g1"), Some(usual.begin("g1", 1)));
+    assert_same(&fast, &usual);
+    for world in [&mut fast, &mut usual] {
+        let work = world.work(Purpose::Send);
+        world.done(&work, Some(taken("g1", 1, Channel::Sms.into())));
+    }
+    assert_same(&fast, &usual);
+    assert_eq!((fast.news(), fast.money()), (vec![], [0, 0, PRICE_WON, 0]));
+
+    let version = fast.gift("g1").version;
+    settle_all(&mut fast);
+    assert_same(&fast, &usual);
+    assert_eq!((fast.gift("g1").version, is_prepared(&fast, "g1")), (version, false));
+    let triggers = |world: &World| -> Vec<_> { world.live().into_iter().map(|view| (view.topic, view.due)).collect() };
+    assert_eq!((triggers(&fast), fast.news()), (triggers(&usual), usual.news()));
+    assert_eq!(prepared::unsettled(&fast.store, 0, 9), Ok(vec![]));
+}
+
+#[test]
+fn the_first_turn_is_granted_once_when_due_and_for_the_version_that_was_read() {
+    let (mut world, send_at) = ready();
+    world.pass_to(send_at - 1);
+    assert_eq!(begin(&mut world, "g1"), None);
+    world.pass_to(send_at);
+    let good = begin_command(&world, "g1", world.gift("g1").version);
+    let stale = Begin { version: good.version - 1, ..good.clone() };
+    let expired = Begin { expires_at: world.now, ..good.clone() };
+    let unknown = Begin { gift: "g2".into(), ..good.clone() };
+    let answer =
+        ask(&mut world, Command { begin: vec![stale, expired, unknown, good.clone(), good], ..Command::default() });
+    assert_eq!(answer.granted.iter().map(|one| (one.place, one.link.clone())).collect::<Vec<_>>(), [(3, draw(1).link)]);
+    assert_eq!(begin(&mut world, "g1"), None);
+
+    let turn = world.begin("g1", 1);
+    assert_eq!((turn.resumed, turn.number, turn.begun_at), (true, 2, send_at));
+    assert_eq!((world.gift("g1").draw, world.money()), (Some(draw(1)), [0, PRICE_WON, 0, 0]));
+}
+
+#[test]
+fn its_link_and_code_work_only_from_its_first_turn() {
+    let (mut world, send_at) = ready();
+    let (link, code) = (draw(1).link.unwrap().hash, draw(1).code.unwrap().hash);
+    assert_eq!(
+        (gift::by_link(&world.store, SHOP, &link), gift::by_code(&world.store, SHOP, &code)),
+        (Ok(None), Ok(None))
+    );
+    let accept = Kind::Accept(Accept { link: link.clone(), request: Bytes::new() });
+    for command in [accept, Kind::Redeem(Redeem { code, ..Redeem::default() })] {
+        assert_eq!(world.ask(command).unwrap_err().reason(), Reason::NotFound);
+    }
+    world.pass_to(send_at);
+    assert!(begin(&mut world, "g1").is_some());
+    assert_eq!(gift::by_link(&world.store, SHOP, &link), Ok(Some(world.gift("g1"))));
+}
+
+#[test]
+fn a_recipient_does_not_wait_for_settling() {
+    let mut world = sent_unsettled();
+    world.ask(Kind::Accept(Accept { link: world.link("g1"), request: Bytes::new() })).expect("accepted");
+    assert_eq!(prepared::unsettled(&world.store, 0, 9), Ok(vec![]));
+    ask(&mut world, Command { settle: vec!["g1".into()], ..Command::default() });
+    assert_eq!((world.state("g1"), world.told()), (State::Accepted, vec![News::Sent, News::Received]));
+    assert_eq!(world.events().len(), 3, "reserved, sent and accepted");
+}
+
+#[test]
+fn a_change_before_the_send_time_ends_the_preparation() {
+    let cancel = Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() });
+    let edit = Kind::Edit(Edit { gift: "g1".into(), message: Some("changed".into()), ..Edit::default() });
+    for command in [cancel, edit] {
+        let (mut world, send_at) = ready();
+        world.ask(command).expect("applied");
+        world.pass_to(send_at);
+        assert_eq!((is_prepared(&world, "g1"), begin(&mut world, "g1")), (false, None));
+        assert_eq!(world.store.get(&keys::link(SHOP, &draw(1).link.unwrap().hash)), Ok(None));
+    }
+}
+
+#[test]
+fn a_cancellation_at_the_send_time_is_too_late() {
+    let (mut world, send_at) = ready();
+    world.pass_to(send_at);
+    let refusal = world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).unwrap_err();
+    assert_eq!((refusal.reason(), begin(&mut world, "g1").is_some()), (Reason::TooLate, true));
+}
+
+#[test]
+fn a_dead_letter_refunds_it_only_if_it_had_no_turn() {
+    let (mut world, _) = ready();
+    world.all_die(Purpose::Send);
+    assert_eq!((world.state("g1"), world.gift("g1").draw), (State::Failed, None));
+    let (mut world, _) = in_turn();
+    world.all_die(Purpose::Send);
+    assert_eq!((world.state("g1"), world.money()), (State::SendUnknown, [0, PRICE_WON, 0, 0]));
+}
+
+#[test]
+fn a_failed_first_turn_continues_with_the_same_link() {
+    let (mut world, work) = in_turn();
+    world
+        .done(&work, Some(Kind::SendLater(SendLater { gift: "g1".into(), round: 1, turn: 1, ..SendLater::default() })));
+    let work = world.wait_for(Purpose::Send);
+    assert!(!world.begin("g1", work.round()).resumed);
+    assert_eq!((work.round(), world.gift("g1").draw), (2, Some(draw(1))));
+}
+
+#[test]
+fn a_report_without_a_turn_does_not_count() {
+    let (mut world, send_at) = ready();
+    world.pass_to(send_at);
+    assert!(world.ask(sent("g1", 1, Channel::Kakao.into())).expect("answered").replayed);
+    assert_eq!((world.state("g1"), world.money()), (State::Reserved, [PRICE_WON, 0, 0, 0]));
+}
+
+#[test]
+fn an_erasure_finds_the_version_that_queries_show() {
+    let mut world = sent_unsettled();
+    let gifts = vec![GiftVersion { id: "g1".into(), version: world.gift("g1").version }];
+    let erase = PrivacyCommand { kind: Some(PrivacyKind::Erase(Erase { recipient: false, gifts })) };
+    assert!(world.ask(Kind::Own(Own::of::<Privacy>(&erase))).unwrap().own::<Privacy>().unwrap().answer);
+    assert_eq!((world.state("g1"), world.gift("g1").message.as_str()), (State::Sent, ""));
+}
+
+#[test]
+fn a_restore_doubts_it_until_it_is_reported_as_sent() {
+    let doubted = |world: &World| recovery::unsent_gifts(&world.store, Timestamp::MAX).expect("read").len();
+    assert_eq!([doubted(&ready().0), doubted(&in_turn().0), doubted(&sent_unsettled())], [1, 1, 0]);
+    let (mut world, _) = ready();
+    let mark = recovery::Command { gift: "g1".into(), restored_at: world.now, backup_at: 0 };
+    world.ask(Kind::Own(Own::of::<recovery::Recovery>(&mark))).expect("marked");
+    prepare(&mut world, "g1", 1);
+    assert!(!is_prepared(&world, "g1"));
+}
+
+#[test]
+fn a_code_of_another_gift_is_not_taken() {
+    let (mut world, _) = ready();
+    world.paid("g2");
+    prepare(&mut world, "g2", 1);
+    assert!(!is_prepared(&world, "g2"));
+}
+
+#[test]
+fn the_leader_finds_the_unprepared_gifts_of_busy_minutes_in_the_last_hour() {
+    let (mut world, send_at) = ready();
+    world.paid("g2");
+    world.paid("g3");
+    let lane = world.machine.topics().iter().find(|topic| topic.name == "gift.send").unwrap().lane(Class::High);
+    let at = Timestamp::from_millis;
+    let busy = |now, least| prepared::busy_minutes(&world.store, lane, at(now), least).expect("read");
+    assert_eq!([busy(send_at - 59 * MINUTE, 3), busy(send_at - 1, 3)], [[at(send_at)]; 2]);
+    assert_eq!([busy(send_at - HOUR, 3), busy(send_at, 3), busy(send_at - 1, 4)], [[]; 3]);
+    let (mut from, mut pages) = (Position { due: at(send_at), ..Position::MIN }, Vec::new());
+    while let (gifts, Some(last)) = prepared::due_gifts(&world.store, SHOP, (lane, from), at(world.now), 2).unwrap() {
+        pages.push(gifts.into_iter().map(|gift| gift.id).collect::<Vec<_>>());
+        from = last.next();
+    }
+    assert_eq!(pages, [["g2"], ["g3"]]);
+}
+
+#[test]
+fn stored_bytes_are_kept() {
+    let world = sent_unsettled();
+    let command = Command {
+        prepare: vec![Prepare { gift: "g1".into(), draw: Some(draw(1)) }],
+        begin: vec![begin_command(&world, "g2", 7)],
+        settle: vec!["g3".into()],
+    };
+    let rows = |tag| -> Vec<u8> {
+        let rows = world.store.rows().iter().filter(|(key, _)| key[0] == tag);
+        rows.flat_map(|(key, value)| [&key[..], &value[..]].concat()).collect()
+    };
+    let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/prepared"));
+    golden.bytes("command", &Own::of::<Preparation>(&command).encode_to_vec());
+    golden.bytes("prepared", &rows(keys::PREPARED));
+    golden.bytes("unsettled", &rows(keys::UNSETTLED));
+    golden.done();
+}

@@ -1,0 +1,38 @@
+//! The task that adds the gifts of earlier releases to the index of send times.
+
+use std::time::Duration;
+
+use domain::gift::{self, Backfill};
+use node::error::Error;
+use node::partition::{Partition, Replica};
+use node::validate::DEFAULT_NAMESPACE;
+use scheduler::upgrade::LEVEL_CONTROL;
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// The pause after each command, which leaves the partition to other work.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// Completes the index whenever this node leads the partition. The progress is replicated, so a new leader continues.
+pub(crate) async fn run(partition: Partition) {
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let Some(replica) = partition.led_here().filter(|replica| replica.level_here() >= LEVEL_CONTROL) else {
+            continue;
+        };
+        if let Err(error) = complete(&replica).await {
+            tracing::debug!(partition = partition.number(), %error, "indexing gifts failed, and will be retried");
+        }
+    }
+}
+
+async fn complete(replica: &Replica) -> Result<(), Error> {
+    // A cluster that is not used for gifts writes nothing.
+    if !replica.find_local(|rows| Ok(!gift::is_indexed(rows)? && gift::has_gifts(rows)?))? {
+        return Ok(());
+    }
+    while !replica.commit_as::<Backfill>(DEFAULT_NAMESPACE, ()).await?.answer {
+        tokio::time::sleep(PAUSE).await;
+    }
+    tracing::info!(partition = replica.number(), "all gifts are indexed by their send time");
+    Ok(())
+}

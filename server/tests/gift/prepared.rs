@@ -1,0 +1,131 @@
+//! Gifts that the leader prepares before a burst, and the index of send times.
+
+use domain::gift::prepared::Prepared;
+use node::time::clock::Clock;
+use proto::gift::v1::batch_begin_send_result::Result as Item;
+use proto::gift::v1::gift_delivery_service_client::GiftDeliveryServiceClient;
+use proto::gift::v1::{self as gift, GiftState};
+use proto::notification::v1::News;
+use scheduler::time::{Delay, Timestamp};
+
+use crate::support::{One, replica, until};
+use crate::world::{World, on, wish};
+
+const GIFTS: [&str; 6] = ["g0", "g1", "g2", "g3", "g4", "g5"];
+
+fn row(world: &World, id: &str) -> Option<Prepared> {
+    let node = world.one.holder.as_ref().unwrap_or(&world.one.server).node();
+    let partition = node.partition_of("default", id);
+    let local = partition.local().unwrap_or_else(|| replica(world.one.server.node().partition_of("default", id)));
+    local.read_local(|rows| Prepared::get(rows, "default", id)).unwrap()
+}
+
+async fn turns(world: &World, ids: &[&str]) -> Vec<gift::BeginSendResponse> {
+    let item = |id: &&str| gift::BeginSendRequest { gift_id: (*id).into(), round: 1, ..Default::default() };
+    let request = gift::BatchBeginSendRequest { items: ids.iter().map(item).collect() };
+    let response = GiftDeliveryServiceClient::new(world.one.channel.clone()).batch_begin_send(request).await.unwrap();
+    let turn = |result: gift::BatchBeginSendResult| match result.result {
+        Some(Item::Ok(turn)) => turn,
+        other => panic!("no turn: {other:?}"),
+    };
+    response.into_inner().results.into_iter().map(turn).collect()
+}
+
+async fn open(dir: tempfile::TempDir, clock: &Clock, key: &str) -> World {
+    let key = dir.path().join(key);
+    let one = One::open(dir, clock.clone(), |config| {
+        (config.gift_key_file, config.gift_prepare_from) = (Some(key), 1);
+        config.gift_link_base = "https://gift.test/g/".into();
+    });
+    World { one: one.await, script: Default::default() }
+}
+
+/// Returns a cluster with prepared gifts, and their send time. A node with a virtual clock would prepare nothing.
+async fn prepared(clock: &Clock) -> (World, Timestamp) {
+    let world = open(tempfile::tempdir().unwrap(), clock, "gift.key").await;
+    for topic in ["payment.confirm", "payment.refund", "notify.kakao", "notify.sms"] {
+        world.work_on(topic).await;
+    }
+    world.put_product("coffee", 4_500).await;
+    let due = clock.wall().after(Delay::from_secs(1_800));
+    let send = Some(gift::SendTime { when: Some(gift::send_time::When::At(node::wire::moment(due))) });
+    for id in GIFTS {
+        world.gifts().reserve(gift::ReserveRequest { send: send.clone(), ..wish(id) }).await.unwrap();
+    }
+    until(async || GIFTS.iter().all(|id| row(&world, id).is_some()).then_some(())).await;
+    (world, due)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gifts_that_were_prepared_with_a_lost_key_get_new_links() {
+    let clock = Clock::behind(Delay::from_days(1));
+    let (world, _) = prepared(&clock).await;
+    let world = open(world.one.stop().await, &clock, "new.key").await;
+    world.work_on("gift.send").await;
+    world.advance(1_800).await;
+    for id in GIFTS {
+        world.until_state(id, GiftState::Sent).await;
+        let open = gift::OpenGiftRequest { token: world.token(id), ..Default::default() };
+        world.gifts().open_gift(open).await.expect("the link opens");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
+    let (world, due) = prepared(&Clock::behind(Delay::from_days(1))).await;
+    world.gifts().cancel_gift(gift::CancelGiftRequest { gift_id: "g0".into(), ..Default::default() }).await.unwrap();
+
+    world.advance(1_800).await;
+    let has_fired = |node: &node::Node| node.led().iter().all(|it| it.present() >= due);
+    until(async || has_fired(world.one.server.node()).then_some(())).await;
+    let [cancelled, first, duplicate] = &turns(&world, &["g0", "g1", "g2"]).await[..] else { panic!("three results") };
+    assert!(cancelled.over && !first.resumed && !duplicate.resumed);
+    assert!(row(&world, "g1").is_some_and(|row| row.begun.is_some()), "the turn did not use the preparation");
+    assert_eq!(world.get("g1").await.state(), GiftState::Sending);
+    let second = turns(&world, &["g1"]).await.remove(0);
+    assert_eq!(second, gift::BeginSendResponse { resumed: true, turn: 2, ..first.clone() });
+
+    world.work_on("gift.send").await;
+    for id in &GIFTS[1..] {
+        until(async || world.news(id).contains(&News::Sent).then_some(())).await;
+        assert_eq!((row(&world, id), world.script.lock().unwrap().links[*id].len()), (None, 1), "{id}");
+        let open = gift::OpenGiftRequest { token: world.token(id), ..Default::default() };
+        let opened = world.gifts().open_gift(open).await.unwrap().into_inner();
+        assert_eq!(opened.gift.unwrap().state(), GiftState::Sent);
+    }
+    assert!(!world.script.lock().unwrap().links.contains_key("g0"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_day_has_the_same_gifts_once_they_are_indexed() {
+    let world = World::start().await;
+    for (id, day) in GIFTS.into_iter().zip(["14", "15", "14", "16", "14", "14"]) {
+        let send = Some(on(&format!("2027-02-{day}")));
+        world.gifts().reserve(gift::ReserveRequest { send, ..wish(id) }).await.unwrap();
+    }
+    let midnight = crate::world::NOON_BEFORE + 43_200_000;
+    let [send_from, send_to] =
+        [0, 86_400_000].map(|ms| Some(node::wire::moment(Timestamp::from_millis(midnight + ms))));
+    let day = async || {
+        let summary = gift::SummarizeGiftsRequest { send_from, send_to, ..Default::default() };
+        let due = world.gifts().summarize_gifts(summary).await.unwrap().into_inner().due;
+        let (mut ids, mut page_token) = (Vec::new(), String::new());
+        loop {
+            let search =
+                gift::SearchGiftsRequest { send_from, send_to, page_size: 1, page_token, ..Default::default() };
+            let page = world.gifts().search_gifts(search).await.unwrap().into_inner();
+            ids.extend(page.gifts.into_iter().map(|gift| gift.id));
+            page_token = page.next_page_token;
+            if page_token.is_empty() {
+                ids.sort();
+                return (due, ids);
+            }
+        }
+    };
+    let expected = (4, ["g0", "g2", "g4", "g5"].map(str::to_owned).to_vec());
+    assert_eq!(day().await, expected);
+    let is_done =
+        |rows: &dyn scheduler::store::Read| Ok(domain::gift::is_indexed(rows)? || !domain::gift::has_gifts(rows)?);
+    until(async || world.one.server.node().led().iter().all(|it| it.read_local(is_done).unwrap()).then_some(())).await;
+    assert_eq!(day().await, expected);
+}
