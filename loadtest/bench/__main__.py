@@ -1,7 +1,8 @@
 """One run of every measurement in docs/internals/performance.md. `./dev bench` calls this.
 
-It leaves each report as JSON and as text, and the tables in table.md. Exit code 0: every run had a good verdict;
-a missed floor is shown in the table. 1: a run failed or a peer is missing. 2: wrong usage.
+It leaves each report as JSON and as text, the tables in table.md, and a chart in peers.svg.
+Exit code 0: every run had a good verdict; a missed floor is shown in the table.
+1: a run failed or a peer is missing. 2: wrong usage.
 """
 
 import argparse
@@ -16,6 +17,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 
+import chart
 import postgres
 import table
 from rows import BURST_COUNT, COMPARED, ETCD, ONCE, POSTGRES, Report, Reports, Row
@@ -106,8 +108,9 @@ def main() -> int:
             run.measure(row, row.name, ours)
     text = table.page(run.reports, run.problems, began, datetime.now(UTC))
     (folder / "table.md").write_text(text, encoding="utf-8")
+    (folder / "peers.svg").write_text(chart.svg(run.reports), encoding="utf-8")
     print(text)
-    print(f"==> reports and table.md are in {folder}", file=sys.stderr)
+    print(f"==> reports, table.md and peers.svg are in {folder}", file=sys.stderr)
     return 1 if run.problems else 0
 
 

@@ -8,6 +8,8 @@ Report = dict[str, Any]
 Reports = dict[str, list[Report]]
 
 BURST_COUNT = 100_000
+# The number format and the unit of each field that is a time. All other fields are rates.
+TIME_FORMATS = {"drain_s": (".2f", " s"), "node_us_per_gift_in_total": (",.0f", " µs")}
 
 
 @dataclass(frozen=True)
@@ -28,7 +30,7 @@ class Row:
 
 @dataclass(frozen=True)
 class Figure:
-    """A number of a row's reports. Seconds are better when they are fewer."""
+    """A number of a row's reports. Times are better when they are shorter."""
 
     work: str
     row: Row
@@ -36,7 +38,7 @@ class Figure:
 
     @property
     def is_time(self) -> bool:
-        return self.field == "drain_s"
+        return self.field in TIME_FORMATS
 
 
 @dataclass(frozen=True)
@@ -60,9 +62,10 @@ BURST_ALONE = Row("burst-one-node", "the burst on one node", f"{BURST_COMMAND} -
 BURST_POLLED = Row("burst-polled", "the burst, polled over HTTP", f"{BURST_COMMAND} --polled")
 POSTGRES = Row("postgres", "the burst in PostgreSQL", "SKIP LOCKED")
 GIFTS = Row("gift-midnight", "gifts", "gift-midnight --count 20000", has_baseline=True)
+SEATS = Row("seats", "orders of seats", "seat-churn --partitions 1 --count 50000", has_baseline=True)
 
 BURSTS = (BURST, BURST_ALONE, BURST_POLLED)
-COMPARED = (ECHO, ETCD, SINGLE, STREAM, BATCH, *BURSTS, POSTGRES, GIFTS)
+COMPARED = (ECHO, ETCD, SINGLE, STREAM, BATCH, *BURSTS, POSTGRES, GIFTS, SEATS)
 
 FIGURES = {row.name: Figure(row.work, row) for row in (SINGLE, STREAM, BATCH)} | {
     "burst": Figure(BURST.work, BURST, "drain_s"),
@@ -70,6 +73,8 @@ FIGURES = {row.name: Figure(row.work, row) for row in (SINGLE, STREAM, BATCH)} |
     "burst-polled": Figure(BURST_POLLED.work, BURST_POLLED, "drain_s"),
     "reserved": Figure("gifts reserved", GIFTS),
     "sent": Figure("gifts sent", GIFTS, "gifts_sent_per_s"),
+    "gift-time": Figure("nodes' time to prepare, send and settle a gift", GIFTS, "node_us_per_gift_in_total"),
+    "seats": Figure(SEATS.work, SEATS),
     "echo": Figure(ECHO.work, ECHO),
     "etcd": Figure("etcd's puts", ETCD),
     "etcd-batch": Figure("etcd's batches", ETCD, "batch_items_per_s"),
@@ -86,7 +91,12 @@ FLOORS = tuple(
         ("burst", "postgres", 1.4),
         ("burst-one-node", "postgres", 1.0),
         ("sent", None, 2.2),
+        ("gift-time", None, 1.0),
         ("reserved", None, 1.2),
+        ("seats", None, 1.2),
+        ("schedule", None, 1.0),
+        ("schedule-stream", None, 1.0),
+        ("schedule-batch", None, 1.0),
     )
 )
 

@@ -7,7 +7,7 @@ from datetime import datetime
 from pathlib import Path
 from statistics import median
 
-from rows import BURST_COUNT, BURSTS, FIGURES, FLOORS, GIFTS, ONCE, POSTGRES, Figure, Floor, Reports
+from rows import BURST_COUNT, BURSTS, FIGURES, FLOORS, GIFTS, ONCE, POSTGRES, TIME_FORMATS, Figure, Floor, Reports
 
 NONE = "-"
 
@@ -52,7 +52,7 @@ def values(reports: Reports, figure: Figure, of_baseline: bool = False) -> list[
 def spread(figure: Figure, found: list[float]) -> str:
     if not found:
         return NONE
-    form, unit = (".2f", " s") if figure.is_time else (",.0f", "/s")
+    form, unit = TIME_FORMATS.get(figure.field, (",.0f", "/s"))
     return f"{median(found):{form}}{unit} ({min(found):{form}} to {max(found):{form}})"
 
 

@@ -2,7 +2,9 @@
 
 import unittest
 from datetime import datetime
+from xml.etree import ElementTree
 
+import chart
 import table
 from rows import Reports
 
@@ -18,11 +20,13 @@ REPORTS: Reports = {
     "etcd": [{"throughput_per_s": 10_000, "batch_items_per_s": 30_000}],
     "burst": [{"drain_s": 2.0, "processor_seconds_burst": {"nodes": 3.0, "executors": 0.8, "generator": 0.2}}],
     "burst-one-node": [{"drain_s": 0.5, "processor_seconds_burst": {"nodes": 0.5, "executors": 0.4, "generator": 0.1}}],
+    "gift-midnight-baseline": [{"throughput_per_s": 800, "gifts_sent_per_s": 2_000, "node_us_per_gift_in_total": 400}],
     "postgres": [{"drain_s": 1.0, "version": "PostgreSQL 15"}],
     "gift-midnight": [
         {
             "throughput_per_s": 1_000,
             "gifts_sent_per_s": 4_000,
+            "node_us_per_gift_in_total": 500,
             "processors_reserving": {"nodes": 1.0, "executors": 0.5, "providers": 0.25, "generator": 0.25},
             "processors_sending": {"nodes": 1.6, "executors": 0.2, "providers": 0.2, "generator": 0.0},
         }
@@ -43,9 +47,19 @@ class Page(unittest.TestCase):
             "| the burst on one node against the burst in PostgreSQL | 1.0 | 2.00 | yes |",
             # What was not measured neither holds nor fails.
             "| batches of 100 against etcd's batches | 2.1 | - | - |",
-            "| gifts sent against the baseline | 2.2 | - | - |",
+            "| orders of seats against the baseline | 1.2 | - | - |",
+            "| 500 µs (500 to 500) | 400 µs (400 to 400) | 0.80 |",
             "| sending | 400 µs (80 %) | 50 µs (10 %) | 50 µs (10 %) | 0 µs (0 %) |",
             "| a burst of 100,000 | 30.0 µs (75 %) | 8.0 µs (20 %) | 2.0 µs (5 %) |",
             "- **Failed:** schedule-batch: exit code 1",
         ):
             self.assertIn(line, page)
+
+
+class Chart(unittest.TestCase):
+    def test_bars_are_proportional_within_a_group(self) -> None:
+        root = ElementTree.fromstring(chart.svg(REPORTS))
+        widths = [int(bar.attrib["width"]) for bar in root.findall("{*}rect")[1:]]
+        # Batches were measured only for etcd. A shorter burst has a longer bar.
+        self.assertEqual(widths, [380, 190, 380, 95, 380, 190])
+        self.assertIn("200,000", [text.text for text in root.findall("{*}text")])

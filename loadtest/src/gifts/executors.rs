@@ -27,7 +27,7 @@ impl Executors {
         std::fs::write(place.join("toss.key"), fakes::toss::SECRET_KEY)?;
         std::fs::write(place.join("solapi.secret"), fakes::solapi::API_SECRET)?;
         std::fs::write(place.join("money.toml"), money(providers.address(fakes::toss::NAME)?))?;
-        std::fs::write(place.join("messages.toml"), messages(providers.address(fakes::solapi::NAME)?))?;
+        std::fs::write(place.join("messages.toml"), messages(providers.address(fakes::solapi::NAME)?, paces_calls()?))?;
         let names = std::iter::once(("payments".to_owned(), "money.toml"))
             .chain((1..=count).map(|number| (format!("messages-{number}"), "messages.toml")));
         let processes = names.map(|(name, file)| {
@@ -78,14 +78,24 @@ fn money(toss: &str) -> String {
     format!("[toss]\nbase_url = \"http://{toss}\"\nsecret_key_file = \"toss.key\"\n")
 }
 
-fn messages(solapi: &str) -> String {
+/// Returns whether the executor has limits for its calls to SOLAPI. Those of releases 0.1.0 and 0.2.0, which both report
+/// the version 0.1.0, have none and reject the settings.
+fn paces_calls() -> anyhow::Result<bool> {
+    let output = std::process::Command::new(binary::find("bosingak-executor")?).arg("--version").output()?;
+    Ok(!String::from_utf8_lossy(&output.stdout).contains(" 0.1.0"))
+}
+
+fn messages(solapi: &str, paces_calls: bool) -> String {
     let mut text = format!(
         "[solapi]\nbase_url = \"http://{solapi}\"\napi_key = \"{}\"\napi_secret_file = \"solapi.secret\"\n\
-         sender = \"{}\"\nkakao_pf_id = \"{}\"\nsend_calls_per_5s = 1000000\nread_calls_per_5s = 1000000\n",
+         sender = \"{}\"\nkakao_pf_id = \"{}\"\n",
         fakes::solapi::API_KEY,
         fakes::solapi::SENDER,
         fakes::solapi::PF_ID
     );
+    if paces_calls {
+        text.push_str("send_calls_per_5s = 1000000\nread_calls_per_5s = 1000000\n");
+    }
     // The fake shows the id of an unknown template as the message's title. The oracle identifies messages by that.
     for subject in [GIFT, RESERVED, SENT, "received"] {
         text.push_str(&format!(

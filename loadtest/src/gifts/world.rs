@@ -174,6 +174,12 @@ impl Spent {
         (self.at - before.at).max(Duration::from_millis(1)).as_secs_f64()
     }
 
+    /// Returns the processor time of all nodes since `before`, in seconds.
+    #[must_use]
+    pub fn node_seconds_since(&self, before: &Self) -> f64 {
+        self.nodes_s - before.nodes_s
+    }
+
     /// Returns the number of commands appended since `before`.
     #[must_use]
     pub fn commands_since(&self, before: &Self) -> u64 {

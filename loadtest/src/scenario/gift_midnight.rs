@@ -9,6 +9,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let (mut world, mut report) = gifts::start(run, count, "gift-midnight").await?;
     let eve = gifts::reserve(run, &world, count).await?;
     gifts::restart(run, &mut world).await?;
+    let unprepared = world.spent().await?;
+    gifts::last_hour(run, &mut world, count).await?;
+    let prepared = world.spent().await?;
     gifts::to_midnight(&mut world).await?;
     run.progress.say(&format!("it is midnight: {} gifts are due", grouped(count)));
     let before = world.spent().await?;
@@ -27,6 +30,13 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         report.add("gifts_sent_per_s", gifts / report.drain_s.max(0.001));
         report.add("commands_per_gift_reserving", eve.spent.1.commands_since(&eve.spent.0) as f64 / gifts);
         report.add("commands_per_gift_sending", after.commands_since(&before) as f64 / gifts);
+        let (preparing, sending) = (prepared.node_seconds_since(&unprepared), arrived.node_seconds_since(&before));
+        let settling = after.node_seconds_since(&arrived);
+        let micros = |seconds: f64| (seconds * 1e6 / gifts).round();
+        let parts = [("preparing", preparing), ("sending", sending), ("settling", settling)];
+        for (part, seconds) in parts.into_iter().chain([("in_total", preparing + sending + settling)]) {
+            report.add(&format!("node_us_per_gift_{part}"), micros(seconds));
+        }
     }
     report.add("processors_reserving", eve.spent.1.processors_since(&eve.spent.0));
     report.add("processors_sending", arrived.processors_since(&before));

@@ -17,6 +17,14 @@ const CALLERS: usize = 64;
 const WARM_UP: u64 = 32;
 /// The time from advancing the clocks to midnight. It lets the nodes agree on the time again.
 const LEAD_MS: i64 = 6_000;
+/// Leaders that have not changed for this long are where the nodes want them.
+const LEADERS_STAY: Duration = Duration::from_secs(7);
+/// The time in which the nodes agree on a new time and begin to prepare gifts.
+const PREPARING_BEGINS: Duration = Duration::from_secs(3);
+/// The slowest preparation that a run waits for.
+const PREPARED_PER_S_MIN: u64 = 500;
+/// Nodes that together use fewer cores count as idle.
+const IDLE_CORES: f64 = 0.12;
 /// The run stops waiting after this long without progress.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// The required number of successes per 1,000 reservations.
@@ -89,6 +97,34 @@ pub async fn restart(run: &Run, world: &mut Arc<World>) -> anyhow::Result<()> {
         cluster.terminate(id)?;
         cluster.spawn(id)?;
         cluster.ready().await?;
+    }
+    // The nodes now spread the leaders again. A transfer during the burst would make executors search the provider.
+    let (began, mut changed, mut leaders) = (Instant::now(), Instant::now(), cluster.leaders().await?);
+    while cluster.ids().len() > 1 && changed.elapsed() < LEADERS_STAY && began.elapsed() < PATIENCE {
+        tokio::time::sleep(Duration::from_millis(250)).await;
+        let now = cluster.leaders().await?;
+        if now != leaders {
+            (changed, leaders) = (Instant::now(), now);
+        }
+    }
+    Ok(())
+}
+
+/// Advances the clocks into the last hour before midnight, and waits until the nodes have prepared the gifts. Fails if
+/// `world` is shared.
+pub async fn last_hour(run: &Run, world: &mut Arc<World>, count: u64) -> anyhow::Result<()> {
+    run.progress.say("it is half an hour before midnight");
+    let world = Arc::get_mut(world).context("the world is in use")?;
+    let endpoints = world.target.endpoints.clone();
+    world.clock.midnight_at(harness::clock::now_ms() + 30 * 60_000, &endpoints).await?;
+    tokio::time::sleep(PREPARING_BEGINS).await;
+    // Older releases prepare nothing, so the only common sign is that the nodes are idle.
+    for _ in 0..count / PREPARED_PER_S_MIN {
+        let before = world.spent().await?;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if world.spent().await?.node_seconds_since(&before) < IDLE_CORES {
+            break;
+        }
     }
     Ok(())
 }

@@ -26,6 +26,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     lock(&world.gifts).forget_latency();
     // The new reservations are for the next midnight, so they are not sent in this run.
     let date = world.clock.date_after()?;
+    gifts::last_hour(run, &mut world, due).await?;
     let midnight_ms = gifts::to_midnight(&mut world).await?;
     let arrivals = plan::gifts_within(factor, seconds);
     run.progress.say(&format!(
