@@ -94,4 +94,24 @@ mod tests {
         assert_eq!(in_memory.multi_get(&[b"one", b"two"]).unwrap(), [Some(Bytes::from_static(b"1")), None]);
         assert!(!in_memory.missed());
     }
+
+    #[test]
+    fn only_an_ordinary_scan_leaves_rows_in_the_cache() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open_alone(&dir.path().join("rows"), &StoreConfig::default(), None).unwrap();
+        let mut batch = Batch::default();
+        batch.put(b"one", b"1");
+        store.write(batch).unwrap();
+        store.flush().unwrap();
+        let mut rows = 0;
+        let mut count = |_: &[u8], _: &[u8]| {
+            rows += 1;
+            ControlFlow::Continue(())
+        };
+        store.scan_uncached(b"a", b"z", &mut count).unwrap();
+        assert!(store.snapshot().in_memory().get(b"one").is_err());
+        store.scan(b"a", b"z", &mut count).unwrap();
+        assert!(store.snapshot().in_memory().get(b"one").is_ok());
+        assert_eq!(rows, 2);
+    }
 }

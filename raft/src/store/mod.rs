@@ -80,6 +80,11 @@ pub trait ReadRows {
     ///
     /// The scan sees the rows as they were when it began.
     fn scan(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError>;
+
+    /// Like [`scan`](Self::scan), for rows that will not be read again soon. They need not stay in the block cache.
+    fn scan_uncached(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
+        self.scan(from, to, visit)
+    }
 }
 
 struct Tablet {
@@ -284,6 +289,12 @@ impl ReadRows for Store {
 
     fn scan(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
         Ok(scan(self.db(), ReadOptions::default(), from, to, visit)?)
+    }
+
+    fn scan_uncached(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        Ok(scan(self.db(), options, from, to, visit)?)
     }
 }
 

@@ -153,6 +153,10 @@ impl<R: raft::ReadRows> Read for Rows<'_, R> {
         to: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
+        // The id filter is built by a pass over all id rows, which would push the useful blocks out of the cache.
+        if from.first() == Some(&scheduler::keys::ID) {
+            return self.0.scan_uncached(from, to, visit).map_err(failed);
+        }
         self.0.scan(from, to, visit).map_err(failed)
     }
 }
