@@ -23,7 +23,7 @@ pub enum State {
     Expired = 7,
     /// The sender has been refunded.
     Refunded = 8,
-    /// The sender cancelled the gift before it was sent.
+    /// The sender cancelled the gift before it was sent, or the seller afterwards.
     Cancelled = 9,
     /// The gift was not paid, or could not be sent.
     Failed = 10,
@@ -73,8 +73,8 @@ impl State {
             State::Reserved => &[State::Sending, State::Cancelled, State::Failed],
             State::Sending => &[State::Sent, State::Failed, State::SendUnknown],
             State::SendUnknown => &[State::Sent, State::Failed],
-            State::Sent => &[State::Accepted, State::Expired],
-            State::Accepted => &[State::Used, State::Expired],
+            State::Sent => &[State::Accepted, State::Expired, State::Cancelled],
+            State::Accepted => &[State::Used, State::Expired, State::Cancelled],
             State::Expired | State::Cancelled | State::Failed => &[State::Refunded],
             State::Used | State::Refunded => &[],
         }

@@ -32,6 +32,8 @@ pub(crate) enum RequestKind {
     RetryRefund = 27,
     CancelOrder = 28,
     RefundOrder = 29,
+    ResendGift = 30,
+    RefundGift = 31,
 }
 
 /// The index and time of the log entry that applied a request. Zeros stand for the current entry.

@@ -5,6 +5,7 @@
 
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
+use sha2::{Digest, Sha256};
 
 /// (namespace, product) → product.
 pub const PRODUCT: u8 = 0x81;
@@ -107,12 +108,14 @@ pub const GIFT_RETENTION: u8 = 0xb8;
 pub const ARCHIVED_PAYMENT: u8 = 0xb9;
 /// (namespace, day, gift) → the gift's send time. From feature level 3 on.
 pub const GIFT_OF_DAY: u8 = 0xba;
-/// () → how far older gifts have been added to [`GIFT_OF_DAY`].
+/// () → how far older gifts have been added to [`GIFT_OF_DAY`] and [`GIFT_OF_PHONE`].
 pub const GIFT_BACKFILL: u8 = 0xbb;
 /// (namespace, gift) → the preparation of a gift that is not settled. From feature level 3 on.
 pub const PREPARED: u8 = 0xbc;
 /// (version), for all namespaces → a prepared gift that was sent and waits to be settled.
 pub const UNSETTLED: u8 = 0xbd;
+/// (namespace, digest of a phone number, gift) → nothing: gifts by sender and recipient. From feature level 3 on.
+pub const GIFT_OF_PHONE: u8 = 0xc2;
 
 fn table(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
@@ -188,11 +191,19 @@ pub fn gift_of_day(namespace: &str, day: u32, id: &str) -> Vec<u8> {
     key
 }
 
-/// Returns the day and the gift in a key of [`gift_of_day`].
-pub(crate) fn gift_of_day_fields(key: &[u8]) -> Option<(u32, &str)> {
+/// Returns the key of a gift in the index of phone numbers. It has four bytes of the number's hash, which other numbers
+/// may share. That keeps numbers out of messages that quote a key, but it is not encryption.
+pub fn gift_of_phone(namespace: &str, phone: &str, id: &str) -> Vec<u8> {
+    let mut key = named(GIFT_OF_PHONE, namespace, &Sha256::digest(phone)[..4]);
+    key.extend_from_slice(id.as_bytes());
+    key
+}
+
+/// Returns the day or the digest, and the gift, in a key of [`gift_of_day`] or [`gift_of_phone`].
+pub(crate) fn gift_index_fields(key: &[u8]) -> Option<(u32, &str)> {
     let namespace_end = key.iter().position(|byte| *byte == 0)?;
-    let (day, id) = key[namespace_end + 1..].split_first_chunk()?;
-    Some((u32::from_be_bytes(*day), std::str::from_utf8(id).ok()?))
+    let (number, id) = key[namespace_end + 1..].split_first_chunk()?;
+    Some((u32::from_be_bytes(*number), std::str::from_utf8(id).ok()?))
 }
 
 /// Returns the key of a gift's preparation.

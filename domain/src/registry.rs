@@ -42,7 +42,8 @@ businesses!(
     gift::Privacy,
     gift::Moves,
     gift::Backfill,
-    gift::prepared::Preparation
+    gift::prepared::Preparation,
+    gift::Support
 );
 
 fn apply_to<B: Business>(cx: &mut Context<'_, '_, '_, '_>, command: Bytes) -> Result<Answered<Bytes>, DomainError> {

@@ -36,8 +36,8 @@ enum Record {
     Key,
     /// The first field of the key is a [`subject`]. An order belongs to its sale.
     SubjectInKey,
-    /// The key has a day, and then the id of a gift.
-    GiftAfterDay,
+    /// The key has a day or a digest, and then the id of a gift.
+    GiftInIndex,
     /// The value is the id of a gift.
     GiftInValue,
     /// The value is an [`OrderIndex`].
@@ -70,7 +70,7 @@ fn rule(tag: u8) -> Option<Rule> {
         | SERIES | SERIES_SKIPPING | DEBOUNCE => Rule::BySlot(Record::Key),
         PAYMENT | ARCHIVED_PAYMENT | REQUEST | VOUCHER_USE | VOUCHER_REQUEST => Rule::BySlot(Record::SubjectInKey),
         GIFT_OF_SENDER | LINK | CODE => Rule::BySlot(Record::GiftInValue),
-        GIFT_OF_DAY => Rule::BySlot(Record::GiftAfterDay),
+        GIFT_OF_DAY | GIFT_OF_PHONE => Rule::BySlot(Record::GiftInIndex),
         ORDER_OF_USER | VOUCHER => Rule::BySlot(Record::SaleInValue),
         USER => Rule::BySlot(Record::UserInKey),
         LOGIN => Rule::BySlot(Record::UserInValue),
@@ -113,7 +113,7 @@ fn child_of_row(split: &Split<'_>, record: Record, key: &[u8], value: &[u8]) -> 
             let subject = first_field();
             of_id(subject::order_of(&subject).map_or(subject.as_str(), |(sale, _)| sale))
         }
-        Record::GiftAfterDay => of_id(keys::gift_of_day_fields(key).unwrap_or_default().1),
+        Record::GiftInIndex => of_id(keys::gift_index_fields(key).unwrap_or_default().1),
         Record::GiftInValue => of_id(&String::from_utf8_lossy(value)),
         Record::SaleInValue => of_id(&stored::decode::<OrderIndex>("order index", value)?.sale),
         Record::UserInKey => of_user(&first_field()),
@@ -210,6 +210,7 @@ mod tests {
         let gift = vec![
             keys::gift(NS, "gift"),
             keys::gift_of_day(NS, 256, "gift"),
+            keys::gift_of_phone(NS, "+821012345678", "gift"),
             keys::prepared(NS, "gift"),
             keys::attention(NS, "gift"),
             keys::notifications(NS, "gift"),

@@ -3,9 +3,10 @@
 use futures::Stream;
 use proto::gift::v1::{
     AcceptGiftRequest, AcceptGiftResponse, CancelGiftRequest, CancelGiftResponse, EditGiftRequest, EditGiftResponse,
-    GetGiftRequest, Gift, ListAttentionRequest, ListAttentionResponse, ListGiftsRequest, ListGiftsResponse,
-    OpenGiftRequest, OpenGiftResponse, RedeemGiftRequest, RedeemGiftResponse, ReserveRequest, ReserveResponse,
-    ResolveGiftRequest, SearchGiftsRequest, TransferGiftRequest, WatchGiftRequest,
+    FindGiftsRequest, GetGiftRequest, Gift, ListAttentionRequest, ListAttentionResponse, ListGiftsRequest,
+    ListGiftsResponse, OpenGiftRequest, OpenGiftResponse, RedeemGiftRequest, RedeemGiftResponse, RefundGiftRequest,
+    RefundGiftResponse, ResendGiftRequest, ResendGiftResponse, ReserveRequest, ReserveResponse, ResolveGiftRequest,
+    SearchGiftsRequest, TransferGiftRequest, WatchGiftRequest,
 };
 
 use crate::call::Client;
@@ -59,6 +60,20 @@ impl Client {
         })
     }
 
+    /// Streams all gifts whose sender or current recipient has a phone number, fetching pages as needed.
+    pub fn find_all_gifts(&self, request: FindGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
+        let client = self.clone();
+        crate::pagination::items(request, move |request| {
+            let client = client.clone();
+            async move {
+                let page = client.send(request.clone()).await?;
+                let token = page.next_page_token;
+                let next = FindGiftsRequest { page_token: token.clone(), ..request };
+                Ok((page.gifts, (!token.is_empty()).then_some(next)))
+            }
+        })
+    }
+
     /// Changes the recipient, message or send time of a gift.
     pub async fn edit_gift(&self, request: EditGiftRequest) -> Result<EditGiftResponse, Error> {
         self.send(request).await
@@ -66,6 +81,16 @@ impl Client {
 
     /// Cancels a gift and starts its refund.
     pub async fn cancel_gift(&self, request: CancelGiftRequest) -> Result<CancelGiftResponse, Error> {
+        self.send(request).await
+    }
+
+    /// Sends the holder of a gift its link again, at most three times in 24 hours.
+    pub async fn resend_gift(&self, request: ResendGiftRequest) -> Result<ResendGiftResponse, Error> {
+        self.send(request).await
+    }
+
+    /// Cancels a gift that was sent and is not used, and starts its refund.
+    pub async fn refund_gift(&self, request: RefundGiftRequest) -> Result<RefundGiftResponse, Error> {
         self.send(request).await
     }
 

@@ -4,6 +4,8 @@
 //! The server applies these checks at every feature level; stored addresses may predate them. `tests/sim` checks that
 //! the channels agree.
 
+use std::borrow::Cow;
+
 /// Returns whether `text` is a usable e-mail address: at most 254 bytes of ASCII, one `@`, and a host of several
 /// labels.
 ///
@@ -26,6 +28,11 @@ pub fn is_phone(text: &str) -> bool {
     let fits =
         (8..=15).contains(&digits.len()) && !digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit());
     fits && !digits.starts_with("820") && digits.strip_prefix("8210").is_none_or(|rest| rest.len() == 8)
+}
+
+/// Returns a stored phone number in the form that new gifts have. The first release stored +82 010… as it was typed.
+pub fn normalized_phone(stored: &str) -> Cow<'_, str> {
+    stored.strip_prefix("+820").map_or(Cow::Borrowed(stored), |national| Cow::Owned(format!("+82{national}")))
 }
 
 /// Returns whether `text` can be a push token: 1 to 512 printable ASCII characters.

@@ -3,9 +3,9 @@
 
 use scheduler::domain::DomainError;
 
-use super::Gift;
 use super::read::{get, list_of_sender};
 use super::store::{find, save};
+use super::{Gift, phone_index};
 use crate::context::Context;
 use crate::refusal::Refusal;
 
@@ -46,7 +46,7 @@ pub(super) fn erase(cx: &mut Context<'_, '_, '_, '_>, command: &Erase) -> Result
         if command.recipient {
             gift.recipient_erased = true;
         } else {
-            mark_sender(&mut gift);
+            mark_sender(cx, &mut gift)?;
         }
         save(cx, &mut gift)?;
     }
@@ -60,16 +60,17 @@ pub(crate) fn erase_of_sender(cx: &mut Context<'_, '_, '_, '_>, sender: &str, be
     let next = gifts.last().map_or(0, |last| last.made);
     for listed in gifts.iter().filter(|gift| !gift.erased) {
         let mut gift = find(cx, &listed.id)?;
-        mark_sender(&mut gift);
+        mark_sender(cx, &mut gift)?;
         save(cx, &mut gift)?;
     }
     Ok(next)
 }
 
-fn mark_sender(gift: &mut Gift) {
+fn mark_sender(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     gift.erased = true;
     // The recipient's address is still needed for reminders.
     if gift.state().is_held() {
-        gift.erase_sender();
+        phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
+    Ok(())
 }

@@ -14,8 +14,8 @@ use crate::payment::Payment;
 use crate::refusal::Refusal;
 
 use super::{
-    Cancel, EDIT_BEFORE, Edit, Gift, State, add_event, change_state, expect_version, find, notify, receive, save,
-    start_refund, time_index, undelivered, validate,
+    Cancel, EDIT_BEFORE, Edit, Gift, State, add_event, change_state, expect_version, find, notify, phone_index,
+    receive, save, start_refund, time_index, undelivered, validate,
 };
 
 pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Answered<Gift>, DomainError> {
@@ -37,7 +37,7 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
     request.remember(cx, &gift.id, &mut gift.requests)?;
     if let Some(recipient) = command.recipient {
         validate::check_party("recipient", &recipient)?;
-        gift.recipient = Some(recipient);
+        phone_index::change_parties(cx, &mut gift, |gift| gift.recipient = Some(recipient))?;
         validate::is_reachable(gift.recipient(), gift.sender())?;
     }
     if let Some(message) = command.message {

@@ -8,6 +8,7 @@ pub mod prepared;
 mod address;
 mod announce;
 mod attention;
+mod backfill;
 mod command;
 mod dead_letters;
 mod delivery_reports;
@@ -18,6 +19,7 @@ mod notify;
 mod operator;
 mod outcomes;
 mod owner;
+mod phone_index;
 mod privacy;
 mod read;
 mod receive;
@@ -28,6 +30,7 @@ mod restored;
 mod retention;
 mod send;
 mod store;
+mod support;
 mod time_index;
 mod undelivered;
 mod validate;
@@ -36,7 +39,8 @@ mod zone_moves;
 pub use crate::gift_state::State;
 pub use crate::notification::Party;
 pub use crate::secret::Secret;
-pub use address::{is_email, is_phone, is_push_token};
+pub use address::{is_email, is_phone, is_push_token, normalized_phone};
+pub use backfill::{Backfill, has_gifts, is_indexed};
 pub use command::{
     Accept, BeginSend, Cancel, Edit, Expire, Found, Redeem, Remind, Reserve, ResolveSend, SendLater, SendUnknown,
     SendWork, Sent, Transfer, Turn,
@@ -49,6 +53,7 @@ pub(crate) use lifetime::{expire, remind};
 pub(crate) use manage::{cancel, edit};
 pub use outcomes::send_outcomes;
 pub(crate) use owner::Gifts;
+pub use phone_index::list_of_phone;
 pub use privacy::{Privacy, PrivacyCommand, PrivacyKind};
 pub use read::{by_code, by_link, get, get_with_preparation, list, list_attention, list_of_sender};
 pub(crate) use receive::{accept, redeem, transfer};
@@ -59,7 +64,8 @@ pub use retention::{DELETE_GIFTS_MAX, Delete, FirstLinks, KEEP_DAYS, OldGift, fi
 pub use send::rounds_within;
 pub(crate) use send::{begin_send, resolve_send, send_later, send_unknown, sent};
 pub use store::watched;
-pub use time_index::{Backfill, has_gifts, is_indexed, list_in_period};
+pub use support::{Support, SupportCommand, SupportKind};
+pub use time_index::list_in_period;
 pub use validate::{EDIT_BEFORE, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party};
 pub use zone_moves::{LocalGift, Move, Moves, local_gifts};
 

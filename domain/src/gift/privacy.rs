@@ -1,7 +1,6 @@
 //! The commands that remove personal data from gifts.
 //!
-//! The leader searches for the gifts outside the log and proposes their ids. So no entry holds an address, and sending
-//! a gift has no index to maintain.
+//! The leader searches for the gifts outside the log and proposes their ids, so no entry holds an address.
 
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_CONTROL;

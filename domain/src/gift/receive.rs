@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 use crate::triggers;
 
 use super::{
-    Accept, Draw, Gift, Party, Redeem, State, Transfer, add_event, change_state, find_by, notify, save,
+    Accept, Draw, Gift, Party, Redeem, State, Transfer, add_event, change_state, find_by, notify, phone_index, save,
     settle_attention, undelivered, validate,
 };
 
@@ -89,7 +89,7 @@ pub(super) fn hand_over(
     cx.put_raw(&new_code, gift.id.as_bytes())?;
     gift.draw = draw;
     gift.holder += 1;
-    gift.recipient = Some(to);
+    phone_index::change_parties(cx, gift, |gift| gift.recipient = Some(to))?;
     undelivered::settle(cx, gift)?;
     Ok(())
 }

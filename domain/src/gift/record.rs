@@ -190,6 +190,9 @@ pub struct Gift {
     /// Whether its recipient was erased. The recipient's data is overwritten when the gift ends.
     #[prost(bool, tag = "42")]
     pub recipient_erased: bool,
+    /// The times at which the link was resent, oldest first. A resend drops those that no longer count for its limit.
+    #[prost(uint64, repeated, tag = "43")]
+    pub resent_at: Vec<u64>,
 }
 
 impl Gift {

@@ -18,8 +18,8 @@ use crate::triggers::{self, Planned, Purpose};
 
 use super::manage::take_back;
 use super::{
-    Gift, Reserve, SendWork, State, add_event, change_state, find, get, notify, save, settle_attention, start_refund,
-    time_index, validate,
+    Gift, Reserve, SendWork, State, add_event, change_state, find, get, notify, phone_index, save, settle_attention,
+    start_refund, time_index, validate,
 };
 
 /// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
@@ -70,6 +70,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
     let listed = keys::gift_of_sender(cx.namespace(), &gift.sender().id, made);
     cx.put_raw(&listed, gift.id.as_bytes())?;
     time_index::add(cx, &gift)?;
+    phone_index::add(cx, &gift)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -152,6 +153,7 @@ pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(),
         cx.delete(&key)?;
     }
     time_index::remove(cx, &gift)?;
+    phone_index::remove(cx, &gift)?;
     cx.changed(&super::watched(id));
     Ok(())
 }

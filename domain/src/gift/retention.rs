@@ -9,14 +9,14 @@ use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use super::{Gift, get, time_index, watched};
+use super::{Gift, get, phone_index, time_index, watched};
 use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::{idempotency, keys, notification, payment, stored};
 
 /// The bounds of a retention. Within the shortest, the last notifications and provider checks of a gift have ended.
 pub const KEEP_DAYS: RangeInclusive<u32> = 7..=36_500;
-/// The most gifts that one command deletes. Each has up to 10 rows and 32 notifications, beside its requests.
+/// The most gifts that one command deletes. Each has up to 12 rows and 32 notifications, beside its requests.
 pub const DELETE_GIFTS_MAX: usize = 20;
 /// The most request rows that one command deletes.
 const REQUESTS_MAX: usize = 100;
@@ -153,6 +153,7 @@ fn delete_rows(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, first_link: &[u8])
     cx.delete(&keys::gift_unknown(namespace, &gift.id))?;
     cx.delete(&keys::gift_of_sender(namespace, &gift.sender().id, Generation::from_number(gift.made)))?;
     time_index::remove(cx, gift)?;
+    phone_index::remove(cx, gift)?;
     cx.delete(&keys::gift(namespace, &gift.id))?;
     cx.changed(&watched(&gift.id));
     Ok(())

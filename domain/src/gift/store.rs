@@ -7,7 +7,7 @@ use crate::keys;
 use crate::refusal::Refusal;
 
 use super::record::{Event, Gift};
-use super::{State, announce, prepared};
+use super::{State, announce, phone_index, prepared};
 
 /// Returns a gift that the command may change. If it is prepared, this settles it first.
 pub(super) fn load(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Option<Gift>, DomainError> {
@@ -60,10 +60,10 @@ fn overwrite(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), Do
         return Ok(());
     }
     if gift.erased {
-        gift.erase_sender();
+        phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
     if cx.has_control_level() {
-        gift.erase_recipient();
+        phone_index::change_parties(cx, gift, Gift::erase_recipient)?;
     } else {
         gift.recipient = Some(gift.recipient().erased());
     }

@@ -1,83 +1,28 @@
 //! The index of gifts by the day of their send time, which summaries and searches use.
 //!
-//! Commands maintain the index from feature level 3 on. [`Backfill`] adds the older gifts. Until it has finished in a
-//! partition, queries read all gifts. Either way they return gifts in the order of their ids, so a page token stays valid.
+//! Until the [backfill](super::backfill) has finished in a partition, queries read all gifts. Either way they return
+//! gifts in the order of their ids, so a page token stays valid.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
-use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
 
-use super::{Gift, get, list};
-use crate::business::{Answered, Business};
+use super::{Gift, get, is_indexed, list};
 use crate::context::Context;
 use crate::ledger::Day;
 use crate::{keys, stored};
 
-/// The number of gifts that one [`Backfill`] command indexes.
-const BACKFILL_GIFTS: usize = 200;
 /// The most days with gifts that a query merges. Each costs a seek, so a longer period reads all gifts instead.
 const MERGED_DAYS_MAX: usize = 100;
-
-/// Indexes the partition's next gifts, in all namespaces. It answers whether the index is complete.
-#[derive(Clone, Copy, Debug)]
-pub struct Backfill;
-
-/// The stored progress of [`Backfill`].
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-struct Progress {
-    /// The key from which gifts may lack their index row. Empty: the first gift.
-    #[prost(bytes = "bytes", tag = "1")]
-    next: Bytes,
-    #[prost(bool, tag = "2")]
-    is_complete: bool,
-}
-
-impl Business for Backfill {
-    const NUMBER: u32 = 11;
-    const LEVEL: u32 = LEVEL_CONTROL;
-    type Command = ();
-    type Answer = bool;
-
-    fn apply(cx: &mut Context<'_, '_, '_, '_>, (): ()) -> Result<Answered<bool>, DomainError> {
-        let before = progress(cx)?;
-        if before.is_complete {
-            return Ok(Answered::again(true));
-        }
-        let from = Some(&before.next[..]).filter(|key| !key.is_empty());
-        let (gifts, next) = stored::page::<Gift>(cx, "gift", keys::GIFT, from, BACKFILL_GIFTS)?;
-        for (namespace, gift) in &gifts {
-            cx.put(&key(namespace, gift), &gift.send_at)?;
-        }
-        let after = Progress { is_complete: next.is_none(), next: next.unwrap_or_default().into() };
-        cx.put(&[keys::GIFT_BACKFILL], &after)?;
-        Ok(Answered::now(after.is_complete))
-    }
-}
-
-fn progress(rows: &dyn Read) -> Result<Progress, StoreError> {
-    Ok(stored::read(rows, "gift backfill", &[keys::GIFT_BACKFILL])?.unwrap_or_default())
-}
-
-/// Returns whether every gift of the partition is in the index, now and from now on.
-pub fn is_indexed(rows: &dyn Read) -> Result<bool, StoreError> {
-    Ok(progress(rows)?.is_complete)
-}
-
-/// Returns whether the partition has a gift in any namespace.
-pub fn has_gifts(rows: &dyn Read) -> Result<bool, StoreError> {
-    Ok(!stored::page::<Gift>(rows, "gift", keys::GIFT, None, 1)?.0.is_empty())
-}
 
 fn day_of(ms: u64) -> u32 {
     Day::of(Timestamp::from_millis(ms)).0
 }
 
-fn key(namespace: &str, gift: &Gift) -> Vec<u8> {
+pub(super) fn key(namespace: &str, gift: &Gift) -> Vec<u8> {
     keys::gift_of_day(namespace, day_of(gift.send_at), &gift.id)
 }
 
@@ -177,5 +122,5 @@ fn merge_day(
 }
 
 fn fields(key: &[u8]) -> Result<(u32, &str), StoreError> {
-    keys::gift_of_day_fields(key).ok_or_else(|| StoreError("a key of the gift index cannot be read".to_owned()))
+    keys::gift_index_fields(key).ok_or_else(|| StoreError("a key of the gift index cannot be read".to_owned()))
 }

@@ -3,23 +3,28 @@
 
 use std::collections::BTreeMap;
 
+use domain::gift::{Party, Reserve};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
-use domain::{Domains, keys};
+use domain::{Domains, Kind, keys};
 use scheduler::keys::{FIRED, HISTORY, META};
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
 use scheduler::store::Write;
 
-use crate::world::{PRICE, SHOP, World, taken, told};
+use crate::world::{PRICE, SHOP, World, friend, taken, told};
 
 fn live(world: &mut World, id: &str) {
     let tell = |world: &mut World| {
         let work = world.notify();
         world.done(&work, Some(told(&work, domain::notification::Channel::Push.into(), true)));
     };
-    let send_at = world.reserved(id);
+    // Two different numbers take two index rows.
+    let recipient = Some(Party { phone: "+821055556666".into(), ..friend() });
+    let command = Reserve { recipient, ..world.reserve(id) };
+    let send_at = command.send_at;
+    world.ask(Kind::Reserve(command)).expect("reserved");
     world.provider(Purpose::Pay, Outcome::Captured, PRICE);
     tell(world);
     world.pass_to(send_at);
@@ -64,7 +69,7 @@ fn a_gift_keeps_to_its_budget_of_rows_and_bytes() {
     let tables = written(&world, first);
     let all = tables.values().fold((0, 0), |sum, table| (sum.0 + table.0, sum.1 + table.1));
     let gift = tables[&keys::gift(SHOP, "gift-2")[0]];
-    let budget = [(45, 5_296), (4, 1_998), (4, 227)];
+    let budget = [(47, 5_328), (4, 1_998), (4, 227)];
     let found = [all, gift, tables[&HISTORY]];
     assert!(
         found.iter().zip(budget).all(|(found, most)| found.0 <= most.0 && found.1 <= most.1),

@@ -83,6 +83,7 @@ fn gift() -> Gift {
         erased: false,
         recipient_erased: false,
         restored_at: 0,
+        resent_at: Vec::new(),
     }
 }
 

@@ -63,6 +63,7 @@ pub fn check(before: &MemoryStore, store: &MemoryStore, now: u64, commands: usiz
     secrets(store, &gifts, &prepared);
     lists(store, &gifts);
     send_times(before, store, &earlier, &gifts);
+    phones(before, store, &earlier, &gifts);
     progress(store, &gifts, &payments, &prepared);
     news(store, &gifts);
     shops(store, now);
@@ -212,7 +213,11 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
         assert_eq!(with_link.contains(id), has, "{id}: its link");
         let expected = if has { 1 + usize::from(gift.transferred) } else { 0 };
         assert_eq!(links.get(id).copied().unwrap_or(0), expected, "{id}: links");
-        let drawn = !matches!(gift.state(), State::PendingPayment | State::Reserved | State::Cancelled);
+        let drawn = match gift.state() {
+            State::PendingPayment | State::Reserved => false,
+            State::Cancelled => gift.sending.as_ref().is_some_and(|sending| sending.sent.is_some()),
+            _ => true,
+        };
         assert!(gift.draw.is_none() || drawn || prepared.contains_key(id), "{id} has a code in {:?}", gift.state());
         let usable = matches!(gift.state(), State::Sending | State::SendUnknown | State::Sent | State::Accepted);
         assert!(!usable || has, "{id} has no code in {:?}", gift.state());
@@ -227,7 +232,7 @@ fn lists(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     assert_eq!(waiting, flagged, "the list of what waits for a human, and the gifts");
     assert_eq!(rows(store, keys::GIFT_OF_SENDER).len(), gifts.len(), "the lists of senders");
     for gift in gifts.values() {
-        assert!(gift.events.len() <= 48 && gift.requests.len() <= 8, "{gift:?}");
+        assert!(gift.events.len() <= 48 && gift.requests.len() <= 8 && gift.resent_at.len() <= 3, "{gift:?}");
         assert!(gift.sending.as_ref().is_none_or(|sending| sending.rejected.len() <= 3), "{gift:?}");
     }
 }
@@ -252,6 +257,27 @@ fn send_times(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, 
     assert!(has_level || index.is_empty());
     for id in gifts.keys().filter(|id| has_level && !index.contains_key(*id)) {
         assert!(old.contains_key(id) && !earlier.contains_key(id) && !is_complete, "{id} is not indexed");
+    }
+}
+
+/// Checks that the index of phone numbers has no stale row, and lacks only rows from before feature level 3.
+fn phones(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift>, gifts: &BTreeMap<String, Gift>) {
+    let prefix = keys::namespace_range(keys::GIFT_OF_PHONE, SHOP).0;
+    let indexed = |store| -> BTreeSet<Vec<u8>> {
+        rows(store, keys::GIFT_OF_PHONE).into_iter().map(|(key, _)| [&prefix[..], &key].concat()).collect()
+    };
+    let expected = |gifts: &BTreeMap<String, Gift>| -> BTreeSet<Vec<u8>> {
+        let all = gifts.iter().flat_map(|(id, gift)| [(id, &gift.sender().phone), (id, &gift.recipient().phone)]);
+        let key = |(id, phone): (&String, &String)| keys::gift_of_phone(SHOP, &phone.replace("+820", "+82"), id);
+        all.filter(|(_, phone)| !phone.is_empty()).map(key).collect()
+    };
+    let (index, wanted) = (indexed(store), expected(gifts));
+    assert!(index.is_subset(&wanted), "a number is indexed that its gift does not have");
+    if read::status(store).expect("read").feature_level < LEVEL_CONTROL {
+        assert!(index.is_empty());
+    } else if index != wanted {
+        assert_eq!(domain::gift::is_indexed(store), Ok(false), "a number is not indexed");
+        assert!((&wanted - &index).is_subset(&(&expected(old) - &indexed(before))), "a new number is not indexed");
     }
 }
 

@@ -75,7 +75,7 @@ fn in_turn() -> (World, Work) {
     (world, work)
 }
 
-fn sent_unsettled() -> World {
+pub fn sent_unsettled() -> World {
     let (mut world, work) = in_turn();
     world.done(&work, Some(taken("g1", 1, Channel::Kakao.into())));
     world

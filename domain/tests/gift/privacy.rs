@@ -39,7 +39,7 @@ fn erasure(world: &World, id: &str, recipient: bool) -> PrivacyKind {
     PrivacyKind::Erase(Erase { recipient, gifts: vec![GiftVersion { id: id.into(), version: world.gift(id).version }] })
 }
 
-fn erase(world: &mut World, id: &str, recipient: bool) {
+pub fn erase(world: &mut World, id: &str, recipient: bool) {
     let command = erasure(world, id, recipient);
     assert_eq!(ask(world, command), Ok(true));
 }

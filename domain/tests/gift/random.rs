@@ -5,7 +5,7 @@ use bytes::Bytes;
 use domain::gift::prepared::{Command as PreparedCommand, Prepare};
 use domain::gift::{
     Accept, Attempt, BeginSend, Cancel, Edit, Expire, Found, Party, Redeem, Remind, ResolveSend, SendLater,
-    SendUnknown, State, Transfer,
+    SendUnknown, State, SupportCommand, SupportKind, Transfer,
 };
 use domain::ledger::{Report, report};
 use domain::notification::Told;
@@ -20,8 +20,8 @@ use scheduler::read;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
 use scheduler::time::Timestamp;
 
-use crate::prepared;
 use crate::world::*;
+use crate::{prepared, support};
 
 /// The random numbers of one step.
 #[derive(Clone, Debug)]
@@ -66,7 +66,7 @@ fn command(world: &mut World, step: &Step) -> Kind {
         found.as_ref().map_or(0, |gift| gift.version * u64::from(step.number == 1))
     };
     let odd_time = [0, world.now, world.now + 11 * MINUTE, world.now + DAY, u64::MAX][(step.dice % 5) as usize];
-    match (step.dice >> 8) % 26 {
+    match (step.dice >> 8) % 28 {
         0 | 1 => {
             world.topic = if step.gift == 0 { "" } else { "gift-events" };
             let mut command = world.reserve(&gift);
@@ -153,6 +153,8 @@ fn command(world: &mut World, step: &Step) -> Kind {
             prepared::kind(PreparedCommand { begin, ..Default::default() })
         }
         24 => prepared::kind(PreparedCommand { settle: vec![gift], ..Default::default() }),
+        25 => support::kind(&SupportCommand { gift, request, expected_version, kind: Some(SupportKind::Resend(())) }),
+        26 => support::kind(&SupportCommand { gift, request, expected_version, kind: Some(SupportKind::Refund(())) }),
         _ => Kind::Expire(Expire { gift }),
     }
 }
@@ -257,7 +259,8 @@ fn run(steps: &[Step]) -> World {
                 let asked = command(&mut world, step);
                 if let Err(refusal) = world.ask(asked) {
                     assert_eq!(domains(&world.store), before, "refused, and something is left: {refusal}");
-                    assert!(!refusal.field.is_empty() || refusal.state != 0 || refusal.version != 0, "{refusal:?}");
+                    let has_detail = !refusal.field.is_empty() || !refusal.details.is_empty();
+                    assert!(has_detail || refusal.state != 0 || refusal.version != 0, "{refusal:?}");
                 }
             }
             90..200 => work(&mut world, step),
@@ -366,7 +369,7 @@ proptest! {
             let attempt = Attempt { channel: choice, at: number, provider_id: text.repeat(50), error: text.repeat(99), account: number % 3 == 0 };
             let secret = Some(domain::gift::Secret { hash: bytes.clone(), sealed: bytes.clone() });
             let draw = Some(domain::gift::Draw { link: secret.clone(), code: secret });
-            let asked = match what % 16 {
+            let asked = match what % 18 {
                 0 => Kind::Reserve(domain::gift::Reserve { gift, sender: party.clone(), recipient: party, send_at: number, ..world.reserve("x") }),
                 1 => Kind::BeginSend(BeginSend { gift, round: short, rejected: vec![attempt; 3], draw, expires_at: number, remind_at: vec![number; (short % 20) as usize], turn: short }),
                 2 => Kind::SendLater(SendLater { gift, round: short, error: text, outage: short % 3 == 0, after_ms: number, turn: short }),
@@ -382,6 +385,8 @@ proptest! {
                 13 => Kind::ResolvePayment(Resolve { payment: gift, captured: short % 3 == 0, payment_key: text.clone(), captured_won: number, by: text.repeat(20), request: bytes }),
                 14 => Kind::ResolveRefund(ResolveRefund { payment: gift, note: text.repeat(40), by: text, request: bytes }),
                 15 => Kind::RetryRefund(RetryRefund { payment: gift, by: text, request: bytes }),
+                16 => support::kind(&SupportCommand { gift, request: bytes, expected_version: number % 2, kind: Some(SupportKind::Resend(())) }),
+                17 => support::kind(&SupportCommand { gift, request: bytes, expected_version: number % 2, kind: Some(SupportKind::Refund(())) }),
                 _ => Kind::SettleRefund(domain::payment::SettleRefund { payment: gift, outcome: choice, error: text, ..Default::default() }),
             };
             let answer = world.entry(vec![business(asked)]).remove(0);

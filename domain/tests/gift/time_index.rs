@@ -14,7 +14,7 @@ use crate::world::*;
 /// 2027-01-17T00:00:00+09:00.
 const MIDNIGHT: u64 = START + 31 * HOUR;
 
-fn backfill(world: &mut World) -> bool {
+pub fn backfill(world: &mut World) -> bool {
     world.ask(Kind::Own(Own::of::<Backfill>(&()))).expect("applied").own::<Backfill>().expect("an answer").answer
 }
 

@@ -3,6 +3,7 @@
 mod audit;
 mod batches;
 mod erasure;
+mod gift_support;
 mod gzip;
 mod limits;
 mod rates;

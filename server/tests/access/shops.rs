@@ -55,6 +55,19 @@ async fn a_shop_key_returns_only_the_uses_of_its_key_or_shop() {
     nodes.cluster.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shop_key_does_not_learn_the_order_of_a_voucher() {
+    let (nodes, leader, follower) = start().await;
+    let body = json!({ "code": issue(&nodes, "order-1").await });
+    for node in [leader, follower] {
+        for (key, order) in [("app.s", "order-1"), ("till-a1.s", ""), ("till-any.s", "")] {
+            let answer = nodes.call(node, key, "POST vouchers/get", body.clone()).await;
+            assert_eq!((answer.status, answer.json["orderId"].as_str()), (200, Some(order)), "{key}");
+        }
+    }
+    nodes.cluster.shutdown().await;
+}
+
 /// The test forwards calls as nodes of every release do: with the node secret and the id of the caller's key.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leader_takes_the_role_and_shop_from_its_own_file() {

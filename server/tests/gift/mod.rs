@@ -10,5 +10,6 @@ mod refusals;
 mod requests;
 mod shops;
 mod story;
+mod support;
 mod three_nodes;
 mod tonight;

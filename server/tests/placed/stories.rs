@@ -23,6 +23,8 @@ async fn gifts_are_listed_counted_reconciled_and_sent() {
     let mut sorted = ids.clone();
     sorted.sort();
     assert_eq!(placed.gifts().await.into_iter().map(|gift| gift.id).collect::<Vec<_>>(), sorted);
+    let found = placed.send(gift::FindGiftsRequest { phone: "010-3333-4444".into(), ..Default::default() }).await;
+    assert_eq!(found.gifts.len(), ids.len());
     assert_eq!(placed.send(product::ListProductsRequest::default()).await.products.len(), PARTITIONS);
     assert_eq!(placed.send(payment::ListPaymentsRequest::default()).await.payments.len(), 8);
 

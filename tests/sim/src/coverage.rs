@@ -198,6 +198,10 @@ counters! {
     gifts_cancelled: "required",
     /// Gift cancellations that were too late.
     gifts_too_late: "required",
+    /// Links that were sent again.
+    gifts_resent: "required",
+    /// Gifts that the seller refunded after they were sent.
+    gifts_refunded_by_seller: "required",
     /// Gifts that were transferred.
     gifts_passed_on: "required",
     /// Codes that shops redeemed.

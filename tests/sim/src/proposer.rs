@@ -17,6 +17,7 @@ use scheduler::upgrade::LEVEL_CONTROL;
 
 use crate::dispatch::Desk;
 use crate::events::{MS, Micros};
+use crate::gifts::callers::is_support;
 use crate::log::ELECTION_MAX;
 use crate::swarm::NODES;
 use crate::wire;
@@ -376,6 +377,11 @@ impl World {
         match call.ask.clone() {
             // Callers wait for the level, so only a new leader that has not applied it yet gets here.
             Ask::Decide(Kind::Abort(_) | Kind::RetryNow(_)) if self.nodes[number].machine.level() < LEVEL_CONTROL => {
+                self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
+            }
+            Ask::Decide(Kind::Business(command))
+                if self.nodes[number].machine.level() < LEVEL_CONTROL && is_support(&command) =>
+            {
                 self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
             }
             Ask::Decide(Kind::Abort(command)) => self.abort(number, call, command),

@@ -63,6 +63,9 @@ pub struct Options {
     /// interrupted command: nothing is changed twice.
     #[arg(long)]
     token: Option<String>,
+    /// The reason, for the audit log. Do not put a name or an address into it.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
     #[command(flatten)]
     confirm: Confirm,
 }
@@ -81,7 +84,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Requeue(options) => (BulkAction::Requeue, "requeueing", "requeued", None, options),
         Verb::Drop(options) => (BulkAction::Drop, "dropping", "dropped", None, options),
     };
-    let Options { topic, labels, due_from, due_to, dry_run, token, confirm } = options;
+    let Options { topic, labels, due_from, due_to, dry_run, token, reason, confirm } = options;
     let change = BulkChange {
         action: action.into(),
         filter: Some(Filter { topic, labels, due_from, due_to, states: Vec::new() }.to_proto()?),
@@ -111,9 +114,10 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
     };
     let again = format!("unfinished, repeat it with --token {token}");
+    let reason = reason.unwrap_or_default();
     let sum = context
         .client
-        .apply_bulk(ApplyBulkRequest { change: Some(change), token, ..Default::default() })
+        .apply_bulk(ApplyBulkRequest { change: Some(change), token, reason, ..Default::default() })
         .await
         .map_err(Failure::from)
         .map_err(|failure| if count.is_some() { failure.about(&again) } else { failure })?;

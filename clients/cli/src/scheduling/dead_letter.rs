@@ -39,6 +39,9 @@ pub enum Verb {
         /// Fails if the trigger has another generation; 0 skips the check. Only for a single id.
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
+        /// The reason, for the audit log. Do not put a name or an address into it.
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
         #[command(flatten)]
         confirm: Confirm,
     },
@@ -62,13 +65,14 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 })?;
             }
         }
-        Verb::Drop { ids, expected, confirm } => {
+        Verb::Drop { ids, expected, reason, confirm } => {
             check_expected(&ids, expected)?;
             confirm.ask(&format!("dropping {}", plural(ids.len(), "dead letter")))?;
             for id in ids {
                 let request = DropDeadLetterRequest {
                     id: id.clone(),
                     expected_generation: expected,
+                    reason: reason.clone().unwrap_or_default(),
                     ..DropDeadLetterRequest::default()
                 };
                 let answer = context.client.drop_dead_letter(request).await;

@@ -1,4 +1,4 @@
-//! The task that adds the gifts of earlier releases to the index of send times.
+//! The task that adds the gifts of earlier releases to the indexes of send times and phone numbers.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The pause after each command, which leaves the partition to other work.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Completes the index whenever this node leads the partition. The progress is replicated, so a new leader continues.
+/// Completes the indexes whenever this node leads the partition. The progress is replicated, so a new leader continues.
 pub(crate) async fn run(partition: Partition) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -33,6 +33,6 @@ async fn complete(replica: &Replica) -> Result<(), Error> {
     while !replica.commit_as::<Backfill>(DEFAULT_NAMESPACE, ()).await?.answer {
         tokio::time::sleep(PAUSE).await;
     }
-    tracing::info!(partition = replica.number(), "all gifts are indexed by their send time");
+    tracing::info!(partition = replica.number(), "all gifts are indexed by their send time and phone numbers");
     Ok(())
 }

@@ -15,7 +15,7 @@ use scheduler::upgrade::LEVEL_CONTROL;
 use super::GiftHandler;
 use super::person::Person;
 
-/// The number of gifts that one step scans. There is no index by recipient.
+/// The number of gifts that one step scans.
 const GIFTS_PER_STEP: usize = 1_000;
 
 impl Anywhere<v1::EraseGiftDataRequest> for GiftHandler {

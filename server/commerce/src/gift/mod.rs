@@ -19,6 +19,7 @@ mod restored;
 mod retention;
 mod settle;
 mod summary;
+mod support;
 mod terminal;
 mod turns;
 mod watch;
@@ -68,6 +69,7 @@ rpc::handler! {
 pub(crate) fn serve(node: &Node) {
     rpc::pagination::serve::<list::Search>(node);
     rpc::pagination::serve::<list::Attention>(node);
+    rpc::pagination::serve::<support::OfPhone>(node);
     node.serve::<summary::Count>();
 }
 

@@ -1,6 +1,6 @@
 //! Identifies the person whose data is to be erased, and matches gifts against that person.
 
-use domain::gift::Party;
+use domain::gift::{Party, normalized_phone};
 use input::text::plain;
 use node::error::Error;
 use proto::gift::v1;
@@ -41,11 +41,7 @@ impl Person {
     pub fn is_recipient(&self, recipient: &Party) -> bool {
         match self {
             Person::Sender(_) => false,
-            // The first release stored +82 010… as it was typed.
-            Person::Phone(phone) => match recipient.phone.strip_prefix("+820") {
-                Some(national) => phone.strip_prefix("+82") == Some(national),
-                None => recipient.phone == *phone,
-            },
+            Person::Phone(phone) => normalized_phone(&recipient.phone) == phone.as_str(),
             Person::Email(email) => recipient.email.trim_start_matches("mailto:").eq_ignore_ascii_case(email),
             Person::Kakao(id, address) => recipient.kakao == *id || address.as_ref() == Some(&recipient.kakao),
         }
@@ -60,8 +56,12 @@ fn of_address(typed: &str) -> Option<Person> {
         let is_one = typed.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<', '>']);
         return (is_one && !local.is_empty() && host.contains('.')).then(|| Person::Email(format!("{local}@{host}")));
     }
-    let phone = input::contact::phone_in_cell(&address)?;
-    domain::gift::is_phone(&phone).then_some(Person::Phone(phone))
+    phone_to_search(&address).map(Person::Phone)
+}
+
+/// Parses a phone number that is searched for, and returns it in E.164.
+pub(super) fn phone_to_search(typed: &str) -> Option<String> {
+    input::contact::phone_in_cell(typed).filter(|phone| domain::gift::is_phone(phone))
 }
 
 #[cfg(test)]

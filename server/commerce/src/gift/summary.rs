@@ -105,6 +105,8 @@ fn count(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Timestamp) 
         State::Reserved if gift.send_at > now.as_millis() => &mut summary.due,
         State::Reserved | State::Sending => &mut summary.waiting,
         State::Sent | State::Accepted | State::Used | State::Expired => &mut summary.sent,
+        // Only RefundGift cancels a gift after its sending has begun.
+        State::Cancelled if gift.sending.is_some() => &mut summary.sent,
         State::SendUnknown => &mut summary.unknown,
         State::Failed if was_paid => &mut summary.failed,
         State::Unspecified | State::PendingPayment | State::Cancelled | State::Failed | State::Refunded => {

@@ -20,7 +20,7 @@ impl SaleHandler {
         Ok(hash(self.node.gift_vault()?, namespace, &code.text))
     }
 
-    /// Converts a voucher, together with its sale and item.
+    /// Converts a voucher, together with its sale, item and order.
     fn shown_voucher(&self, at: At<'_>, answer: Answer) -> Result<v1::GetVoucherResponse, Error> {
         let (order, item) = (answer.order.unwrap_or_default(), answer.item.unwrap_or_default());
         let vault = self.node.gift_vault()?;
@@ -31,6 +31,7 @@ impl SaleHandler {
             sale_id: order.sale,
             item_id: item.id,
             item_name: item.name,
+            order_id: order.id,
         })
     }
 
@@ -65,7 +66,12 @@ impl Lead<v1::GetVoucherRequest> for SaleHandler {
         let code = self.voucher_hash(at.namespace, &message.code)?;
         let found = at.partition.find(|rows| sale::voucher(rows, at.namespace, &code)).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "voucher"))?;
-        self.shown_voucher(at, found.answer())
+        let mut shown = self.shown_voucher(at, found.answer())?;
+        // A key that this node does not know may be that of a shop.
+        if !matches!(self.node.keys().shop_key(at.call.key_id()), Ok(None)) {
+            shown.order_id.clear();
+        }
+        Ok(shown)
     }
 }
 
@@ -96,7 +102,7 @@ impl Lead<v1::UseVoucherRequest> for SaleHandler {
         let command =
             Kind::UseVoucher(UseVoucher { code, request, shop, amount_won, key_id, shop_key, sale, item, show });
         let (shown, receipt, replayed) = self.change_voucher(at, command).await?;
-        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name } = shown;
+        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = shown;
         Ok(v1::UseVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
     }
 }
@@ -119,7 +125,7 @@ impl Lead<v1::ReturnVoucherRequest> for SaleHandler {
         let code = self.voucher_hash(at.namespace, &message.code)?;
         let (shown, receipt, replayed) =
             self.change_voucher(at, Kind::ReturnVoucher(ReturnVoucher { code, request, shop_key, number })).await?;
-        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name } = shown;
+        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = shown;
         Ok(v1::ReturnVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
     }
 }

@@ -94,7 +94,7 @@ reasons! {
     NotOpen = "NOT_OPEN", FailedPrecondition;
     /// The sale has closed, or the item is no longer on sale.
     Closed = "CLOSED", FailedPrecondition;
-    /// The request would exceed the limit of units per user.
+    /// The request would exceed the limit of units per user, or of resends of a gift.
     LimitReached = "LIMIT_REACHED", FailedPrecondition;
     /// Fewer units are left than were requested.
     SoldOut = "SOLD_OUT", FailedPrecondition;

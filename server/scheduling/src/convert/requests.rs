@@ -142,7 +142,7 @@ pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue
 
 /// Validates a DropDeadLetter request.
 pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, Error> {
-    let v1::DropDeadLetterRequest { namespace, id, expected_generation, request_id } = request;
+    let v1::DropDeadLetterRequest { namespace, id, expected_generation, request_id, reason: _ } = request;
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", namespace);
     v.id("id", &id);

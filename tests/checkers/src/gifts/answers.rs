@@ -2,7 +2,7 @@
 //!
 //! - States only move forward.
 //! - If one cancellation succeeds, no other is rejected as too late.
-//! - A code is redeemed once, by the shop that got the successful response.
+//! - A code is redeemed once, by the shop that got the successful response, and never if the seller refunded the gift.
 //! - A gift is cancelled, accepted or redeemed only on request.
 
 use super::About;
@@ -37,7 +37,7 @@ fn done<'a>(gift: &About<'a>) -> impl Iterator<Item = (&'a Call, &'a Answer)> {
 }
 
 /// Returns whether a call succeeded or has an unknown outcome.
-fn may_be_done(call: &Call) -> bool {
+pub(super) fn may_be_done(call: &Call) -> bool {
     matches!(call.outcome, Outcome::Done(_) | Outcome::Unknown { .. })
 }
 
@@ -56,7 +56,7 @@ fn forward(gift: &About<'_>, wrong: &mut Vec<String>) {
     }
 }
 
-/// Checks that a gift is redeemed at most once and transferred at most once. A call includes all its retries.
+/// Checks that a gift is redeemed or refunded at most once, and transferred at most once. A call includes its retries.
 fn once(gift: &About<'_>, wrong: &mut Vec<String>) {
     let redeemed: Vec<&str> = done(gift)
         .filter_map(|(call, _)| match &call.request {
@@ -66,6 +66,10 @@ fn once(gift: &About<'_>, wrong: &mut Vec<String>) {
         .collect();
     if redeemed.len() > 1 {
         wrong.push(format!("it was used at {}", redeemed.join(" and at ")));
+    }
+    let refunded = done(gift).filter(|(call, _)| call.request == Request::Refund).count();
+    if refunded > 1 || refunded == 1 && !redeemed.is_empty() {
+        wrong.push(format!("the seller refunded it {refunded} times, and it was used {} times", redeemed.len()));
     }
     let passed_on = done(gift).filter(|(call, _)| matches!(call.request, Request::Transfer { .. })).count();
     if passed_on > 1 {
@@ -91,7 +95,7 @@ fn cancels(gift: &About<'_>, wrong: &mut Vec<String>) {
 fn ends(gift: &About<'_>, end: &FinalGift, wrong: &mut Vec<String>) {
     let asked = |what: fn(&Request) -> bool| gift.calls.iter().any(|call| may_be_done(call) && what(&call.request));
     let cause = match end.state {
-        State::Cancelled => Some(("taken back", asked(|request| *request == Request::Cancel))),
+        State::Cancelled => Some(("taken back", asked(|request| matches!(request, Request::Cancel | Request::Refund)))),
         State::Accepted => Some(("accepted", asked(|request| matches!(request, Request::Accept { .. })))),
         State::Used => Some(("used", asked(|request| matches!(request, Request::Redeem { .. })))),
         _ => None,
@@ -161,6 +165,16 @@ mod tests {
         assert_eq!(found(&gifts), 2, "twice, and not by the one at the end");
         // With an unknown outcome, the second call may have been rejected.
         gifts.calls[3] = call("g", SEND_AT_MS + 20, redeem, unknown());
+        assert_eq!(found(&gifts), 0);
+    }
+
+    /// Fails if a refund and a redemption may both succeed.
+    #[test]
+    fn rejects_a_gift_that_is_refunded_and_used() {
+        let mut gifts = fixture::used();
+        gifts.calls.push(call("g", SEND_AT_MS + 20, Request::Refund, done(State::Cancelled, 29)));
+        assert_eq!(found(&gifts), 2, "both succeeded, and CANCELLED cannot become USED");
+        gifts.calls[3].outcome = unknown();
         assert_eq!(found(&gifts), 0);
     }
 

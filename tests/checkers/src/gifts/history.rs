@@ -28,7 +28,7 @@ pub enum State {
     Used,
     /// Not used before its expiry.
     Expired,
-    /// Cancelled before it was sent.
+    /// Cancelled by the sender before it was sent, or by the seller afterwards.
     Cancelled,
     /// The payment or the sending failed.
     Failed,
@@ -85,8 +85,8 @@ impl State {
             State::Reserved => &[State::Sending, State::Cancelled, State::Failed],
             State::Sending => &[State::Sent, State::Failed, State::SendUnknown],
             State::SendUnknown => &[State::Sent, State::Failed],
-            State::Sent => &[State::Accepted, State::Expired],
-            State::Accepted => &[State::Used, State::Expired],
+            State::Sent => &[State::Accepted, State::Expired, State::Cancelled],
+            State::Accepted => &[State::Used, State::Expired, State::Cancelled],
             State::Expired | State::Cancelled | State::Failed => &[State::Refunded],
             State::Used | State::Refunded | State::Absent => &[],
         }
@@ -136,6 +136,10 @@ pub enum Request {
     },
     /// The sender cancels the gift.
     Cancel,
+    /// The seller sends the link again.
+    Resend,
+    /// The seller cancels the gift after it was sent.
+    Refund,
     /// The recipient accepts the gift.
     Accept {
         /// Digest of the link.

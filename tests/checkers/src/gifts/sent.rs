@@ -1,6 +1,7 @@
-//! Checks that a gift is never sent twice, never sent early, and never both sent and refunded (unless it expired). Also
-//! checks that a gift whose state is SENT or later was really sent.
+//! Checks that a gift is never sent twice, never sent early, and never both sent and refunded (unless it expired,
+//! or the seller refunded it). Also checks that a gift whose state is SENT or later was really sent.
 
+use super::answers::may_be_done;
 use super::history::{Kind, Message, Outcome, Request, State};
 use super::{About, Options};
 use crate::verdict::Violation;
@@ -46,7 +47,9 @@ fn one(gift: &About<'_>, options: &Options, wrong: &mut Vec<String>) {
     let given_back = end.state == State::Refunded && !end.expired;
     let not_sent =
         given_back || matches!(end.state, State::Absent | State::Reserved | State::Cancelled | State::Failed);
-    if not_sent && has_arrived && !end.attention {
+    let by_seller = matches!(end.state, State::Cancelled | State::Refunded)
+        && gift.calls.iter().any(|call| call.request == Request::Refund && may_be_done(call));
+    if not_sent && has_arrived && !end.attention && !by_seller {
         wrong.push(format!("it is {}, and it was sent", end.state.name()));
     }
 }
@@ -112,5 +115,16 @@ mod tests {
         assert_eq!(found(&gifts), 1);
         gifts.at_end[0].expired = true;
         assert_eq!(found(&gifts), 0);
+    }
+
+    /// Fails if a rejected request excuses the refund of a gift that was sent.
+    #[test]
+    fn accepts_a_refund_by_the_seller() {
+        for (outcome, expected) in [(fixture::done(State::Cancelled, 30), 0), (fixture::too_late(), 1)] {
+            let mut gifts = fixture::used();
+            gifts.at_end[0].state = State::Refunded;
+            gifts.calls[2] = fixture::call("g", SEND_AT_MS + 20, Request::Refund, outcome);
+            assert_eq!(found(&gifts), expected);
+        }
     }
 }

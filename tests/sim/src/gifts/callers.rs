@@ -1,15 +1,17 @@
-//! Generates the calls about gifts. Senders reserve, change and cancel; recipients accept and transfer; shops redeem.
+//! Generates the calls about gifts. Senders reserve, change and cancel; recipients accept and transfer; shops redeem;
+//! the seller resends and refunds.
 
 use bytes::Bytes;
 use checkers::gifts::history::{self, Outcome, Request, State};
 use client::Error;
-use domain::gift::{Accept, Cancel, Edit, Party, Redeem, Reserve, Transfer};
+use domain::gift::{Accept, Cancel, Edit, Party, Redeem, Reserve, Support, SupportCommand, SupportKind, Transfer};
 use domain::payment::Ask as Payment;
 use domain::product::Product;
-use domain::{Kind, Refusal, Reply};
+use domain::{Business as _, Command, Kind, Own, Refusal, Reply};
 use prost::Message as _;
 use scheduler::command::{Business, Kind as Proposed};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
+use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::{Gifts, MIDNIGHT_MS};
 use crate::world::{About, Ask, Said, World};
@@ -23,6 +25,7 @@ impl World {
     /// Returns a caller's next gift call and its form in the history, or `None` if the caller does something else.
     pub fn invent_gift(&mut self, number: usize) -> Option<(Ask, About)> {
         let now_ms = self.true_ms();
+        let has_support = self.nodes.iter().any(|node| node.machine.level() >= LEVEL_CONTROL);
         let request = {
             let gifts = self.gifts.as_mut()?;
             gifts.rng.chance(550_000).then(|| request_id(gifts))?
@@ -38,6 +41,10 @@ impl World {
             gifts.cancel(request)
         } else if what < 55 {
             gifts.edit(request, now_ms)
+        } else if has_support && what < 57 {
+            gifts.support(request, Request::Resend, SupportKind::Resend(()))
+        } else if has_support && what < 59 {
+            gifts.support(request, Request::Refund, SupportKind::Refund(()))
         } else if what < 78 {
             gifts.accept(request)
         } else if what < 84 {
@@ -59,6 +66,8 @@ impl World {
             (Request::Cancel, Outcome::Refused { reason, .. }) if reason == "TOO_LATE" => {
                 coverage.gifts_too_late += 1;
             }
+            (Request::Resend, Outcome::Done(_)) => coverage.gifts_resent += 1,
+            (Request::Refund, Outcome::Done(_)) => coverage.gifts_refunded_by_seller += 1,
             (Request::Transfer { .. }, Outcome::Done(_)) => coverage.gifts_passed_on += 1,
             (Request::Redeem { .. }, Outcome::Done(_)) => coverage.gifts_used += 1,
             _ => {}
@@ -151,6 +160,12 @@ impl Gifts {
         Some((gift, asked, Kind::Accept(Accept { link, request })))
     }
 
+    fn support(&mut self, request: Bytes, asked: Request, kind: SupportKind) -> Chosen {
+        let (gift, _) = self.link()?;
+        let command = SupportCommand { gift: gift.clone(), request, expected_version: 0, kind: Some(kind) };
+        Some((gift, asked, Kind::Own(Own::of::<Support>(&command))))
+    }
+
     fn transfer(&mut self, request: Bytes) -> Chosen {
         let (gift, link) = self.link()?;
         let asked = Request::Transfer { link: super::digest(&link) };
@@ -165,6 +180,13 @@ impl Gifts {
         let asked = Request::Redeem { code: super::digest(&code), shop: shop.clone() };
         Some((gift, asked, Kind::Redeem(Redeem { code, request, shop, terminal: String::new() })))
     }
+}
+
+/// Returns whether a command resends or refunds a gift, which needs feature level 3.
+#[must_use]
+pub fn is_support(command: &Business) -> bool {
+    let kind = Command::decode(command.body.clone()).ok().and_then(|command| command.kind);
+    matches!(kind, Some(Kind::Own(own)) if own.business == Support::NUMBER)
 }
 
 fn request_id(gifts: &mut Gifts) -> Bytes {
@@ -202,7 +224,10 @@ pub fn outcome(request: &Request, answer: &Result<Said, Error>, otherwise: Outco
 
 fn done(request: &Request, reply: Reply) -> (Outcome, Option<Bytes>) {
     let (log_index, replayed) = (reply.log_index, reply.replayed);
-    let gift = reply.gift.unwrap_or_default();
+    let gift = match request {
+        Request::Resend | Request::Refund => reply.own::<Support>().unwrap_or_default().answer,
+        _ => reply.gift.unwrap_or_default(),
+    };
     let shown = match request {
         Request::Accept { .. } => gift.draw.as_ref().and_then(|draw| draw.code.as_ref()).map(|code| code.hash.clone()),
         _ => None,

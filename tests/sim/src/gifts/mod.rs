@@ -1,5 +1,5 @@
 //! The gift workload, which runs beside the triggers in every eighth seed. [`callers`] reserve, change, cancel, accept,
-//! transfer and redeem gifts, executors run the gift jobs, and [`judge`] checks the result.
+//! transfer, resend, refund and redeem gifts, executors run the gift jobs, and [`judge`] checks the result.
 //!
 //! - Real: the business domains, composed with the state machine as in the server.
 //! - Reimplemented in a smaller form: the server's generation of links and codes, the node's session for internal

@@ -6,6 +6,7 @@ mod redeem;
 mod reserve;
 pub mod show;
 mod summary;
+mod support;
 
 use clap::{Args, Subcommand};
 use proto::gift::v1::{
@@ -57,6 +58,8 @@ pub enum Verb {
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
+    /// Lists the gifts whose sender or current recipient has a phone number.
+    Find(support::FindOptions),
     /// Changes the recipient, message or send time of a gift, until one hour before it is sent.
     ///
     /// A new phone number, Kakao id or e-mail address replaces all addresses of the recipient. The address can also be
@@ -71,7 +74,14 @@ pub enum Verb {
         /// Fails if the stored version differs from this one.
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
         expected: u64,
+        /// The reason, for the audit log. Do not put a name or an address into it.
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
     },
+    /// Sends the holder of a SENT or ACCEPTED gift the same link again, at most three times in 24 hours.
+    Resend(support::ResendOptions),
+    /// Cancels and refunds a SENT or ACCEPTED gift. Its link and its code stop working.
+    Refund(support::RefundOptions),
     /// Prints each change of a gift until the gift has ended.
     Watch {
         /// The id of the gift.
@@ -180,12 +190,14 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             let found = context.client.search_all_gifts(request);
             paging::print_stream(&mut context.out, "gifts", found, limit, show::table).await.map(|()| 0)
         }
+        Verb::Find(options) => support::find(context, options).await,
         Verb::Edit(options) => edit(context, *options).await,
-        Verb::Cancel { id, sender, expected } => {
+        Verb::Cancel { id, sender, expected, reason } => {
             let request = CancelGiftRequest {
                 gift_id: id,
                 sender_id: sender.sender,
                 expected_version: expected,
+                reason: reason.unwrap_or_default(),
                 ..Default::default()
             };
             let answer = context.client.cancel_gift(request).await?;
@@ -201,6 +213,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             context.out.print(&answer, &line)?;
             Ok(0)
         }
+        Verb::Resend(options) => support::resend(context, options).await,
+        Verb::Refund(options) => support::refund(context, options).await,
         Verb::Watch { id, sender, count } => watch(context, id, sender, count).await,
         Verb::Erase(options) => privacy::erase(context, options).await,
         Verb::Retention(options) => privacy::retention(context, options).await,

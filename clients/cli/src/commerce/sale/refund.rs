@@ -43,6 +43,9 @@ pub struct CancelOptions {
     /// Your id for this request. If you retry --units with the same id, nothing more is cancelled.
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
+    /// The reason, for the audit log. Do not put a name or an address into it.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
 }
 
 #[derive(Args)]
@@ -83,6 +86,7 @@ pub(super) async fn cancel(context: &Context, options: CancelOptions) -> Result<
         in_full,
         expected_refund_won: options.expect,
         request_id: options.request_id.unwrap_or_default(),
+        reason: options.reason.unwrap_or_default(),
         ..Default::default()
     };
     Ok(context.client.send(request).await?.order.unwrap_or_default())

@@ -31,6 +31,9 @@ pub struct Options {
     /// All items of this show.
     #[arg(long, value_name = "ID", conflicts_with = "item")]
     show: Option<String>,
+    /// The reason, for the audit log. Do not put a name or an address into it.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
     #[command(flatten)]
     confirm: Confirm,
 }
@@ -52,7 +55,7 @@ struct Preview {
 }
 
 pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
-    let (client, Options { id, item, show, confirm }) = (&context.client, options);
+    let (client, Options { id, item, show, reason, confirm }) = (&context.client, options);
     let sale = super::get(client, &id).await?;
     let items = match show {
         Some(show) => super::items_of_show(&sale, "--show", &show)?,
@@ -74,7 +77,7 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
         Ok(())
     };
     update::change(client, &id, take_off_sale).await?;
-    let Total { orders, refund_won } = cancel_all(context, &id, &items).await?;
+    let Total { orders, refund_won } = cancel_all(context, &id, &items, &reason.unwrap_or_default()).await?;
     if context.out.is_json() {
         return context.out.json(&serde_json::json!({ "cancelled": orders, "refundWon": refund_won })).map(|()| 0);
     }
@@ -109,7 +112,7 @@ async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<Previe
     Ok(preview)
 }
 
-async fn cancel_all(context: &Context, sale: &str, items: &[String]) -> Result<Total, Failure> {
+async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &str) -> Result<Total, Failure> {
     let (client, mut total, mut progressed) = (&context.client, Total::default(), Instant::now());
     // An order that is being paid can be cancelled only when its payment has a result.
     while let left @ 1.. = live_orders(&super::get(client, sale).await?, items) {
@@ -123,7 +126,7 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String]) -> Result<T
         while let Some(mut page) = pages.try_next().await? {
             page.retain(|order| is_to_cancel(order, items));
             let before = total.orders;
-            cancel(client, page, &mut total).await?;
+            cancel(client, page, reason, &mut total).await?;
             if total.orders > before {
                 progressed = Instant::now();
                 remark(context.out.format, &format!("{} cancelled", total.orders));
@@ -134,7 +137,7 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String]) -> Result<T
     Ok(total)
 }
 
-async fn cancel(client: &Client, orders: Vec<Order>, total: &mut Total) -> Result<(), client::Error> {
+async fn cancel(client: &Client, orders: Vec<Order>, reason: &str, total: &mut Total) -> Result<(), client::Error> {
     let calls = futures::stream::iter(orders).map(|order| async move {
         // Before feature level 3 the server would refund the spent part of a gift card too. It rejects this field then.
         let request = CancelOrderRequest {
@@ -142,6 +145,7 @@ async fn cancel(client: &Client, orders: Vec<Order>, total: &mut Total) -> Resul
             sale_id: order.sale_id,
             order_id: order.id,
             in_full: true,
+            reason: reason.to_owned(),
             ..Default::default()
         };
         let after = client.send(request).await?.order.unwrap_or_default();

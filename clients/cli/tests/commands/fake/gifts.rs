@@ -195,6 +195,27 @@ impl GiftService for Fake {
         ok(CancelGiftResponse { gift: gift(&id, GiftState::Cancelled), receipt: decided(), replayed: false })
     }
 
+    async fn find_gifts(&self, request: Request<FindGiftsRequest>) -> Answer<FindGiftsResponse> {
+        // The first page is empty, as after many gifts that do not match.
+        if request.into_inner().page_token.is_empty() {
+            return ok(FindGiftsResponse { gifts: Vec::new(), next_page_token: "more".into() });
+        }
+        let gifts = gift("gift-1", GiftState::Sent).into_iter().collect();
+        ok(FindGiftsResponse { gifts, next_page_token: String::new() })
+    }
+
+    async fn resend_gift(&self, request: Request<ResendGiftRequest>) -> Answer<ResendGiftResponse> {
+        let given = request.into_inner();
+        let receipt = decided().filter(|_| !given.request_id.is_empty());
+        ok(ResendGiftResponse { gift: gift(&given.gift_id, GiftState::Sent), receipt, replayed: false })
+    }
+
+    async fn refund_gift(&self, request: Request<RefundGiftRequest>) -> Answer<RefundGiftResponse> {
+        let given = request.into_inner();
+        let receipt = decided().filter(|_| given.reason == "case 1042");
+        ok(RefundGiftResponse { gift: gift(&given.gift_id, GiftState::Cancelled), receipt, replayed: false })
+    }
+
     async fn watch_gift(&self, request: Request<WatchGiftRequest>) -> Answer<Answers<WatchGiftResponse>> {
         let id = request.into_inner().gift_id;
         refused(&id)?;

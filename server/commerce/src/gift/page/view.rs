@@ -69,9 +69,8 @@ fn state(opened: &v1::OpenGiftResponse) -> GiftState {
         }
         Of::Used => GiftState::Used { at: opened.used_at.as_ref().map_or(0, millis) },
         Of::Expired => GiftState::Expired { at: expires_at },
-        Of::Cancelled => GiftState::Cancelled,
-        // A gift that could not be sent has been refunded too, or soon will be.
-        Of::Failed | Of::Refunded => GiftState::Refunded,
+        // These gifts are refunded, or soon will be. A cancelled gift has a link only if the seller cancelled it.
+        Of::Cancelled | Of::Failed | Of::Refunded => GiftState::Refunded,
     }
 }
 

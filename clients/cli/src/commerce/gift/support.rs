@@ -1,0 +1,72 @@
+//! `bosingak gift find`, `resend` and `refund`: the commands of customer support.
+
+use clap::Args;
+use proto::gift::v1::{FindGiftsRequest, RefundGiftRequest, ResendGiftRequest};
+
+use super::{decided, show};
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::table::clean;
+use crate::common::{money, paging};
+
+#[derive(Args)]
+pub struct FindOptions {
+    /// The phone number, such as 010-1234-5678 or "+82 10 1234 5678".
+    phone: String,
+    /// The maximum number of results; 0 means no limit.
+    #[arg(long, default_value_t = 1_000, value_name = "N")]
+    limit: usize,
+}
+
+#[derive(Args)]
+pub struct ResendOptions {
+    /// The id of the gift.
+    id: String,
+    /// Your id for this request. If you retry with the same id, nothing more is sent.
+    #[arg(long, value_name = "ID")]
+    request_id: Option<String>,
+}
+
+#[derive(Args)]
+pub struct RefundOptions {
+    /// The id of the gift.
+    id: String,
+    /// Fails if the stored version differs from this one.
+    #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
+    expected: u64,
+    /// The reason, for the audit log. Do not put a name or an address into it.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+pub async fn find(context: &mut Context, FindOptions { phone, limit }: FindOptions) -> Result<u8, Failure> {
+    let request = FindGiftsRequest { phone, page_size: paging::page_size(limit), ..Default::default() };
+    let found = context.client.find_all_gifts(request);
+    paging::print_stream(&mut context.out, "gifts", found, limit, show::table).await.map(|()| 0)
+}
+
+pub async fn resend(context: &mut Context, ResendOptions { id, request_id }: ResendOptions) -> Result<u8, Failure> {
+    let request_id = request_id.unwrap_or_default();
+    let request = ResendGiftRequest { gift_id: id.clone(), request_id, ..Default::default() };
+    let answer = context.client.resend_gift(request).await?;
+    let what = if answer.replayed { "was already sent again by this request" } else { "will be sent again" };
+    context.out.print(&answer, &format!("the link of {} {what}{}", clean(&id), decided(answer.receipt)))?;
+    Ok(0)
+}
+
+pub async fn refund(context: &mut Context, options: RefundOptions) -> Result<u8, Failure> {
+    let RefundOptions { id, expected, reason, confirm } = options;
+    let shown_id = clean(&id);
+    confirm.ask(&format!("taking {shown_id} back from its recipient and refunding it"))?;
+    let reason = reason.unwrap_or_default();
+    let request = RefundGiftRequest { gift_id: id, expected_version: expected, reason, ..Default::default() };
+    let answer = context.client.refund_gift(request).await?;
+    let product = answer.gift.as_ref().and_then(|gift| gift.product.as_ref());
+    let price = money::price(product.map_or(0, |product| product.price_won));
+    let line = format!("{shown_id} is cancelled, {price} will be refunded{}", decided(answer.receipt));
+    context.out.print(&answer, &line)?;
+    Ok(0)
+}

@@ -1,0 +1,219 @@
+//! Resending the link of a gift, and refunding a gift that was sent.
+
+use bytes::Bytes;
+use domain::gift::{self, Accept, Gift, Party, Redeem, Reserve, State, Support, SupportCommand, SupportKind, Transfer};
+use domain::notification::{Channel, News};
+use domain::payment::{Outcome, RefundOutcome};
+use domain::triggers::Purpose;
+use domain::{Answered, Detail, Kind, Own, Reason, Refusal, keys, stored};
+use golden::Golden;
+use prost::Message;
+use scheduler::reply::{Refusal as Refused, Reply as Answer};
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+use crate::world::*;
+
+const WON: i64 = PRICE as i64;
+
+pub fn kind(command: &SupportCommand) -> Kind {
+    Kind::Own(Own::of::<Support>(command))
+}
+
+fn resend(number: u8) -> SupportCommand {
+    let kind = Some(SupportKind::Resend(()));
+    SupportCommand { gift: "g1".into(), request: request(number), expected_version: 0, kind }
+}
+
+fn refund(number: u8) -> SupportCommand {
+    SupportCommand { kind: Some(SupportKind::Refund(())), ..resend(number) }
+}
+
+fn ask(world: &mut World, command: SupportCommand) -> Result<Answered<Gift>, Refusal> {
+    let answered = world.ask(kind(&command))?.own::<Support>().expect("an answer");
+    assert_eq!(answered.answer.draw, None);
+    Ok(answered)
+}
+
+/// Returns a partition in which `g1` was sent to this recipient, and no notification waits.
+fn sent_to(recipient: Party) -> World {
+    let mut world = World::default();
+    world.ask(Kind::Reserve(Reserve { recipient: Some(recipient), ..world.reserve("g1") })).expect("reserved");
+    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    let (work, turn) = (world.wait_for(Purpose::Send), world.begin("g1", 1));
+    world.done(&work, Some(sent("g1", 1, turn.channel)));
+    world.told();
+    world
+}
+
+#[test]
+fn the_same_link_goes_to_the_current_holder_once_per_request() {
+    let mut world = sent_to(friend());
+    let to = Party { phone: "+821055556666".into(), push_token: "p-2".into(), ..friend() };
+    let (link, draw) = (world.link("g1"), Some(world.draw()));
+    let transfer = Transfer { link, to: Some(to.clone()), draw: draw.clone(), ..Transfer::default() };
+    world.ask(Kind::Transfer(transfer)).expect("transferred");
+    world.told();
+    let [first, again] = [(); 2].map(|()| ask(&mut world, resend(1)).expect("resent"));
+    assert_eq!((first.replayed, again.replayed, again.log_index), (false, true, first.log_index));
+    let [notice] = world.news().try_into().expect("one notification");
+    assert_eq!(notice.channels().collect::<Vec<_>>(), [Channel::Kakao, Channel::Sms, Channel::Email]);
+    assert_eq!((notice.news(), notice.holder, notice.to), (News::Arrived, 2, Some(to)));
+    assert_eq!((world.gift("g1").draw, world.state("g1")), (draw, State::Sent));
+    assert_eq!(ask(&mut world, refund(1)).expect_err("the id of a resend").field, "request_id");
+}
+
+#[test]
+fn a_link_is_resent_three_times_in_any_24_hours() {
+    let mut world = sent_to(friend());
+    let start = world.now;
+    for number in 1..=3 {
+        ask(&mut world, resend(number)).expect("resent");
+        world.pass(HOUR);
+    }
+    world.pass_to(start + DAY - 1);
+    let refusal = ask(&mut world, resend(4)).expect_err("the fourth");
+    assert_eq!((refusal.name.as_str(), refusal.details), ("LIMIT_REACHED", vec![Detail::at("retryAt", start + DAY)]));
+    assert!(ask(&mut world, resend(3)).expect("a retry is not limited").replayed);
+    world.pass(1);
+    assert!(!ask(&mut world, resend(4)).expect("resent").replayed);
+    assert_eq!(ask(&mut world, resend(5)).expect_err("too many").details, [Detail::at("retryAt", start + DAY + HOUR)]);
+    assert_eq!(world.told(), [News::Arrived; 4]);
+}
+
+#[test]
+fn the_sender_gets_the_link_of_a_recipient_without_an_address() {
+    let mut world = sent_to(Party::default());
+    ask(&mut world, resend(1)).expect("resent");
+    assert_eq!(world.told(), [News::PassOn]);
+    crate::privacy::erase(&mut world, "g1", false);
+    assert_eq!(ask(&mut world, resend(2)).expect_err("no address is left").name, "WRONG_STATE");
+}
+
+#[test]
+fn an_expired_gift_is_not_resent_even_if_its_trigger_is_late() {
+    let mut world = sent_to(friend());
+    world.pass_to(world.gift("g1").expires_at);
+    assert_eq!(ask(&mut world, resend(1)).expect_err("expired").reason(), Reason::TooLate);
+}
+
+#[test]
+fn a_resend_that_fails_needs_review_until_another_succeeds_or_the_gift_is_refunded() {
+    for next in [resend(2), refund(2)] {
+        let mut world = sent_to(friend());
+        ask(&mut world, resend(1)).expect("resent");
+        world.failed(&world.notify());
+        assert_eq!((world.gift("g1").attention, world.told()), (true, vec![News::Attention]));
+        ask(&mut world, next).expect("applied");
+        if world.state("g1") == State::Sent {
+            let work = world.notify();
+            world.done(&work, Some(told(&work, Channel::Sms.into(), true)));
+        }
+        let gift = world.gift("g1");
+        assert_eq!((gift.attention, gift.untold, gift.trouble.as_str()), (false, false, ""));
+    }
+}
+
+#[test]
+fn a_refund_voids_the_link_and_the_code_and_returns_the_money_once() {
+    for story in [World::sent, World::accepted] {
+        let mut world = World::default();
+        story(&mut world, "g1");
+        world.told();
+        let version = world.gift("g1").version;
+        let stale = SupportCommand { expected_version: version - 1, ..refund(1) };
+        assert_eq!(ask(&mut world, stale).expect_err("changed").reason(), Reason::VersionMismatch);
+        let command = SupportCommand { expected_version: version, ..refund(1) };
+        let first = ask(&mut world, command.clone()).expect("refunded");
+        assert_eq!((first.answer.state(), world.money()), (State::Cancelled, [0, WON, 0, 0]));
+
+        let (link, code, draw) = (world.link("g1"), world.code("g1"), Some(world.draw()));
+        for void in [
+            Kind::Accept(Accept { link: link.clone(), request: Bytes::new() }),
+            Kind::Transfer(Transfer { link, to: Some(friend()), draw, ..Transfer::default() }),
+            Kind::Redeem(Redeem { code, ..Redeem::default() }),
+        ] {
+            let refusal = world.ask(void).expect_err("void");
+            assert_eq!((refusal.reason(), refusal.state()), (Reason::WrongState, State::Cancelled));
+        }
+        world.refund("g1", RefundOutcome::Done);
+        let again = ask(&mut world, command).expect("a retry");
+        assert_eq!((again.replayed, again.log_index, again.answer.state()), (true, first.log_index, State::Refunded));
+        assert_eq!(ask(&mut world, refund(2)).expect_err("another request").name, "WRONG_STATE");
+        assert_eq!((world.told(), world.money()), (vec![News::Refunded], [0, 0, 0, WON]));
+        assert_eq!(world.live_ids(), [], "no reminder and no expiry is left");
+    }
+}
+
+#[test]
+fn an_expiry_that_has_fired_does_not_refund_again() {
+    let mut world = sent_to(friend());
+    world.pass_to(world.gift("g1").expires_at);
+    world.run_internal(&world.work(Purpose::Remind));
+    let expiry = world.wait_for(Purpose::Expire);
+    ask(&mut world, refund(1)).expect("refunded");
+    world.run_internal(&expiry);
+    assert_eq!((world.state("g1"), world.money()), (State::Cancelled, [0, WON, 0, 0]));
+}
+
+#[test]
+fn the_log_decides_between_a_refund_and_a_redemption() {
+    for (refund_first, expected) in [(true, State::Cancelled), (false, State::Used)] {
+        let mut world = World::default();
+        world.accepted("g1");
+        let mut commands = [Kind::Redeem(Redeem { code: world.code("g1"), ..Redeem::default() }), kind(&refund(1))];
+        commands.rotate_left(usize::from(refund_first));
+        let answers = world.entry(commands.map(business).into());
+        assert!(matches!(answers[..], [Answer::Business(_), Answer::Refused(Refused::Business(_))]), "{answers:?}");
+        assert_eq!(world.state("g1"), expected);
+    }
+}
+
+#[test]
+fn a_gift_that_is_not_sent_yet_is_rejected_with_its_state() {
+    let mut world = World::default();
+    assert_eq!(ask(&mut world, resend(1)).expect_err("no gift").reason(), Reason::NotFound);
+    let check = |world: &mut World, state: &str| {
+        for command in [resend(1), refund(1)] {
+            let refusal = ask(world, command).expect_err(state);
+            assert_eq!((refusal.name.as_str(), &refusal.details[0]), ("WRONG_STATE", &Detail::text("state", state)));
+        }
+    };
+    let send_at = world.reserved("g1");
+    check(&mut world, "PENDING_PAYMENT");
+    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    check(&mut world, "RESERVED");
+    world.pass_to(send_at);
+    world.begin("g1", 1);
+    check(&mut world, "SENDING");
+}
+
+#[test]
+fn a_prepared_gift_is_settled_first() {
+    for (command, state, news) in
+        [(resend(1), State::Sent, &[News::Sent, News::Arrived][..]), (refund(1), State::Cancelled, &[News::Sent])]
+    {
+        let mut world = crate::prepared::sent_unsettled();
+        let expected_version = world.gift("g1").version;
+        ask(&mut world, SupportCommand { expected_version, ..command }).expect("applied");
+        assert_eq!((world.state("g1"), &world.told()[..]), (state, news));
+        assert_eq!(gift::prepared::unsettled(&world.store, 0, 9), Ok(Vec::new()));
+    }
+}
+
+#[test]
+fn the_commands_need_feature_level_3() {
+    let mut world = World::at_level(LEVEL_CORRECTED);
+    world.sent("g1");
+    assert!(world.try_entry(vec![business(kind(&refund(1)))]).is_err());
+}
+
+#[test]
+fn stored_bytes_are_kept() {
+    let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/support"));
+    let command = |command| Own::of::<Support>(&command).encode_to_vec();
+    golden.bytes("resend", &command(resend(7)));
+    golden.bytes("refund", &command(SupportCommand { expected_version: 5, ..refund(7) }));
+    golden.bytes("resent", &stored::encode(&Gift { resent_at: vec![1, 2], ..Gift::default() }));
+    golden.bytes("phone-key", &keys::gift_of_phone(SHOP, "+821012345678", "g1"));
+    golden.done();
+}
