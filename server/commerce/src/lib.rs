@@ -164,7 +164,8 @@ impl Commerce {
 
     /// Returns the routes of the web pages.
     pub fn pages(&self) -> Router {
-        let pages = gift::page::router(self.gifts.clone());
+        let waiting_room = sale::waiting_room::router(&self.node.config().waiting_room);
+        let pages = gift::page::router(self.gifts.clone()).merge(waiting_room);
         if self.node.config().trial_page { pages.merge(sale::trial::router()) } else { pages }
     }
 

@@ -1,4 +1,4 @@
-//! The web page that a gift's recipient sees after opening its link, and the static trial page for sales.
+//! The web page that a gift's recipient sees after opening its link, and the waiting room and trial page of sales.
 //!
 //! This crate only renders: it turns a view into a [`Page`] with a status, headers and HTML. It does not use the
 //! network, storage or a clock. The server supplies the data and serves the result.
@@ -18,7 +18,7 @@
 //!
 //! A recipient opens a gift once or twice, in a messenger's browser with an empty cache, and many recipients do so at
 //! midnight. A page that needs no second request loads faster and halves the server's load. The content security policy
-//! allows only this style sheet, by its hash, and no scripts.
+//! of a gift page allows only this style sheet, by its hash, and no scripts.
 //!
 //! # Modules, in reading order
 //!
@@ -27,12 +27,14 @@
 //! - `check`, `render`, `templates`: validate a view, and fill in its template.
 //! - `language`, `texts`, `dates`: localization.
 //! - `symbols`: bar codes and QR codes.
+//! - [`waiting_room`], `palette`: the waiting room, and its colours.
 //! - [`trial`]: the files of the trial page.
 
 mod check;
 mod dates;
 mod language;
 mod page;
+mod palette;
 pub mod paths;
 mod render;
 mod symbols;
@@ -40,6 +42,7 @@ mod templates;
 mod texts;
 pub mod trial;
 mod view;
+pub mod waiting_room;
 
 pub use check::{CODE_MAX, CONTACT_MAX, Error, MESSAGE_MAX, NAME_MAX, NEW_NAME_MAX, check_image};
 pub use language::{Language, negotiate};

@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use crate::Language;
 
-/// The style sheet that is inlined in every page.
+/// The style sheet that is inlined in every gift page.
 pub(crate) const STYLE: &str = include_str!("../templates/style.css");
 
 /// An HTTP response, ready to be sent.
@@ -29,11 +29,16 @@ impl Page {
 
     /// Creates an HTML response. `image_origin` is the validated origin from which images may be loaded.
     pub(crate) fn new(status: u16, language: Language, image_origin: Option<&str>, body: String) -> Self {
+        Self::with_policy(status, language, security_policy(image_origin), body)
+    }
+
+    /// Creates an HTML response with its own content security policy.
+    pub(crate) fn with_policy(status: u16, language: Language, policy: String, body: String) -> Self {
         let mut headers = common();
         headers.extend([
             ("content-type", "text/html; charset=utf-8".to_owned()),
             ("content-language", language.to_string()),
-            ("content-security-policy", security_policy(image_origin)),
+            ("content-security-policy", policy),
             // Disable browser features that the pages do not need.
             ("permissions-policy", "camera=(), geolocation=(), microphone=(), payment=()".to_owned()),
             ("cross-origin-opener-policy", "same-origin".to_owned()),
@@ -65,13 +70,18 @@ fn common() -> Vec<(&'static str, String)> {
     .into()
 }
 
+/// Returns the source expression with which a policy allows this inline style sheet or script.
+pub(crate) fn hash_source(text: &str) -> String {
+    format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)))
+}
+
 /// Returns a policy that allows only the inline style sheet, the product image and same-origin forms.
 fn security_policy(image_origin: Option<&str>) -> String {
-    static STYLE_HASH: LazyLock<String> = LazyLock::new(|| STANDARD.encode(Sha256::digest(STYLE)));
+    static STYLE_HASH: LazyLock<String> = LazyLock::new(|| hash_source(STYLE));
     // `data:` allows the empty icon, which keeps browsers from requesting /favicon.ico.
     let images = image_origin.map(|origin| format!(" {origin}")).unwrap_or_default();
     format!(
-        "default-src 'none'; style-src 'sha256-{}'; img-src data:{images}; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+        "default-src 'none'; style-src {}; img-src data:{images}; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
         *STYLE_HASH
     )
 }

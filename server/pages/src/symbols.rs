@@ -47,7 +47,7 @@ fn character_sets(number: &str, digits_only: bool) -> String {
 }
 
 /// Draws a QR code at error correction level M, which tolerates about 15 % damage or glare.
-fn qr(number: &str) -> Result<Drawing, String> {
+pub(crate) fn qr(number: &str) -> Result<Drawing, String> {
     let code = QrCode::with_error_correction_level(number, EcLevel::M).map_err(|error| error.to_string())?;
     let width = code.width();
     let dark: Vec<bool> = code.to_colors().into_iter().map(|color| color == Color::Dark).collect();

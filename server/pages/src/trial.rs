@@ -13,6 +13,17 @@ pub struct File {
 /// The content security policy of all the files.
 pub const POLICY: &str = "default-src 'self'; img-src data:; base-uri 'none'; frame-ancestors 'none'";
 
+/// The route that draws a ticket's QR code. The code is a secret, so it is the body of a POST and not part of the URL.
+pub const QR_PATH: &str = "/try/qr";
+/// The maximum size of that body.
+pub const QR_BYTES_MAX: usize = 64;
+
+/// Returns the width of a QR code in modules, and the SVG path of its dark modules. Returns `None` if the text is too
+/// long for a QR code.
+pub fn qr(code: &str) -> Option<(usize, String)> {
+    crate::symbols::qr(code).ok().map(|drawing| (drawing.width, drawing.path))
+}
+
 pub const FILES: &[File] = &[
     File { path: "/try", content_type: "text/html; charset=utf-8", text: include_str!("../trial/index.html") },
     File { path: "/try/", content_type: "text/html; charset=utf-8", text: include_str!("../trial/index.html") },

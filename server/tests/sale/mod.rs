@@ -10,6 +10,7 @@ mod money;
 mod over_http;
 mod paid;
 mod selling;
+mod waiting_room;
 
 use client::retry::Policy;
 use client::{Client, Error};

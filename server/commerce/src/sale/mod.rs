@@ -20,6 +20,7 @@ mod token;
 pub(crate) mod trial;
 mod voucher;
 mod voucher_lists;
+pub(crate) mod waiting_room;
 mod watch;
 
 use std::sync::Arc;

@@ -1,13 +1,27 @@
 //! `/try`: the trial page of `bosingakd dev`.
 
-use axum::Router;
-use axum::routing::get;
-use pages::trial::{FILES, POLICY};
+use axum::extract::DefaultBodyLimit;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use pages::trial::{FILES, POLICY, QR_BYTES_MAX, QR_PATH};
+use serde_json::json;
 
 pub(crate) fn router() -> Router {
-    FILES.iter().fold(Router::new(), |router, file| {
+    let router = Router::new().route(QR_PATH, post(draw_qr).layer(DefaultBodyLimit::max(QR_BYTES_MAX)));
+    FILES.iter().fold(router, |router, file| {
         let headers =
             [("content-type", file.content_type), ("content-security-policy", POLICY), ("cache-control", "no-cache")];
         router.route(file.path, get((headers, file.text)))
     })
+}
+
+async fn draw_qr(code: String) -> Response {
+    match pages::trial::qr(&code) {
+        Some((size, path)) => {
+            ([("cache-control", "no-store")], Json(json!({ "size": size, "path": path }))).into_response()
+        }
+        None => StatusCode::BAD_REQUEST.into_response(),
+    }
 }

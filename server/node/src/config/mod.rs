@@ -9,6 +9,7 @@ mod storage;
 pub(crate) mod suggest;
 mod tls;
 pub mod units;
+mod waiting_room;
 
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
@@ -20,6 +21,7 @@ pub use options::{Kind, OPTIONS, Opt, reference};
 pub use ports::PortLimits;
 pub use source::{Origin, Values};
 pub use tls::{PairFiles, TlsConfig};
+pub use waiting_room::WaitingRoomConfig;
 
 /// The highest number of replicas of a partition.
 pub const REPLICAS_MAX: u32 = 9;
@@ -139,6 +141,10 @@ pub struct Config {
     pub audit_retention: Duration,
     /// `api.allowed_origins`, as browsers send them.
     pub allowed_origins: Vec<String>,
+    /// `console.enabled`.
+    pub console_enabled: bool,
+    /// `waiting_room.*`.
+    pub waiting_room: WaitingRoomConfig,
     /// `wallet.enabled`.
     pub wallet_enabled: bool,
     /// Whether `/try` is served. It has no option: only `bosingakd dev` sets it.
@@ -308,6 +314,8 @@ impl Config {
             user_purchases_per_minute: NonZeroU32::new(values.integer("api.user_purchases_per_minute")? as u32),
             audit_retention: values.duration("audit.retention")?,
             allowed_origins: allowed_origins(values)?,
+            console_enabled: values.text("console.enabled")? == "true",
+            waiting_room: WaitingRoomConfig::check(values)?,
             wallet_enabled: values.text("wallet.enabled")? == "true",
             trial_page: false,
             loopback_hosts_only: false,

@@ -448,6 +448,33 @@ pub const OPTIONS: &[Opt] = &[
         default: "false",
     },
     Opt {
+        key: "console.enabled",
+        meaning: "If \"true\", the client port serves the web console at /console/.",
+        kind: Kind::OneOf(&["false", "true"]),
+        default: "true",
+    },
+    Opt {
+        key: "waiting_room.return_urls",
+        meaning: "Addresses to which the waiting room at /wait/ may send admitted users, such as \
+                  \"https://tickets.example.com/buy\". Each also allows the paths below it. The first is the default. \
+                  If empty, the page asks users to go back to the seller's site.",
+        kind: Kind::List,
+        default: "",
+    },
+    Opt {
+        key: "waiting_room.seller",
+        meaning: "Name at the top of the waiting room, at most 60 characters. If empty, the page shows no name.",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
+        key: "waiting_room.color",
+        meaning: "Colour of the waiting room, as # and six hexadecimal digits. The page chooses text colours that are \
+                  readable with it.",
+        kind: Kind::Text,
+        default: "#4f35c9",
+    },
+    Opt {
         key: "gift.key_file",
         meaning: "File with the key that encrypts gift codes, gift links and voucher codes, as 64 hexadecimal digits. \
                   Give all nodes the same key. If empty, gifts are disabled on this node.",

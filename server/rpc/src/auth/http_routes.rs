@@ -3,8 +3,12 @@
 use axum::http::Method;
 use proto::calls::CALLS;
 
-/// The paths that need no credentials: health checks, API documentation, and gift pages, whose links are secrets.
+/// The paths that need no API key: health checks, API documentation, gift pages, whose links are secrets, the
+/// waiting room, and the console, which has its own sign-in.
 const OPEN: &[&str] = &[
+    "/",
+    "/console",
+    "/console/{*rest}",
     "/healthz",
     "/readyz",
     "/problems",
@@ -15,6 +19,8 @@ const OPEN: &[&str] = &[
     "/docs/{*rest}",
     "//g/{token}",
     "/g/{*rest}",
+    "/wait/{namespace}/{sale}",
+    "/wait/{namespace}/{sale}/",
 ];
 
 const WATCH_PLACE: &str = "/bosingak.sale.v1.SaleService/WatchPlace";
@@ -100,6 +106,6 @@ mod tests {
                 && is_open("/openapi.json")
                 && is_open("/problems/TOO_LATE")
         );
-        assert!(!is_open("/v1/cluster") && !is_open("/problems/a/b") && !is_open("/"));
+        assert!(!is_open("/v1/cluster") && !is_open("/problems/a/b") && !is_open("/consoles"));
     }
 }

@@ -1,0 +1,77 @@
+//! Derives readable colours from a seller's colour, by the contrast formula of WCAG 2.
+
+type Rgb = [u8; 3];
+
+const BLACK: Rgb = [0; 3];
+const WHITE: Rgb = [255; 3];
+/// The backgrounds in `waiting_room/style.css` that give accented text the least contrast: `--well` in each scheme.
+const LIGHT_WELL: Rgb = [0xf2, 0xf3, 0xf6];
+const DARK_WELL: Rgb = [0x2a, 0x2d, 0x36];
+/// The contrast that level AA requires of small text.
+const CONTRAST_MIN: f64 = 4.5;
+
+/// Returns a CSS rule that defines the seller's colour, the colour of text on it, and an accent for each colour scheme.
+pub(crate) fn variables(brand: Rgb) -> String {
+    let colors = [
+        ("brand", brand),
+        ("on-brand", text_on(brand)),
+        ("accent-light", accent(brand, LIGHT_WELL)),
+        ("accent-dark", accent(brand, DARK_WELL)),
+    ];
+    let declarations = colors.map(|(name, [red, green, blue])| format!("--{name}:#{red:02x}{green:02x}{blue:02x}"));
+    format!(":root{{{}}}", declarations.join(";"))
+}
+
+/// Returns black or white. One of them has a contrast of at least 4.58 on any background.
+fn text_on(background: Rgb) -> Rgb {
+    if contrast(WHITE, background) >= contrast(BLACK, background) { WHITE } else { BLACK }
+}
+
+/// Darkens or lightens `brand` just enough to be readable on `background`.
+fn accent(brand: Rgb, background: Rgb) -> Rgb {
+    let end = text_on(background);
+    let mix = |percent: u32| -> Rgb {
+        std::array::from_fn(|at| ((u32::from(brand[at]) * (100 - percent) + u32::from(end[at]) * percent) / 100) as u8)
+    };
+    (0..100).map(mix).find(|color| contrast(*color, background) >= CONTRAST_MIN).unwrap_or(end)
+}
+
+fn contrast(one: Rgb, other: Rgb) -> f64 {
+    let (one, other) = (luminance(one) + 0.05, luminance(other) + 0.05);
+    one.max(other) / one.min(other)
+}
+
+fn luminance(color: Rgb) -> f64 {
+    let [red, green, blue] = color.map(|channel| {
+        let value = f64::from(channel) / 255.0;
+        if value <= 0.04045 { value / 12.92 } else { ((value + 0.055) / 1.055).powf(2.4) }
+    });
+    0.2126 * red + 0.7152 * green + 0.0722 * blue
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn contrast_matches_published_values() {
+        assert!((contrast(BLACK, WHITE) - 21.0).abs() < 0.01);
+        assert!((contrast([0x76; 3], WHITE) - 4.54).abs() < 0.01);
+    }
+
+    #[test]
+    fn text_is_readable_with_any_colour() {
+        for number in 0..16 * 16 * 16_u32 {
+            let brand = [number >> 8, (number >> 4) & 15, number & 15].map(|digit| digit as u8 * 17);
+            assert!(contrast(text_on(brand), brand) >= CONTRAST_MIN, "{brand:?}");
+            for background in [LIGHT_WELL, DARK_WELL] {
+                assert!(contrast(accent(brand, background), background) >= CONTRAST_MIN, "{brand:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_readable_colour_is_not_changed() {
+        assert_eq!(accent([0x0b, 0x6b, 0x4f], LIGHT_WELL), [0x0b, 0x6b, 0x4f]);
+    }
+}

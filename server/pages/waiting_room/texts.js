@@ -1,0 +1,61 @@
+// The texts of the waiting room. Each state has a heading, and a sentence named STATELead. {0} is a placeholder.
+
+/** @type {Record<string, Record<string, string>>} */
+// eslint-disable-next-line no-unused-vars -- The server puts page.js after this file, in one script.
+const TEXTS = {
+  room: { en: 'Waiting room', ko: '예매 대기실' },
+  otherLanguage: { en: '한국어', ko: 'English' },
+
+  loading: { en: 'Finding your place', ko: '대기 순서를 확인하고 있습니다' },
+  loadingLead: { en: 'This takes only a moment.', ko: '잠시만 기다려 주세요.' },
+  waiting: { en: 'You are in line', ko: '접속 대기 중입니다' },
+  waitingLead: { en: 'We will let you in when it is your turn.', ko: '차례가 되면 자동으로 입장합니다.' },
+  turn: { en: 'It is your turn', ko: '입장하실 차례입니다' },
+  turnLead: { en: 'We are letting you in now.', ko: '곧 입장합니다. 잠시만 기다려 주세요.' },
+  active: { en: 'You are in', ko: '입장이 완료되었습니다' },
+  activeLead: { en: 'Place your order before the time runs out.', ko: '남은 시간 안에 주문해 주세요.' },
+  completed: { en: 'Your order is complete', ko: '주문이 완료되었습니다' },
+  completedLead: { en: 'You can see it on the seller’s site.', ko: '주문 내역은 판매 사이트에서 확인하실 수 있습니다.' },
+  expired: { en: 'Your place has expired', ko: '입장 시간이 만료되었습니다' },
+  expiredLead: { en: 'To try again, join the line on the seller’s site.', ko: '판매 사이트에서 다시 대기하실 수 있습니다.' },
+  left: { en: 'You have left the line', ko: '대기를 취소했습니다' },
+  leftLead: { en: 'You can join again on the seller’s site.', ko: '판매 사이트에서 다시 대기하실 수 있습니다.' },
+  closed: { en: 'The sale is closed', ko: '판매가 종료되었습니다' },
+  closedLead: { en: 'If it reopens soon, you keep your place.', ko: '판매가 곧 재개되면 지금 순서로 대기가 이어집니다.' },
+  soldOut: { en: 'Sold out', ko: '매진되었습니다' },
+  soldOutLead: { en: 'You keep your place. If an order is cancelled, this page continues by itself.', ko: '대기 순서는 유지됩니다. 취소분이 나오면 자동으로 대기가 이어집니다.' },
+  invalid: { en: 'This link does not work', ko: '사용할 수 없는 링크입니다' },
+  invalidLead: { en: 'Open the sale on the seller’s site again. If you were in line, you keep your place.', ko: '판매 사이트에서 다시 접속해 주세요. 대기 중이셨다면 순서는 유지됩니다.' },
+  rejected: { en: 'This link is not allowed', ko: '허용되지 않은 링크입니다' },
+  rejectedLead: { en: 'It leads to an address that the seller has not approved. Open the sale on the seller’s site again.', ko: '판매자가 등록하지 않은 주소로 연결되는 링크입니다. 판매 사이트에서 다시 접속해 주세요.' },
+  offline: { en: 'Reconnecting', ko: '다시 연결하고 있습니다' },
+  offlineLead: { en: 'We cannot reach the server. You keep your place, and this page keeps trying.', ko: '서버에 연결할 수 없습니다. 대기 순서는 유지되며, 자동으로 다시 시도합니다.' },
+
+  position: { en: 'Your position', ko: '나의 대기 순서' },
+  positionTitle: { en: 'No. {0} in line', ko: '대기 {0}번째' },
+  wait: { en: 'Estimated wait', ko: '예상 대기 시간' },
+  underMinute: { en: '< 1 min', ko: '1분 이내' },
+  minutes: { en: '{0} min', ko: '약 {0}분' },
+  hours: { en: '{0} hours', ko: '약 {0}시간' },
+  days: { en: '{0} days', ko: '약 {0}일' },
+  stock: { en: 'Still available', ko: '남은 수량' },
+  timeLeft: { en: 'Time left', ko: '남은 시간' },
+
+  allHeld: { en: 'The last {0} are reserved for other buyers. Any that are not paid for go on sale again.', ko: '남은 {0}개는 다른 고객이 결제 중입니다. 결제되지 않으면 다시 판매됩니다.' },
+  missed: { en: 'Your turn has passed, so you will get one of the next free places.', ko: '입장 차례가 지났습니다. 자리가 나는 대로 우선 입장합니다.' },
+  returnYourself: { en: 'Go back to the seller’s site or app to order.', ko: '판매 사이트나 앱으로 돌아가 주문해 주세요.' },
+  reconnecting: { en: 'Connection lost. You keep your place while we reconnect.', ko: '연결이 끊겨 다시 연결하고 있습니다. 대기 순서는 유지됩니다.' },
+  leaveFailed: { en: 'We could not remove you from the line. Please try again.', ko: '대기를 취소하지 못했습니다. 다시 시도해 주세요.' },
+  tipReload: { en: 'Reloading keeps your place.', ko: '새로고침해도 대기 순서는 유지됩니다.' },
+  tipAway: { en: 'If you miss your turn, you get priority when you return.', ko: '차례를 놓쳐도 돌아오시면 우선 입장합니다.' },
+
+  enter: { en: 'Enter now', ko: '지금 입장하기' },
+  proceed: { en: 'Continue to your order', ko: '주문하러 가기' },
+  back: { en: 'Back to the seller’s site', ko: '판매 사이트로 돌아가기' },
+  leave: { en: 'Leave the line', ko: '대기 취소' },
+  leaveQuestion: { en: 'Leave the line?', ko: '대기를 취소하시겠습니까?' },
+  leaveWarning: { en: 'If you join again, you may have to start at the end.', ko: '다시 대기하면 맨 뒤에서 시작할 수 있습니다.' },
+  leaveNow: { en: 'Leave', ko: '대기 취소' },
+  keep: { en: 'Keep waiting', ko: '계속 기다리기' },
+};
+
