@@ -25,6 +25,7 @@
 //! - `settings`, `texts`: the executors' configuration and their AlimTalk templates.
 //! - `business`, `sales`: the actions of users with gifts and in sales.
 //! - `midnight`, `record`: many gifts that are due together, and their history for the checkers.
+//! - `showcase`: a shop's data for every screen of the console.
 
 mod business;
 mod clock;
@@ -33,6 +34,7 @@ mod nodes;
 mod record;
 mod sales;
 mod settings;
+mod showcase;
 mod texts;
 mod world;
 
@@ -41,4 +43,5 @@ pub use clock::ClusterClock;
 pub use midnight::Midnight;
 pub use nodes::write_key;
 pub use settings::Providers;
+pub use showcase::Showcase;
 pub use world::{Options, Time, World};

@@ -337,6 +337,10 @@ async fn dev(options: &Options, values: &Values, secure: bool, ready_file: Optio
     if let Some(access) = cluster.access() {
         say(&format!("export BOSINGAK_ACCESS={}", std::path::absolute(access)?.display()));
     }
+    if let Some(server) = cluster.servers().first().filter(|server| server.node().config().console_enabled) {
+        let scheme = if secure { "https" } else { "http" };
+        say(&format!("console: {scheme}://{}/console/", server.addresses().client));
+    }
     say("ready; press Ctrl-C to stop");
     if let Some(file) = ready_file {
         let lines = cluster.servers().iter().map(|server| line(server.node().raft().id(), server.addresses()));

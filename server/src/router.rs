@@ -53,6 +53,7 @@ pub(crate) fn router(
         .merge(grpc::router(&gateway))
         .merge(scheduling.work_route())
         .merge(http::router(api, by_hand, document, commerce.pages()))
+        .merge(console::router(gateway.clone()))
         .merge(admin_port::client_router(node.clone(), metrics))
         .fallback(http::fallback);
     // CORS is outermost: a browser sends its preflight request without a key, and must be able to read a rejection.

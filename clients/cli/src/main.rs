@@ -10,7 +10,6 @@
 //!
 //! - [`args`]: the top-level commands. [`run`] passes each to its module.
 //! - [`common`]: global options, the connection, output, failures and argument parsers.
-//! - [`spreadsheet`]: the reader for every table that a command takes from a file.
 //! - [`scheduling`]: `trigger`, `series`, `calendar`, `executor`, `dead-letter`, `topic`, `namespace`, `bulk` and
 //!   `forecast`.
 //! - [`commerce`]: `product`, `gift`, `notification`, `shop`, `payment`, `wallet`, `user` and `sale`, whose folder also
@@ -28,7 +27,6 @@ mod help;
 mod import;
 mod operations;
 mod scheduling;
-mod spreadsheet;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;

@@ -11,7 +11,7 @@ use tonic::transport::server::TcpConnectInfo;
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// Returns the client address of a request.
-pub(crate) fn address_of(node: &Node, extensions: &Extensions, headers: &HeaderMap) -> Option<IpAddr> {
+pub fn address_of(node: &Node, extensions: &Extensions, headers: &HeaderMap) -> Option<IpAddr> {
     let connection = extensions.get::<TcpConnectInfo>()?.remote_addr()?;
     Some(address(connection.ip(), headers, &node.config().trusted_proxies))
 }

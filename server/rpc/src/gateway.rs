@@ -11,11 +11,13 @@ use node::Node;
 use node::call::Call;
 use node::error::Error;
 use prost::Message;
+use proto::admin::v1::AuditEntry;
 use proto::gift::v1::BatchBeginSendRequest;
 
 use crate::audit::{self, AuditLog};
 use crate::auth::caller::Caller;
 use crate::auth::customers::Customers;
+use crate::auth::staff;
 use crate::auth::user_rates::Rates;
 use crate::calls::{Handler, Served};
 
@@ -53,6 +55,9 @@ impl Gateway {
         call: Call,
     ) -> Result<Bytes, Error> {
         check_scope(caller, served, &message)?;
+        if caller.is_staff() {
+            staff::check_request(caller, served.call.name, &message)?;
+        }
         if caller.is_customer() {
             message = self.customers.confine(caller, served.call.name, message).await?;
         }
@@ -72,7 +77,52 @@ impl Gateway {
         if let Some(purchase) = purchase {
             purchase.settle(&answer);
         }
-        answer
+        if caller.is_staff() { staff::restrict_response(caller, served.call.name, answer?) } else { answer }
+    }
+
+    /// Returns the handler of a call that a page of this node makes for `caller`, if the caller may make it.
+    pub fn authorize(&self, path: &str, caller: &Caller, message: &Bytes) -> Result<&Served, Error> {
+        let served = self.calls.iter().find(|served| served.call.path == path);
+        let served = served.ok_or_else(|| Error::NoSuchCall { what: format!("method {path}") })?;
+        if let Some(role) = caller.role().filter(|role| !role.may_call(path)) {
+            return Err(Error::Denied { role: role.name(), method: path.trim_start_matches('/').into() });
+        }
+        check_scope(caller, served, message)?;
+        if caller.is_staff() {
+            staff::check_request(caller, served.call.name, message)?;
+        }
+        Ok(served)
+    }
+
+    /// Answers an [authorized](Self::authorize) call that is part of an [audited action](Self::audit_action), and
+    /// therefore has no entry of its own.
+    pub async fn answer_part(
+        &self,
+        served: &Served,
+        caller: &Caller,
+        message: Bytes,
+        call: Call,
+    ) -> Result<Bytes, Error> {
+        let answer = served.answer(message, call.by(caller.key_id())).await?;
+        if caller.is_staff() { staff::restrict_response(caller, served.call.name, answer) } else { Ok(answer) }
+    }
+
+    /// Runs an action that is not one call, such as an import, under one audit entry. The entry's method, subject and
+    /// reason are those of `about`.
+    pub async fn audit_action<T>(
+        &self,
+        caller: &Caller,
+        address: Option<IpAddr>,
+        about: AuditEntry,
+        action: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let entry = AuditEntry {
+            key_id: caller.key_id().to_owned(),
+            address: address.map(|address| address.to_string()).unwrap_or_default(),
+            node: self.node.raft().id(),
+            ..about
+        };
+        self.audit.audited(entry, Call::within(self.node.config().call_timeout), action).await
     }
 
     /// Returns a future that resolves when the caller loses its rights, or `None` if it cannot lose them.

@@ -2,7 +2,6 @@
 
 pub mod confirm;
 pub mod context;
-pub mod csv_file;
 pub mod duration;
 pub mod failure;
 pub mod fit;

@@ -3,11 +3,18 @@
 use std::io::Read;
 use std::path::Path;
 
+use tables::spreadsheet::{Choices, FILE_MIB_MAX, Field, Table};
+
 /// Reads a text file of at most 4 MiB; `-` is standard input. The error names the file.
 pub fn read(path: &Path) -> Result<String, String> {
     let text = bytes(path, 4)
         .and_then(|bytes| input::file::decode(&bytes).map_err(|error| format!("{error}; save a spreadsheet as CSV")));
     text.map_err(|error| format!("{}: {error}", path.display()))
+}
+
+/// Reads a CSV file or a workbook; `-` is standard input.
+pub fn table<F: Field>(path: &Path, choices: &Choices<F>) -> Result<Table<F>, String> {
+    Table::from_bytes(&bytes(path, FILE_MIB_MAX)?, choices)
 }
 
 /// Reads a file of at most `mib_max` MiB; `-` is standard input.

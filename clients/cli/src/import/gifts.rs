@@ -7,14 +7,15 @@ use jiff::SignedDuration;
 use proto::gift::v1::{GetGiftRequest, Gift, GiftState, Party, PaymentRequest, ReserveRequest, SendTime, send_time};
 use proto::product::v1::{GetProductRequest, Product};
 use proto::v1::LocalTime;
+use tables::import::Rows;
+use tables::import::cells::Cells;
+use tables::import::columns::{Column, Field};
+use tables::import::due::Due;
+use tables::import::entry::{Outcome, Verdict, cancelled, taken};
+use tables::spreadsheet::cell::expanded;
 
-use super::cells::Cells;
-use super::columns::{Column, Field};
-use super::due::Due;
-use super::entry::{Outcome, Verdict, cancelled, taken};
 use super::{Kind, if_found};
 use crate::common::money;
-use crate::spreadsheet::cell::expanded;
 
 #[derive(Default)]
 pub struct Gifts {
@@ -23,10 +24,8 @@ pub struct Gifts {
     payment_keys: BTreeSet<String>,
 }
 
-impl Kind for Gifts {
+impl Rows for Gifts {
     type Request = ReserveRequest;
-    const NAME: &'static str = "gifts";
-    const AT_ONCE: usize = 32;
     const REQUIRED: &'static [Field] = &[Field::Product, Field::Sender, Field::PaymentKey];
 
     fn reads(column: &Column) -> bool {
@@ -77,6 +76,11 @@ impl Kind for Gifts {
             ..ReserveRequest::default()
         }
     }
+}
+
+impl Kind for Gifts {
+    const NAME: &'static str = "gifts";
+    const AT_ONCE: usize = 32;
 
     async fn existing(client: &Client, request: &ReserveRequest, due: &Due) -> Result<Verdict, Error> {
         let gift =

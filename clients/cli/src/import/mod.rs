@@ -2,31 +2,24 @@
 //!
 //! It reads all rows, compares them with the cluster's data, and only then sends them. A dry run skips the last step.
 
-mod cells;
-mod columns;
-mod due;
-mod entry;
 mod gifts;
-mod list;
-mod lunar;
 mod options;
 mod report;
 #[cfg(test)]
 mod tests;
-mod time_column;
 mod triggers;
 
 use std::io::IsTerminal;
 
-use client::{Client, Error, Reason};
+use client::{Client, Error, Reason, Repeat};
 use futures::StreamExt;
 use jiff::{SignedDuration, Timestamp};
+use tables::import::columns::Field;
+use tables::import::due::Due;
+use tables::import::entry::{Entry, Outcome, Verdict};
+use tables::import::triggers::Triggers;
+use tables::import::{List, Rows};
 
-use cells::Cells;
-use columns::{Column, Columns, Field};
-use due::Due;
-use entry::{Entry, Outcome, Verdict};
-use list::List;
 pub use options::Options;
 
 use crate::common::context::Context;
@@ -36,26 +29,12 @@ use crate::common::table::clean;
 
 const LOOKUPS_AT_ONCE: usize = 128;
 
-/// The kind of item that the rows describe: triggers or gifts.
-trait Kind {
-    type Request: Clone;
+/// The calls that import one kind of item: triggers or gifts.
+trait Kind: Rows {
     /// The name of the kind, in the plural.
     const NAME: &'static str;
     /// The number of rows that are sent together.
     const AT_ONCE: usize;
-    /// The fields that need a column or an option, besides the id and the time.
-    const REQUIRED: &'static [Field];
-
-    /// Returns whether the column is a field of the request.
-    fn reads(column: &Column) -> bool;
-
-    /// Returns whether the remaining columns form the payload.
-    fn has_payload_of_others(_: &Columns) -> bool {
-        false
-    }
-
-    /// Builds the request of a row. Errors are recorded in `cells`.
-    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&Due>) -> Self::Request;
 
     /// Compares a request with the existing item that has its id. Fails with NOT_FOUND if there is none.
     async fn existing(client: &Client, request: &Self::Request, due: &Due) -> Result<Verdict, Error>;
@@ -78,11 +57,11 @@ trait Kind {
 }
 
 pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
-    let list = List::read(&options).map_err(|error| unusable(&options, error))?;
+    let list = options.read().map_err(|error| unusable(&options, error))?;
     let has = |field| list.table.columns.of(field).is_some();
     if options.topic.is_some() || options.product.is_none() && has(Field::Topic) {
         let labels = options.labels.iter().cloned().collect();
-        import(context, &options, &list, triggers::Triggers { labels, allow_past: options.allow_past }).await
+        import(context, &options, &list, Triggers { labels, allow_past: options.allow_past }).await
     } else if options.product.is_none() && !has(Field::Product) {
         Err(unusable(
             &options,
@@ -101,15 +80,14 @@ fn unusable(options: &Options, error: String) -> Failure {
 
 async fn import<K: Kind>(context: &mut Context, options: &Options, list: &List, mut kind: K) -> Result<u8, Failure> {
     let (result_file, format) = (options.result_file()?, context.out.format);
-    let (mut entries, mut requests) = list.entries(&mut kind, options).map_err(|error| unusable(options, error))?;
-    let has_payload = K::has_payload_of_others(&list.table.columns);
-    list.table.warnings(|column| has_payload || K::reads(column)).iter().for_each(|warning| warn(format, warning));
+    let entries = list.entries(&mut kind, &options.settings());
+    let (mut entries, mut requests) = entries.map_err(|error| unusable(options, error))?;
+    list.warnings::<K>().iter().for_each(|warning| warn(format, warning));
     if let Some(header) = &list.found_time {
         remark(format, &format!("the time of day is read from {header:?}"));
     }
-    let others = list.table.columns.all().iter().filter(|column| column.has_header && !K::reads(column));
-    let others: Vec<&str> = others.map(|column| column.header.as_str()).collect();
-    if has_payload && !others.is_empty() {
+    let others = list.payload_columns::<K>();
+    if !others.is_empty() {
         remark(format, &format!("columns that make up the payload: {}", clean(&others.join(", "))));
     }
     check(&context.client, &mut kind, &mut entries, &mut requests).await?;
@@ -214,7 +192,7 @@ async fn send<K: Kind>(
         let mut stop = None;
         for (at, answer) in chunk.iter().zip(answers) {
             entries[*at].set(answer.unwrap_or_else(|error| {
-                let verdict = entry::of_error(&error);
+                let verdict = of_error(&error);
                 stop = stop
                     .take()
                     .or(Some(Failure::from(error)).filter(|failure| [UNAVAILABLE, DENIED].contains(&failure.code())));
@@ -226,4 +204,14 @@ async fn send<K: Kind>(
         }
     }
     None
+}
+
+/// Returns the verdict for a row whose call failed.
+fn of_error(error: &Error) -> Verdict {
+    let outcome = match error.repeat() {
+        Repeat::Never => Outcome::Refused,
+        Repeat::NotExecuted => Outcome::NotSent,
+        _ => Outcome::Unknown,
+    };
+    (outcome, error.to_string())
 }

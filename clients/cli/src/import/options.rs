@@ -1,16 +1,16 @@
 //! The options of `bosingak import`.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use input::date_formats::Order;
 use jiff::SignedDuration;
+use tables::import::columns::{self, Field};
+use tables::import::{List, Settings, date_order, due};
+use tables::spreadsheet::{Choices, FILE_MIB_MAX, cell};
 
-use super::columns::{self, Field};
-use super::due;
 use crate::common::failure::Failure;
+use crate::common::text_file;
 use crate::scheduling::trigger::list::label;
-use crate::spreadsheet::{Choices, cell};
 
 const FILLING: &str = "Defaults for empty or missing cells";
 
@@ -46,7 +46,7 @@ pub struct Options {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true, value_parser = prefix)]
     pub id_prefix: String,
     /// The order of the parts in dates such as 03/04/2027 and 27.03.04: ymd, dmy or mdy.
-    #[arg(long, value_name = "ORDER", value_parser = order)]
+    #[arg(long, value_name = "ORDER", value_parser = date_order)]
     pub date_order: Option<Order>,
     /// A label for every trigger, as in campaign=spring. Can be repeated.
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
@@ -78,11 +78,11 @@ pub struct Options {
 }
 
 impl Options {
-    pub fn choices(&self) -> Choices<Field> {
-        Choices { sheet: self.sheet.clone(), columns: self.columns.clone(), ignored: self.ignored.clone() }
+    pub fn read(&self) -> Result<List, String> {
+        List::read(&text_file::bytes(&self.file, FILE_MIB_MAX)?, &self.settings())
     }
 
-    pub fn defaults(&self) -> BTreeMap<Field, String> {
+    pub fn settings(&self) -> Settings {
         let given = [
             (Field::Topic, &self.topic),
             (Field::Due, &self.at),
@@ -92,7 +92,17 @@ impl Options {
             (Field::Message, &self.message),
         ];
         let given = given.into_iter().filter_map(|(field, value)| Some((field, value.clone()?)));
-        given.chain([(Field::Zone, self.zone.clone())]).collect()
+        Settings {
+            choices: Choices {
+                sheet: self.sheet.clone(),
+                columns: self.columns.clone(),
+                ignored: self.ignored.clone(),
+            },
+            defaults: given.chain([(Field::Zone, self.zone.clone())]).collect(),
+            id_prefix: self.id_prefix.clone(),
+            date_order: self.date_order,
+            time: self.time,
+        }
     }
 
     pub fn result_file(&self) -> Result<Option<PathBuf>, Failure> {
@@ -103,15 +113,6 @@ impl Options {
             return Err(Failure::usage("--result", "is the file to import", "another name"));
         }
         Ok(path)
-    }
-}
-
-fn order(text: &str) -> Result<Order, &'static str> {
-    match text.to_lowercase().as_str() {
-        "ymd" => Ok(Order::YearMonthDay),
-        "dmy" => Ok(Order::DayMonthYear),
-        "mdy" => Ok(Order::MonthDayYear),
-        _ => Err("expected ymd, dmy or mdy"),
     }
 }
 

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use tables::import::entry::{Entry, Outcome, result_file};
 
-use super::entry::{Entry, Outcome};
-use crate::common::csv_file::{self, text};
 use crate::common::failure::Failure;
 use crate::common::output::Output;
 use crate::common::table::clean;
@@ -14,17 +13,8 @@ use crate::common::table::clean;
 /// The maximum number of problem rows that are printed.
 const SHOWN_MAX: usize = 20;
 
-fn due(entry: &Entry) -> String {
-    entry.due.as_ref().map(ToString::to_string).unwrap_or_default()
-}
-
 pub fn write(path: &Path, entries: &[Entry]) -> Result<(), Failure> {
-    let header = ["row", "id", "result", "due", "detail"].map(str::to_owned);
-    let cells = |entry: &Entry| {
-        [entry.row.to_string(), text(&entry.id), entry.outcome.word().to_owned(), due(entry), text(&entry.detail)]
-    };
-    let lines = csv_file::lines([header].into_iter().chain(entries.iter().map(cells)))?;
-    std::fs::write(path, [csv_file::START, &lines].concat()).map_err(|error| {
+    std::fs::write(path, result_file(entries)?).map_err(|error| {
         let hint = "close it if a spreadsheet has it open, or name another with --result FILE";
         Failure::error(format!("cannot write {}: {error}", path.display())).or_hint(hint)
     })

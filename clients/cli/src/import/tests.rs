@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use clap::Parser;
+use tables::import::triggers::Triggers;
 
-use super::list::List;
 use super::options::Options;
-use super::triggers::Triggers;
 
 #[derive(Parser)]
 struct Command {
@@ -21,7 +20,7 @@ fn first_row(content: &str, options: &[&str]) -> Result<String, String> {
     let words = ["import", file.path().to_str().expect("text"), "--topic", "t"];
     let options = Command::parse_from(words.iter().chain(options)).options;
     let mut kind = Triggers { labels: BTreeMap::new(), allow_past: false };
-    let (entries, requests) = List::read(&options)?.entries(&mut kind, &options)?;
+    let (entries, requests) = options.read()?.entries(&mut kind, &options.settings())?;
     match &entries[0].due {
         Some(due) if entries[0].detail.is_empty() => {
             Ok(format!("{} {}", due.moment.strftime("%F %R"), String::from_utf8_lossy(&requests[0].payload)))

@@ -24,7 +24,7 @@ pub enum Verb {
         /// Restricts the key to these namespaces, separated by commas.
         #[arg(long, value_delimiter = ',')]
         namespaces: Vec<String>,
-        /// Restricts an executor's key to these topics, such as 'payment.*', separated by commas.
+        /// Restricts the key of an executor or a marketer to these topics, such as 'payment.*', separated by commas.
         #[arg(long, value_delimiter = ',')]
         topics: Vec<String>,
         /// Binds a shop's key to this shop: it can use vouchers and redeem gifts only under that name.
@@ -52,6 +52,10 @@ pub enum Role {
     Shop,
     /// Reads the cluster status, forecast, topics, products, shops, ledger and metrics, but no personal data.
     Reader,
+    /// Runs sales, and imports triggers into the topics of its key.
+    Marketer,
+    /// Finds, resends and refunds the gifts and orders of customers.
+    Support,
 }
 
 impl Role {
@@ -62,6 +66,8 @@ impl Role {
             Role::Executor => "executor",
             Role::Shop => "shop",
             Role::Reader => "reader",
+            Role::Marketer => "marketer",
+            Role::Support => "support",
         }
     }
 }
@@ -109,8 +115,8 @@ pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
 /// Rejects a scope that would make the nodes reject the whole keys file.
 fn check_scope(role: Role, namespaces: &[String], topics: &[String]) -> Result<(), Failure> {
     let hint = "bosingak api-key new payer --role executor --namespaces shop --topics 'payment.*'";
-    if !topics.is_empty() && !matches!(role, Role::Executor) {
-        return Err(Failure::usage("--topics", "expected only with --role executor", hint));
+    if !topics.is_empty() && !matches!(role, Role::Executor | Role::Marketer) {
+        return Err(Failure::usage("--topics", "expected only with --role executor or marketer", hint));
     }
     let in_namespace = |c| matches!(c, 'a'..='z' | '0'..='9' | '-');
     if let Some(wrong) = namespaces.iter().find(|name| !is_name(name, in_namespace)) {

@@ -45,12 +45,14 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
     let is_for_all = declared.service.ends_with(".TopicService")
         || declared.service.ends_with(".NamespaceService")
         || matches!(declared.name, "ApplyBulk" | "BlockUser" | "EraseUser" | "EraseGiftData" | "SetGiftRetention")
-        || matches!(declared.name, "ReturnVoucher" | "RefundOrder" | "ExtendVoucher" | "DebitWallet");
+        || matches!(declared.name, "ReturnVoucher" | "RefundOrder" | "ExtendVoucher" | "DebitWallet" | "RefundGift");
     let is_wanted = match caller {
         // An executor that was given an operator's key would write two entries for each gift.
         _ if caller.is_operator() => {
             !matches!(declared.name, "ListAudit" | "PreviewBulk" | "BeginSend" | "BatchBeginSend")
         }
+        // An import reads each of its triggers first.
+        _ if caller.is_staff() => !matches!(declared.name, "Get" | "PreviewBulk"),
         Caller::Node(_) => false,
         Caller::Anonymous if call.is_forwarded() => false,
         _ => is_for_all && declared.verb != "GET",
@@ -65,12 +67,12 @@ impl AuditLog {
     }
 
     /// Writes the entry, runs a declared call, and writes its outcome.
-    pub(crate) async fn audited(
+    pub(crate) async fn audited<T>(
         &self,
         entry: AuditEntry,
         call: Call,
-        answer: impl Future<Output = Result<Bytes, Error>>,
-    ) -> Result<Bytes, Error> {
+        answer: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
         let entry = self.write_audit(entry, call.left() / 2).await;
         let answer = answer.await;
         let outcome = answer.as_ref().map_or_else(|error| outcome_of(&error.clone().into()), |_| OK.to_owned());

@@ -23,7 +23,8 @@ const PREFIX_BYTES: usize = 5;
 /// Returns the method with this path, if the call must be audited and does not pass through `gateway`.
 pub(crate) fn audited_method(caller: &Caller, path: &str, over_http: bool) -> Option<MethodDescriptor> {
     let is_declared = || CALLS.iter().any(|call| call.path == path && !(over_http && call.verb.is_empty()));
-    if !caller.is_operator() || is_declared() || Role::Reader.may_call(path) || Role::Executor.may_call(path) {
+    let is_person = caller.is_operator() || caller.is_staff();
+    if !is_person || is_declared() || Role::Reader.may_call(path) || Role::Executor.may_call(path) {
         return None;
     }
     let (service, name) = path.strip_prefix('/')?.split_once('/')?;

@@ -40,6 +40,12 @@ impl Caller {
         }
     }
 
+    /// Returns the role of the caller's key, if it has one.
+    pub fn role(&self) -> Option<Role> {
+        let Caller::Key(key) = self else { return None };
+        Some(key.role)
+    }
+
     pub fn is_operator(&self) -> bool {
         matches!(self, Caller::Key(key) if key.role == Role::Operator)
     }

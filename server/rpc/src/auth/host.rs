@@ -23,6 +23,16 @@ pub(crate) fn is_allowed(request: &Request, names: &[String]) -> bool {
     is_beyond_public_dns(&host) || names.contains(&host)
 }
 
+/// Returns whether a request names this machine as its host.
+pub fn is_loopback(request: &http::request::Parts) -> bool {
+    let header = request.headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    header.as_ref().or(request.uri.authority()).is_some_and(|authority| {
+        let host = authority.host().trim_end_matches('.').to_ascii_lowercase();
+        host.rsplit('.').next() == Some("localhost")
+            || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    })
+}
+
 /// Rebinding needs a name that the attacker's DNS server resolves. An IP address is not resolved, and no public server
 /// is responsible for `.localhost` or `.internal`. Container engines name their host in `.internal`.
 fn is_beyond_public_dns(host: &str) -> bool {

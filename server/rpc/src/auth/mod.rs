@@ -3,7 +3,8 @@
 pub(crate) mod access;
 pub mod caller;
 pub mod customers;
-pub(crate) mod host;
+pub mod host;
 pub mod http_routes;
 pub mod session_token;
+pub(crate) mod staff;
 pub(crate) mod user_rates;

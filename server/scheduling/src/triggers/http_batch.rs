@@ -54,6 +54,7 @@ async fn schedule(
     use v1::batch_schedule_result::Result as Item;
     let given = read_items(&body, &uri, |batch: v1::BatchScheduleRequest| batch.items)?;
     let (mut items, problems) = check_items(given, &caller, namespace, |item| &mut item.namespace)?;
+    items.iter().try_for_each(|item| caller.check_schedule(item))?;
     if api.gateway.node.levels().has_first_release() {
         // As `protojson::unset_nones` does for a single call.
         let policies = items.iter_mut().filter_map(|item| item.retry.as_mut());

@@ -32,6 +32,7 @@ impl SchedulerService for TriggerHandler {
     ) -> Result<Response<v1::BatchScheduleResponse>, Status> {
         let caller = Caller::of(request.extensions());
         request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
+        request.get_ref().items.iter().try_for_each(|item| caller.check_schedule(item))?;
         calls::answer(&self.node, "BatchSchedule", request, async |message, call| {
             self.schedule_batch(message, call).await
         })

@@ -3,11 +3,12 @@
 //! - Gifts: `story`, `faults`, `demo`.
 //! - Sales and payments: `sales`, `checkout`, `compare`.
 //! - The CLI: `cli`, `sales_cli`, `import`, `lunar`, and `released` for compatibility with releases.
-//! - Operations: `proxy`, `restore`.
+//! - Operations: `console`, `proxy`, `restore`.
 
 mod checkout;
 mod cli;
 mod compare;
+mod console;
 mod demo;
 mod faults;
 mod import;

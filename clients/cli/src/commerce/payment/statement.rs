@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use tables::spreadsheet::{Choices, Field, Record, Table, key};
+
 use super::transactions::{self, Row};
-use crate::spreadsheet::{Choices, Field, Record, Table, key};
 
 pub const FILE_MIB_MAX: u64 = 1_024;
 /// The states of Toss Payments in which a payment was requested but not captured.
@@ -148,7 +149,7 @@ fn won(row: &Record<'_, Column>, field: Column) -> Result<u64, String> {
     // Spreadsheets show refunds with a minus.
     row.value(field, "whole won, such as 4500 or 4,500", |text| {
         let text = if field == Column::Captured { text } else { text.trim_start_matches('-') };
-        input::number::won(&crate::spreadsheet::cell::expanded(text))
+        input::number::won(&tables::spreadsheet::cell::expanded(text))
     })
 }
 

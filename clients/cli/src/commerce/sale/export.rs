@@ -1,30 +1,11 @@
 //! `bosingak order export`: the orders of a sale as CSV for Excel, without codes.
 
 use futures::TryStreamExt;
-use proto::sale::v1::Order;
+use tables::csv_file::{self, lines};
+use tables::orders::{HEADER, cells};
 
-use super::order::{is_used, order_state};
 use crate::common::context::Context;
-use crate::common::csv_file::{self, lines, text};
 use crate::common::failure::Failure;
-
-const HEADER: [&str; 15] = [
-    "order",
-    "item",
-    "user",
-    "number",
-    "state",
-    "units",
-    "cancelled units",
-    "seats",
-    "price (won)",
-    "refund (won)",
-    "placed (KST)",
-    "given by",
-    "used vouchers",
-    "spent (won)",
-    "rejection",
-];
 
 pub(super) async fn run(context: &mut Context, sale: &str) -> Result<u8, Failure> {
     // A mistyped sale id must be an error, not an empty file.
@@ -36,46 +17,4 @@ pub(super) async fn run(context: &mut Context, sale: &str) -> Result<u8, Failure
         context.out.bytes(&lines(page.iter().map(cells))?)?;
     }
     Ok(0)
-}
-
-fn cells(order: &Order) -> [String; 15] {
-    let in_korea =
-        order.placed.map(|at| prost_types::Timestamp { seconds: at.seconds + 9 * 3_600, nanos: 0 }.to_string());
-    [
-        text(&order.id),
-        text(&order.item_id),
-        text(&order.user_id),
-        order.number.to_string(),
-        order_state(order),
-        order.units.to_string(),
-        order.cancelled_units.to_string(),
-        // The name of a section may have spaces.
-        text(&order.seats.join(if order.seats.iter().any(|seat| seat.contains(' ')) { ", " } else { " " })),
-        order.price_won.to_string(),
-        order.refund_won.to_string(),
-        in_korea.unwrap_or_default().replace('T', " ").replace('Z', ""),
-        text(&order.given_by),
-        order.vouchers.iter().filter(|voucher| is_used(voucher)).count().to_string(),
-        order.vouchers.iter().map(|voucher| voucher.spent_won).sum::<u64>().to_string(),
-        text(&order.rejection),
-    ]
-}
-
-#[cfg(test)]
-mod tests {
-    use proto::sale::v1::Voucher;
-
-    use super::*;
-
-    #[test]
-    fn a_spreadsheet_shows_what_was_ordered() {
-        assert_eq!(["kim", "01012345678", "=A1&\"x\""].map(text), ["kim", "=\"01012345678\"", "=\"=A1&\"\"x\"\"\""]);
-        let placed = Some(prost_types::Timestamp { seconds: 1_803_870_000, nanos: 5 });
-        let order =
-            Order { id: "order-1".into(), given_by: "박, 매표소".into(), state: 1, placed, ..Order::default() };
-        let card = Voucher { spent_won: 700, used_at: placed, ..Voucher::default() };
-        let order = Order { vouchers: vec![card, Voucher::default()], ..order };
-        let line = String::from_utf8(lines([cells(&order)]).expect("written")).expect("UTF-8");
-        assert_eq!(line, "order-1,,,0,completed,0,0,,0,0,2027-03-01 12:00:00,\"박, 매표소\",1,700,\r\n");
-    }
 }

@@ -5,6 +5,7 @@ use proto::sale::v1::{
     GetOrderRequest, ListOrdersRequest, Order, OrderEvent, OrderState, PayOrderRequest, PlaceOrderRequest, Voucher,
     WatchOrderRequest,
 };
+pub(super) use tables::orders::{is_used, order_state};
 
 use super::{export, refund, remark_more};
 use crate::common::context::Context;
@@ -243,11 +244,6 @@ fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
     context.out.section(&vouchers(&order.vouchers))
 }
 
-/// Returns the state of an order as a lowercase word.
-pub(super) fn order_state(order: &Order) -> String {
-    order.state().as_str_name().trim_start_matches("ORDER_STATE_").to_lowercase()
-}
-
 fn events(events: &[OrderEvent]) -> Table {
     let mut table = Table::new(&["AT", "WHAT"]);
     for event in events {
@@ -271,11 +267,6 @@ pub(super) fn worth(voucher: &Voucher) -> String {
         ("", value) => format!("{} of {}", money::price(voucher.balance_won), money::price(value)),
         (seat, _) => format!("seat {}", clean(seat)),
     }
-}
-
-/// Returns whether a voucher has a use that was not returned.
-pub(super) fn is_used(voucher: &Voucher) -> bool {
-    voucher.used_at.is_some() || voucher.spent_won > 0
 }
 
 /// Splits a code into groups of four, which are easier to read aloud.

@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use proto::sale::v1::SeatBlock;
+use tables::spreadsheet::{Choices, Field, Record, Table, key};
 
 use crate::common::failure::Failure;
 use crate::common::format::Format;
 use crate::common::output::warn;
-use crate::spreadsheet::{Choices, Field, Record, Table, key};
+use crate::common::text_file;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Column {
@@ -29,7 +30,7 @@ impl Field for Column {
 /// Reads the file, and prints its warnings.
 pub(super) fn read(path: &Path, sheet: Option<&str>, format: Format) -> Result<Vec<SeatBlock>, Failure> {
     let (blocks, warnings) =
-        Table::read(path, &Choices::sheet(sheet)).and_then(|table| blocks(&table)).map_err(|error| {
+        text_file::table(path, &Choices::sheet(sheet)).and_then(|table| blocks(&table)).map_err(|error| {
             let hint = "a line `section,rows,seats per row`, then lines such as `A,10,20`";
             Failure::usage("--seats-file", format!("{}: {error}", path.display()), hint)
         })?;

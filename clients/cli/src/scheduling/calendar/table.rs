@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use input::lunar_formats::is_lunar_header;
+use tables::spreadsheet::{Choices, Field};
 
 use super::days::{Days, parse_day};
-use crate::spreadsheet::{Choices, Field, Table};
+use crate::common::text_file;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Column {
@@ -28,7 +29,7 @@ impl Field for Column {
 
 /// Returns the days of a table, and the warnings about it.
 pub fn read(path: &Path, sheet: Option<&str>) -> Result<(Days, Vec<String>), String> {
-    let table = Table::read(path, &Choices::sheet(sheet))?;
+    let table = text_file::table(path, &Choices::sheet(sheet))?;
     table.require(&[Column::Date])?;
     let mut days = Days::default();
     table.parse(|row| {

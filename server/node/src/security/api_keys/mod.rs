@@ -8,8 +8,8 @@
 //! [[keys]]
 //! id = "orders"          # appears in logs; 1 to 64 of a-z, 0-9, - and _
 //! sha256 = "…"           # of the secret, 64 hexadecimal digits; `bosingak api-key new` prints it
-//! role = "service"       # operator, service, executor, shop or reader
-//! namespaces = ["shop"]  # optional: the only ones it may use; an executor's key may also list `topics`
+//! role = "service"       # operator, service, executor, shop, reader, marketer or support
+//! namespaces = ["shop"]  # optional: the only ones it may use; executors and marketers may also list `topics`
 //! shop = "jongno"        # optional, only with the role shop: the one shop for which it acts
 //! ```
 //!
@@ -20,6 +20,7 @@
 pub mod roles;
 mod scope;
 mod shop;
+mod sign_in;
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! The methods that each role may call. A declared call lists its roles in its .proto file, and the table here covers
 //! the others. Only operators and nodes may call an unlisted method. A test checks that every method is listed.
 
-use Role::{Executor, Reader, Service, Shop};
+use Role::{Executor, Marketer, Reader, Service, Shop};
 use proto::calls::CALLS;
 use serde::Deserialize;
 
@@ -19,6 +19,10 @@ pub enum Role {
     Shop,
     /// Reads data that is not personal: states, counts and topics.
     Reader,
+    /// Runs sales, and imports triggers into the topics of its key.
+    Marketer,
+    /// Finds, resends and refunds the gifts and orders of customers.
+    Support,
     /// Another node of the cluster, which has already authorized its own caller.
     Node,
 }
@@ -32,6 +36,8 @@ impl Role {
             Role::Executor => "executor",
             Role::Shop => "shop",
             Role::Reader => "reader",
+            Role::Marketer => "marketer",
+            Role::Support => "support",
             Role::Node => "node",
         }
     }
@@ -58,7 +64,7 @@ pub fn is_for_users(path: &str) -> bool {
             && allowed(path).is_some()
 }
 
-const ALL: &[Role] = &[Service, Executor, Shop, Reader];
+const ALL: &[Role] = &[Service, Executor, Shop, Reader, Marketer, Role::Support];
 const OPERATORS_ONLY: &[Role] = &[];
 const SERVICE: &[Role] = &[Service];
 const EXECUTOR: &[Role] = &[Executor];
@@ -72,7 +78,8 @@ const METHODS: &[Rows] = &[
     ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", ALL)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", ALL)]),
     ("bosingak.v1.SchedulerService", &[
-        ("BatchSchedule", SERVICE), ("ScheduleStream", SERVICE), ("BatchCancel", SERVICE), ("Watch", SERVICE),
+        ("BatchSchedule", &[Service, Marketer]), ("ScheduleStream", SERVICE), ("BatchCancel", SERVICE),
+        ("Watch", SERVICE),
     ]),
     ("bosingak.v1.ExecutorService", &[
         ("Work", EXECUTOR), ("Poll", EXECUTOR), ("Complete", EXECUTOR), ("ExtendLeases", EXECUTOR), ("Leaders", ALL),

@@ -23,8 +23,8 @@ impl Scope {
             let is_empty = list.as_ref().is_some_and(|list| list.is_empty() || list.iter().any(String::is_empty));
             v.require(!is_empty, field, || "expected one or more names; leave the field out to allow all".into());
         }
-        v.require(topics.is_none() || role == Role::Executor, "topics", || {
-            "expected only with the role executor".into()
+        v.require(topics.is_none() || matches!(role, Role::Executor | Role::Marketer), "topics", || {
+            "expected only with the role executor or marketer".into()
         });
         let scope = Scope { namespaces: namespaces.unwrap_or_default(), topics: topics.unwrap_or_default() };
         for namespace in &scope.namespaces {

@@ -1,8 +1,7 @@
 //! The state of one row during an import.
 
-use client::{Error, Repeat};
-
 use super::due::Due;
+use crate::csv_file::{self, text};
 
 /// The result of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,12 +73,12 @@ pub fn cancelled() -> Verdict {
     (Outcome::Cancelled, "it was imported before and then cancelled; another try needs a new id".to_owned())
 }
 
-/// Returns the verdict for a row whose call failed.
-pub fn of_error(error: &Error) -> Verdict {
-    let outcome = match error.repeat() {
-        Repeat::Never => Outcome::Refused,
-        Repeat::NotExecuted => Outcome::NotSent,
-        _ => Outcome::Unknown,
+/// Returns the result of each row as a CSV file.
+pub fn result_file(entries: &[Entry]) -> std::io::Result<Vec<u8>> {
+    let header = ["row", "id", "result", "due", "detail"].map(str::to_owned);
+    let cells = |entry: &Entry| {
+        let due = entry.due.as_ref().map(ToString::to_string).unwrap_or_default();
+        [entry.row.to_string(), text(&entry.id), entry.outcome.word().to_owned(), due, text(&entry.detail)]
     };
-    (outcome, error.to_string())
+    Ok([csv_file::START, &csv_file::lines([header].into_iter().chain(entries.iter().map(cells)))?].concat())
 }

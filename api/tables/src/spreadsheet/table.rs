@@ -1,16 +1,15 @@
 //! A table in a file: its columns, the rows below its header, and the rules for those rows.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use super::cell::{self, ALL_DIGITS, DIGITS_KEPT, is_digits};
 use super::columns::{Choices, Column, Columns, Field, Names, key};
 use super::formats;
 use super::sheet::{Row, too_many_rows};
-use crate::common::table::{clean, cut};
-use crate::common::text_file;
+use crate::text::{clean, cut};
 
-const FILE_MIB_MAX: u64 = 32;
+/// The size limit that callers apply to a file.
+pub const FILE_MIB_MAX: u64 = 32;
 /// The labels of a row of totals.
 const SUMS: [&str; 13] = [
     "total",
@@ -42,11 +41,7 @@ pub struct Table<F> {
 }
 
 impl<F: Field> Table<F> {
-    /// Reads a file; `-` is standard input. The format is detected from the content.
-    pub fn read(path: &Path, choices: &Choices<F>) -> Result<Self, String> {
-        Table::from_bytes(&text_file::bytes(path, FILE_MIB_MAX)?, choices)
-    }
-
+    /// Reads the content of a file. The format is detected from it.
     pub fn from_bytes(bytes: &[u8], choices: &Choices<F>) -> Result<Self, String> {
         let names = Names::new(&choices.columns);
         let sheet = formats::read(bytes, choices.sheet.as_deref(), F::ROWS_MAX, &|rows| names.header(rows).1)?;

@@ -109,7 +109,7 @@ impl OpenTable {
             ("br" | "/p" | "/div" | "/li", Some(cell)) => cell.text.push('\n'),
             // Exports often forget to escape text such as <VIP>. A browser would hide it.
             (_, Some(cell)) if !is_formatting(name) => {
-                let (row, name) = (cell.position.0 + 1, crate::common::table::cut(name, 20));
+                let (row, name) = (cell.position.0 + 1, crate::text::cut(name, 20));
                 return Err(format!("row {row}: a cell has the unknown tag <{name}>: write its < as &lt;"));
             }
             _ => {}

@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 
 use super::columns::{Column, Field, Table};
-use super::options::Options;
+use super::settings::Settings;
 use crate::spreadsheet::{Row, cell, key};
 
 /// Headers that mean the time of sending if the dates have none. Otherwise they are ordinary columns.
@@ -14,16 +14,16 @@ const SENDING: [&str; 7] = ["발송", "전송", "예약", "희망", "알림", "s
 const NOON: SignedDuration = SignedDuration::from_hours(12);
 
 /// Gives the field `time` to a column that clearly holds it, and returns its header. Fails if that is unclear.
-pub fn find(table: &mut Table, options: &Options) -> Result<Option<String>, String> {
+pub fn find(table: &mut Table, settings: &Settings) -> Result<Option<String>, String> {
     let index = |field| table.columns.of(field).map(|column| column.index);
     let (date, mut time) = match (index(Field::Due), index(Field::Time)) {
         // A lone "time" column holds the date as well.
-        (None, Some(time)) if options.at.is_none() => (Some(time), None),
+        (None, Some(time)) if settings.at().is_none() => (Some(time), None),
         both => both,
     };
-    let dates = Dates { column: date, options };
+    let dates = Dates { column: date, settings };
     let mut found = None;
-    if time.is_none() && options.time.is_none() {
+    if time.is_none() && settings.time.is_none() {
         found = search(table, &dates)?.map(|column| (column.index, column.header.clone()));
     }
     if let Some((index, _)) = &found {
@@ -40,22 +40,22 @@ pub fn find(table: &mut Table, options: &Options) -> Result<Option<String>, Stri
 /// The dates of the rows, from their column or from `--at`.
 struct Dates<'a> {
     column: Option<usize>,
-    options: &'a Options,
+    settings: &'a Settings,
 }
 
 impl Dates<'_> {
     fn text<'a>(&'a self, row: &'a Row) -> &'a str {
         let own = self.column.map(|index| row.cell(index)).filter(|text| !text.is_empty());
-        own.or(self.options.at.as_deref()).unwrap_or_default()
+        own.or(self.settings.at()).unwrap_or_default()
     }
 
     fn time(&self, row: &Row) -> Option<SignedDuration> {
-        cell::day_and_time(self.text(row), self.options.date_order).ok()?.1
+        cell::day_and_time(self.text(row), self.settings.date_order).ok()?.1
     }
 
     fn lacks_time(&self, row: &Row) -> bool {
         let text = self.text(row);
-        match cell::day_and_time(text, self.options.date_order) {
+        match cell::day_and_time(text, self.settings.date_order) {
             Ok((_, time)) => time.is_none(),
             // Another form, such as a date with a zone.
             Err(_) => !text.is_empty() && !text.contains([':', '시']),
@@ -95,12 +95,12 @@ fn search<'a>(table: &'a Table, dates: &Dates<'_>) -> Result<Option<&'a Column>,
             let text = row.cell(column.index);
             let is_number = text.parse::<f64>().is_ok();
             let is_same_day = |(day, time): (_, Option<SignedDuration>)| {
-                time.is_some() && cell::day_and_time(dates.text(row), dates.options.date_order) == Ok((day, None))
+                time.is_some() && cell::day_and_time(dates.text(row), dates.settings.date_order) == Ok((day, None))
             };
             if text.len() > 40 || !text.contains(|c: char| c.is_ascii_digit()) {
                 return false;
             }
-            let as_date = cell::day_and_time(text, dates.options.date_order);
+            let as_date = cell::day_and_time(text, dates.settings.date_order);
             // A long number may be a date, such as 20240101100000.
             if is_number && (text.len() < 8 || as_date.is_err()) {
                 return is_likely;

@@ -3,12 +3,30 @@
 use std::collections::BTreeMap;
 
 use super::cells::Cells;
-use super::columns::{Column, Field, Table};
+use super::columns::{Column, Columns, Field, Table};
 use super::due::Due;
 use super::entry::{Entry, Outcome};
-use super::options::Options;
-use super::{Kind, time_column};
+use super::settings::Settings;
+use super::time_column;
 use crate::spreadsheet::{Field as _, Row};
+
+/// The kind of item that the rows describe: triggers or gifts.
+pub trait Rows {
+    type Request: Clone;
+    /// The fields that need a column or a default, besides the id and the time.
+    const REQUIRED: &'static [Field];
+
+    /// Returns whether the column is a field of the request.
+    fn reads(column: &Column) -> bool;
+
+    /// Returns whether the remaining columns form the payload.
+    fn has_payload_of_others(_: &Columns) -> bool {
+        false
+    }
+
+    /// Builds the request of a row. Errors are recorded in `cells`.
+    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&Due>) -> Self::Request;
+}
 
 pub struct List {
     pub table: Table,
@@ -17,8 +35,8 @@ pub struct List {
 }
 
 impl List {
-    pub fn read(options: &Options) -> Result<List, String> {
-        let mut list = List { table: Table::read(&options.file, &options.choices())?, found_time: None };
+    pub fn read(bytes: &[u8], settings: &Settings) -> Result<List, String> {
+        let mut list = List { table: Table::from_bytes(bytes, &settings.choices)?, found_time: None };
         let columns = &list.table.columns;
         // The note may name a time zone, as in "(UTC)", so it must not be ignored silently.
         for field in [Field::Due, Field::Time] {
@@ -29,7 +47,7 @@ impl List {
                 ));
             }
         }
-        if let Some((_, chosen)) = options.columns.iter().find(|(field, _)| columns.of(*field).is_none()) {
+        if let Some((_, chosen)) = settings.choices.columns.iter().find(|(field, _)| columns.of(*field).is_none()) {
             return Err(list.missing(&format!("a column {chosen:?}")));
         }
         if columns.of(Field::Id).is_none() {
@@ -38,7 +56,7 @@ impl List {
         if list.table.rows.is_empty() {
             return Err(format!("expected rows below the header in row {}, got none", list.table.header_row()));
         }
-        list.found_time = time_column::find(&mut list.table, options)?;
+        list.found_time = time_column::find(&mut list.table, settings)?;
         Ok(list)
     }
 
@@ -47,9 +65,22 @@ impl List {
         format!("{}. --column FIELD=HEADER names a column", self.table.missing(expected))
     }
 
+    /// Returns the warnings about rows and columns that may not be read as intended.
+    pub fn warnings<K: Rows>(&self) -> Vec<String> {
+        let has_payload = K::has_payload_of_others(&self.table.columns);
+        self.table.warnings(|column| has_payload || K::reads(column))
+    }
+
+    /// Returns the headers of the columns that make up the payload.
+    pub fn payload_columns<K: Rows>(&self) -> Vec<&str> {
+        let has_payload = K::has_payload_of_others(&self.table.columns);
+        let others = self.table.columns.all().iter().filter(|column| column.has_header && !K::reads(column));
+        others.filter(|_| has_payload).map(|column| column.header.as_str()).collect()
+    }
+
     /// Returns an entry and a request for each row. The request of an invalid row must not be used.
-    pub fn entries<K: Kind>(&self, kind: &mut K, options: &Options) -> Result<(Vec<Entry>, Vec<K::Request>), String> {
-        let defaults = options.defaults();
+    pub fn entries<K: Rows>(&self, kind: &mut K, settings: &Settings) -> Result<(Vec<Entry>, Vec<K::Request>), String> {
+        let defaults = &settings.defaults;
         let is_given = |field: Field| self.table.columns.of(field).is_some() || defaults.contains_key(&field);
         if !is_given(Field::Due) && !is_given(Field::Time) {
             return Err(self.missing("a column due, or --at"));
@@ -60,13 +91,13 @@ impl List {
         }
         let mut rows_by_id = BTreeMap::new();
         let read = |row: &Row| {
-            let mut cells = Cells::new(&self.table.columns, row, &defaults);
-            let id = format!("{}{}", options.id_prefix, cells.code(Field::Id, 128));
+            let mut cells = Cells::new(&self.table.columns, row, defaults);
+            let id = format!("{}{}", settings.id_prefix, cells.code(Field::Id, 128));
             let first = *rows_by_id.entry(id.clone()).or_insert(row.number);
             if first != row.number {
                 cells.wrong(Field::Id, &format!("another id than that of row {first}"));
             }
-            let due = Due::read(&mut cells, options.date_order, options.time);
+            let due = Due::read(&mut cells, settings.date_order, settings.time);
             let request = kind.request(&mut cells, &id, due.as_ref());
             let mistakes = self.table.defect(row).map(str::to_owned).or(cells.mistakes());
             let outcome = if mistakes.is_some() { Outcome::Wrong } else { Outcome::Ready };

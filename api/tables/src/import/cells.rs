@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use input::text::{line, plain};
 
 use super::columns::{Column, Columns, Field};
-use crate::common::table::cut;
 use crate::spreadsheet::cell::{self, ALL_DIGITS, expanded, is_rounded};
 use crate::spreadsheet::{Field as _, Row};
+use crate::text::cut;
 
 pub struct Cells<'a> {
     pub columns: &'a Columns,
     row: &'a Row,
-    /// Values from the command line, for fields that the row leaves empty.
+    /// Values from the settings, for fields that the row leaves empty.
     defaults: &'a BTreeMap<Field, String>,
     /// The first error in each column.
     mistakes: Vec<(String, String)>,
@@ -63,7 +63,7 @@ impl<'a> Cells<'a> {
         text
     }
 
-    /// Returns the text of a field, or else its default from the command line.
+    /// Returns the text of a field, or else its default from the settings.
     pub fn text(&mut self, field: Field) -> &'a str {
         let found = self.columns.of(field).map(|column| self.cell(column)).filter(|text| !text.is_empty());
         found.or_else(|| self.defaults.get(&field).map(String::as_str)).unwrap_or_default()

@@ -1,0 +1,36 @@
+//! The user's choices for an import. Error messages name them by the options of `bosingak import`.
+
+use std::collections::BTreeMap;
+
+use input::date_formats::Order;
+use jiff::SignedDuration;
+
+use super::columns::Field;
+use crate::spreadsheet::Choices;
+
+pub struct Settings {
+    pub choices: Choices<Field>,
+    /// The values of fields that a row leaves empty. It must have the zone.
+    pub defaults: BTreeMap<Field, String>,
+    pub id_prefix: String,
+    pub date_order: Option<Order>,
+    /// The time of day for dates that have none.
+    pub time: Option<SignedDuration>,
+}
+
+impl Settings {
+    /// Returns the due time of rows that have none.
+    pub(super) fn at(&self) -> Option<&str> {
+        self.defaults.get(&Field::Due).map(String::as_str)
+    }
+}
+
+/// Parses the order of the parts of a date.
+pub fn date_order(text: &str) -> Result<Order, &'static str> {
+    match text.to_lowercase().as_str() {
+        "ymd" => Ok(Order::YearMonthDay),
+        "dmy" => Ok(Order::DayMonthYear),
+        "mdy" => Ok(Order::MonthDayYear),
+        _ => Err("expected ymd, dmy or mdy"),
+    }
+}

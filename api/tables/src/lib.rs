@@ -1,0 +1,14 @@
+//! Tables in files, as the CLI and the console read and write them. Nothing here does I/O or calls a cluster.
+//!
+//! Modules, in reading order:
+//!
+//! - [`spreadsheet`]: the reader for CSV and workbooks.
+//! - [`import`]: turns rows into requests, and compares them with what exists.
+//! - [`csv_file`]: the writer. [`orders`] has the columns of an export.
+//! - [`text`]: shortens and escapes the text of a cell for a message.
+
+pub mod csv_file;
+pub mod import;
+pub mod orders;
+pub mod spreadsheet;
+pub mod text;

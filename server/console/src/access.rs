@@ -1,0 +1,68 @@
+//! The screens that each role may open. The API checks every call again.
+
+use node::security::api_keys::Role;
+use rpc::auth::caller::Caller;
+
+/// An entry of the navigation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tab {
+    Tonight,
+    Triggers,
+    Attention,
+    Cluster,
+    Sales,
+    Import,
+    Customers,
+}
+
+/// The tabs, each with its first screen and its names.
+pub const TABS: [(Tab, &str, &str, &str); 7] = [
+    (Tab::Tonight, "tonight", "오늘 밤", "Tonight"),
+    (Tab::Triggers, "triggers", "트리거", "Triggers"),
+    (Tab::Attention, "attention", "확인 필요", "Attention"),
+    (Tab::Cluster, "cluster", "클러스터", "Cluster"),
+    (Tab::Sales, "sales", "판매", "Sales"),
+    (Tab::Import, "import", "가져오기", "Import"),
+    (Tab::Customers, "customers", "고객", "Customers"),
+];
+
+pub const ROLES: &[Role] = &[Role::Operator, Role::Reader, Role::Marketer, Role::Support];
+
+/// The screens, with their tab and the roles that may open them in addition to operators.
+const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
+    (None, ROLES, &["sign-in", "sign-out", "settings", "header"]),
+    (Some(Tab::Tonight), &[Role::Reader], &["tonight", "gifts-today"]),
+    (Some(Tab::Tonight), &[], &["pause", "resume", "rate"]),
+    (Some(Tab::Triggers), &[], &["triggers", "trigger", "trigger-change", "series", "series-change"]),
+    (Some(Tab::Triggers), &[Role::Marketer], &["bulk"]),
+    (Some(Tab::Attention), &[], &["attention", "settle"]),
+    (Some(Tab::Cluster), &[Role::Reader], &["cluster"]),
+    (Some(Tab::Cluster), &[], &["audit"]),
+    (Some(Tab::Sales), &[Role::Reader, Role::Marketer], &["sales", "sale"]),
+    (Some(Tab::Sales), &[Role::Marketer], &["campaign", "sale-edit", "sale-state", "orders.csv"]),
+    (Some(Tab::Import), &[Role::Marketer], &["import"]),
+    (Some(Tab::Customers), &[Role::Support], &["customers", "gift", "gift-change", "order", "order-cancel"]),
+];
+
+/// Returns the screen with this name, and its tab.
+pub fn find(name: &str) -> Option<(&'static str, Option<Tab>)> {
+    SCREENS.iter().find_map(|(tab, _, names)| Some((*names.iter().find(|known| **known == name)?, *tab)))
+}
+
+/// Returns whether a person may open a screen. A caller without a key is an operator.
+pub fn allows(caller: &Caller, name: &str) -> bool {
+    let role = caller.role().unwrap_or(Role::Operator);
+    SCREENS.iter().filter(|(_, _, names)| names.contains(&name)).any(|(tab, roles, _)| {
+        (role == Role::Operator || roles.contains(&role)) && (*tab != Some(Tab::Cluster) || sees_cluster(caller))
+    })
+}
+
+/// Returns whether a person's key is for all namespaces.
+pub fn sees_cluster(caller: &Caller) -> bool {
+    caller.scope().is_none_or(|scope| scope.namespaces.is_empty())
+}
+
+/// Returns the first screen of a person.
+pub fn home(caller: &Caller) -> &'static str {
+    TABS.iter().map(|(_, name, ..)| *name).find(|name| allows(caller, name)).unwrap_or("settings")
+}

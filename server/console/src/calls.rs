@@ -1,0 +1,148 @@
+//! API calls in the name of the signed-in person.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::FutureExt;
+use node::call::Call;
+use node::error::Error;
+use prost::Message;
+use proto::admin::v1::AuditEntry;
+use proto::calls::Request;
+use rpc::http::Problem;
+
+use crate::context::Cx;
+use crate::memo;
+
+/// The timeout of a live panel's call. A page must load while the cluster has no quorum.
+const PANEL_WITHIN: Duration = Duration::from_secs(3);
+/// How long a step of a long change is retried, for example during an election.
+const RETRY_FOR: Duration = Duration::from_secs(20);
+const RETRY_AFTER: Duration = Duration::from_millis(250);
+/// How long a list keeps following pages that are short or empty.
+const LIST_FOR: Duration = Duration::from_secs(3);
+const SUBJECT_CHARS_MAX: usize = 512;
+
+impl Cx {
+    /// Makes a call, which is audited as in the API. An empty namespace is replaced by that of the page.
+    pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+        decode(self.send(R::CALL.path, self.encode(request), true).await?)
+    }
+
+    /// Makes a call that belongs to an action with an audit entry already, such as the next page of a list.
+    pub async fn part<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+        decode(self.send(R::CALL.path, self.encode(request), false).await?)
+    }
+
+    /// Works like [`part`](Self::part), and retries. The call must be idempotent.
+    pub async fn step<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+        let (message, began) = (self.encode(request), Instant::now());
+        loop {
+            match self.send(R::CALL.path, message.clone(), false).await {
+                Err(error) if is_transient(&error) && began.elapsed() < RETRY_FOR => {
+                    tokio::time::sleep(RETRY_AFTER).await;
+                }
+                answer => return decode(answer?),
+            }
+        }
+    }
+
+    /// Makes the call of a live panel. People who make the same call at about the same time share the response.
+    pub async fn shared<R: Request>(&self, request: R) -> Result<R::Response, Error> {
+        assert!(R::CALL.roles.contains(&"reader"), "{} is audited", R::CALL.name);
+        decode(self.send_shared(R::CALL.path, self.encode(request)).await?)
+    }
+
+    /// Returns up to `count` items of a list from the page `token` on, and the token of the rest. `request` builds a
+    /// request from a token and a page size.
+    pub async fn list<R: Request, T: Send>(
+        &self,
+        (mut token, count): (String, u32),
+        request: impl Fn(String, u32) -> R + Send,
+        page: impl Fn(R::Response) -> (Vec<T>, String) + Send,
+    ) -> Result<(Vec<T>, String), Error> {
+        // Only a screen's own list is audited. The lists of a search are parts of its entry.
+        let (mut items, began, mut is_audited) = (Vec::new(), Instant::now(), !self.is_post);
+        loop {
+            let message = self.encode(request(token, count - items.len() as u32));
+            let (more, next) = page(decode(self.send(R::CALL.path, message, is_audited).await?)?);
+            items.extend(more);
+            if next.is_empty() || items.len() >= count as usize || began.elapsed() > LIST_FOR {
+                return Ok((items, next));
+            }
+            (token, is_audited) = (next, false);
+        }
+    }
+
+    /// Runs an action under one audit entry. `subject` must not hold personal data.
+    pub async fn audited<T>(
+        &self,
+        method: &str,
+        subject: &str,
+        action: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let namespace = if self.namespace.is_empty() { String::new() } else { format!("namespace={}", self.namespace) };
+        let subject = input::text::cut(format!("{namespace} {subject}").trim(), SUBJECT_CHARS_MAX).to_owned();
+        let about = AuditEntry { method: method.to_owned(), subject, ..AuditEntry::default() };
+        self.console.gateway.audit_action(self.caller()?, self.address, about, action).await
+    }
+
+    fn encode<R: Request>(&self, mut request: R) -> Bytes {
+        if let Some(namespace) = request.namespace().filter(|namespace| namespace.is_empty()) {
+            namespace.clone_from(&self.namespace);
+        }
+        if let Some(id) = request.request_id().filter(|id| id.is_empty()) {
+            self.param("request").clone_into(id);
+        }
+        request.encode_to_vec().into()
+    }
+
+    async fn send(&self, path: &str, message: Bytes, is_audited: bool) -> Result<Bytes, Error> {
+        let (gateway, caller) = (&self.console.gateway, self.caller()?);
+        let served = gateway.authorize(path, caller, &message)?;
+        let call = Call::within(gateway.node.config().call_timeout);
+        let answer = match is_audited {
+            true => gateway.answer(served, caller, self.address, message, call).boxed(),
+            false => gateway.answer_part(served, caller, message, call).boxed(),
+        };
+        within(call, answer).await
+    }
+
+    async fn send_shared(&self, path: &'static str, message: Bytes) -> Result<Bytes, Error> {
+        let (gateway, caller) = (self.console.gateway.clone(), self.caller()?.clone());
+        gateway.authorize(path, &caller, &message)?;
+        let key = memo::key([path.as_bytes(), &message]);
+        let work = async move {
+            let (served, call) = (gateway.authorize(path, &caller, &message)?, Call::within(PANEL_WITHIN));
+            within(call, gateway.answer_part(served, &caller, message, call)).await
+        };
+        self.console.panels.run(key, work.boxed()).await
+    }
+}
+
+async fn within(call: Call, answer: impl Future<Output = Result<Bytes, Error>>) -> Result<Bytes, Error> {
+    let late = |_| Error::OutcomeUnknown { reason: format!("not answered within {:?}", call.given) };
+    tokio::time::timeout(call.left(), answer).await.map_err(late)?
+}
+
+fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Error> {
+    M::decode(bytes).map_err(|error| Error::Internal(error.to_string()))
+}
+
+/// Returns the API's reason for an error, such as NOT_FOUND.
+pub fn reason(error: &Error) -> &'static str {
+    Problem::from(error.clone()).reason()
+}
+
+/// Returns whether the same request may succeed if it is sent again.
+pub fn is_transient(error: &Error) -> bool {
+    matches!(reason(error), "OUTCOME_UNKNOWN" | "NO_QUORUM" | "NOT_LEADER" | "OVERLOADED" | "SHUTTING_DOWN")
+}
+
+/// Turns NOT_FOUND into `None`.
+pub fn if_found<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
+    match answer {
+        Err(error) if reason(&error) == "NOT_FOUND" => Ok(None),
+        answer => answer.map(Some),
+    }
+}

@@ -1,0 +1,141 @@
+//! One request: who makes it, in which language, zone and namespace, and with which parameters.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use jiff::tz::TimeZone;
+use node::error::Error;
+use pages::Language;
+use rpc::auth::caller::Caller;
+use rpc::gateway::Gateway;
+
+use crate::access;
+use crate::memo::Memo;
+use crate::view::{Cell, Link, Reply, Tone};
+
+/// What the requests of a node share.
+pub struct Console {
+    pub gateway: Arc<Gateway>,
+    /// The responses behind live panels, so that ten open consoles cost as much as one.
+    pub panels: Memo<Bytes>,
+    /// The submitted forms, so that a double click counts once.
+    pub changes: Memo<Reply>,
+    /// A node runs one import at a time.
+    pub import: tokio::sync::Mutex<()>,
+}
+
+impl Console {
+    pub fn new(gateway: Arc<Gateway>) -> Console {
+        Console {
+            gateway,
+            panels: Memo::new(Duration::from_millis(1_500)),
+            changes: Memo::new(Duration::from_secs(600)),
+            import: tokio::sync::Mutex::default(),
+        }
+    }
+}
+
+#[derive(Clone)]
+pub struct Cx {
+    pub console: Arc<Console>,
+    pub screen: &'static str,
+    /// `None` before the sign-in.
+    pub person: Option<Caller>,
+    pub address: Option<IpAddr>,
+    pub language: Language,
+    pub zone: TimeZone,
+    pub namespace: String,
+    /// The query of a GET, or the form of a POST.
+    pub params: Vec<(String, String)>,
+    /// The uploaded file.
+    pub file: Bytes,
+    pub is_post: bool,
+    pub csrf: String,
+    /// The reason why the submitted form is shown again.
+    pub rejected: Option<Error>,
+}
+
+impl Cx {
+    /// Returns the caller for API calls.
+    pub fn caller(&self) -> Result<&Caller, Error> {
+        self.person.as_ref().ok_or(Error::Unauthenticated { why: "not signed in" })
+    }
+
+    /// Returns a text in the request's language.
+    pub fn t(&self, korean: &'static str, english: &'static str) -> &'static str {
+        match self.language {
+            Language::Korean => korean,
+            Language::English => english,
+        }
+    }
+
+    /// Returns the values of a parameter, without surrounding spaces.
+    pub fn all(&self, name: &str) -> Vec<&str> {
+        self.params.iter().filter(|(given, _)| given == name).map(|(_, value)| value.trim()).collect()
+    }
+
+    /// Returns a parameter, or an empty text.
+    pub fn param(&self, name: &str) -> &str {
+        self.all(name).first().copied().unwrap_or_default()
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        !self.param(name).is_empty()
+    }
+
+    /// Returns the named parameters, for a link or a form that keeps them.
+    pub fn kept<'a>(&'a self, names: &[&'a str]) -> Vec<(&'a str, &'a str)> {
+        names.iter().flat_map(|name| self.all(name).into_iter().map(move |value| (*name, value))).collect()
+    }
+
+    pub fn may(&self, screen: &str) -> bool {
+        self.person.as_ref().is_some_and(|caller| access::allows(caller, screen))
+    }
+
+    pub fn sees_cluster(&self) -> bool {
+        self.person.as_ref().is_some_and(access::sees_cluster)
+    }
+
+    /// Returns the person's name for the history of a gift or an order.
+    pub fn author(&self) -> &'static str {
+        self.person.as_ref().map(Caller::key_id).filter(|id| !id.is_empty()).unwrap_or("console")
+    }
+
+    /// Returns the relative URL of a screen. It stays in the namespace, unless `params` has `ns`.
+    pub fn url(&self, screen: &str, params: &[(&str, &str)]) -> String {
+        let mut query = form_urlencoded::Serializer::new(String::new());
+        if self.namespace != "default" && !params.iter().any(|(name, _)| *name == "ns") {
+            query.append_pair("ns", &self.namespace);
+        }
+        let query = query.extend_pairs(params.iter().filter(|(_, value)| !value.is_empty())).finish();
+        if query.is_empty() { screen.to_owned() } else { format!("{screen}?{query}") }
+    }
+
+    /// Returns a link to a screen, if the person may open it.
+    pub fn link(&self, text: impl Into<String>, screen: &str, params: &[(&str, &str)]) -> Option<Link> {
+        self.may(screen).then(|| Link::new(text, self.url(screen, params)))
+    }
+
+    /// Returns an id, which links to a screen if the person may open it.
+    pub fn id_cell(&self, id: &str, screen: &str, params: &[(&str, &str)]) -> Cell {
+        self.link(id, screen, params).map_or_else(|| Cell::Id(id.to_owned()), Cell::Link)
+    }
+
+    /// Returns a link to the next page of this screen's list, with the same `filters`.
+    pub fn next_page(&self, token: &str, filters: &[&str]) -> Option<Link> {
+        let params = [self.kept(filters), vec![("page", token)]].concat();
+        self.link(self.t("다음 페이지", "Next page"), self.screen, &params).filter(|_| !token.is_empty())
+    }
+
+    /// Returns the reply to a change that was made: the next screen, and a notice on it.
+    pub fn done(&self, notice: impl Into<String>, screen: &str, params: &[(&str, &str)]) -> Reply {
+        Reply::Done { url: self.url(screen, params), notice: notice.into() }
+    }
+
+    /// Returns a count, which stands out with `tone` unless it is zero.
+    pub fn count_cell(&self, count: u64, tone: Tone) -> Cell {
+        Cell::Number(if count == 0 { Tone::Muted } else { tone }, crate::view::grouped(count))
+    }
+}

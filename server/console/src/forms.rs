@@ -1,0 +1,167 @@
+//! Builds forms that keep their input after an error, and reads what people have typed into them.
+
+use std::time::Duration;
+
+use jiff::civil::DateTime;
+use node::error::Error;
+
+use crate::context::Cx;
+use crate::failure;
+use crate::format::{Moment, moment};
+use crate::view::{Block, Field, Form, Input, Link, Page, Reply, Section, Tone};
+
+/// The parameters that every form gets anew.
+const GENERATED: [&str; 4] = ["csrf", "request", "ns", "zone"];
+const REASON_CHARS_MAX: usize = 200;
+
+impl Cx {
+    /// Returns a form that changes something. `hidden` has the values that the person does not type.
+    pub fn form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
+        // The cluster rejects a UUIDv7 by its age in the cluster's time, which may be virtual.
+        let now = self.now();
+        let now = uuid::Timestamp::from_unix(uuid::NoContext, now.as_second() as u64, now.subsec_nanosecond() as u32);
+        let request = uuid::Uuid::new_v7(now).to_string();
+        let generated = [("csrf", &*self.csrf), ("request", &request), ("zone", self.zone_name())];
+        let mut form = self.filter_form(screen, &[hidden, &generated].concat(), button);
+        (form.is_post, form.tone) = (true, Tone::Info);
+        form
+    }
+
+    /// Returns a form that only selects what a screen shows.
+    pub fn filter_form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
+        let hidden = hidden.iter().copied().chain([("ns", self.namespace.as_str())]);
+        let hidden = hidden.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        Form { action: screen, hidden, button: button.into(), ..Form::default() }
+    }
+
+    /// Returns a text field. Its value is the parameter of that name, or else `initial`.
+    pub fn field_with(&self, name: &str, label: impl Into<String>, initial: &str) -> Field {
+        Field {
+            name: name.to_owned(),
+            label: label.into(),
+            value: self.all(name).first().copied().unwrap_or(initial).to_owned(),
+            error: self.rejected.as_ref().map(|error| failure::of_field(error, name)).unwrap_or_default(),
+            ..Field::default()
+        }
+    }
+
+    pub fn field(&self, name: &str, label: impl Into<String>) -> Field {
+        self.field_with(name, label, "")
+    }
+
+    pub fn time_field(&self, name: &str, label: &str, initial: Moment) -> Field {
+        let field = self.field_with(name, format!("{label} ({})", self.zone_name()), &self.typed_time(initial));
+        Field { example: "YYYY-MM-DD HH:MM", ..field }
+    }
+
+    /// Returns a list of values with their names.
+    pub fn select(&self, name: &str, label: &str, options: &[(&str, &str)]) -> Field {
+        let options = options.iter().map(|(value, text)| ((*value).to_owned(), (*text).to_owned())).collect();
+        Field { input: Input::Select(options), ..self.field(name, label) }
+    }
+
+    /// Returns a checkbox that sends `value`.
+    pub fn checkbox(&self, name: &str, value: &str, label: impl Into<String>) -> Field {
+        let input = Input::Checkbox(self.all(name).contains(&value));
+        Field { input, value: value.to_owned(), ..self.field(name, label) }
+    }
+
+    pub fn reason_field(&self) -> Field {
+        let hint = self
+            .t("감사 로그에 남습니다. 개인정보는 적지 마세요.", "It goes into the audit log. Leave out personal data.");
+        self.field("reason", self.t("사유", "Reason")).required().hint(hint)
+    }
+
+    /// Returns a page with one form, below the blocks that explain it. `back` is the URL for leaving it.
+    pub fn form_page(&self, title: impl Into<String>, mut blocks: Vec<Block>, form: Form, back: String) -> Reply {
+        blocks.push(Form { back: Some(Link::new(self.t("돌아가기", "Back"), back)), ..form }.into());
+        Page::new(title, vec![Section { is_narrow: true, ..Section::new("", blocks) }]).into()
+    }
+
+    /// Returns a page that repeats the input in `facts`. Its button sends the same form again with `confirmed`.
+    pub fn confirmation(&self, title: impl Into<String>, facts: Block, button: impl Into<String>) -> Reply {
+        let typed = self.params.iter().filter(|(name, _)| !GENERATED.contains(&name.as_str()));
+        let typed: Vec<_> = typed.map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        let form = self.form(self.screen, &[&typed[..], &[("confirmed", "yes")]].concat(), button);
+        self.form_page(title, vec![facts], form, self.url(self.screen, &typed))
+    }
+
+    pub fn required(&self, name: &str) -> Result<String, Error> {
+        let text = input::text::line(self.param(name));
+        if text.is_empty() {
+            Err(Error::invalid(name, self.t("필수 항목입니다.", "This field is required.")))
+        } else {
+            Ok(text)
+        }
+    }
+
+    pub fn reason(&self) -> Result<String, Error> {
+        let reason = self.required("reason")?;
+        if reason.chars().count() > REASON_CHARS_MAX {
+            return Err(Error::invalid(
+                "reason",
+                tr!(self, "{REASON_CHARS_MAX}자 이내로 적어 주세요.", "Write at most {REASON_CHARS_MAX} characters."),
+            ));
+        }
+        Ok(reason)
+    }
+
+    pub fn number<T: TryFrom<u64>>(&self, name: &str) -> Result<T, Error> {
+        let number = input::number::whole(self.param(name)).and_then(|number| T::try_from(number).ok());
+        number.ok_or_else(|| {
+            Error::invalid(name, self.t("1,000과 같은 정수를 입력하세요.", "Enter a whole number, such as 1,000."))
+        })
+    }
+
+    /// Reads a time in the person's zone. An empty field is `None`, and a date alone is its midnight.
+    pub fn optional_time(&self, name: &str) -> Result<Moment, Error> {
+        if !self.has(name) {
+            return Ok(None);
+        }
+        let text = self.param(name);
+        let local = || {
+            let (day, time) = input::date_formats::day_and_time(text, None).ok()?;
+            self.zone.to_timestamp(DateTime::from(day).checked_add(time.unwrap_or_default()).ok()?).ok()
+        };
+        let expected = self.t("2030-03-01 12:00과 같이 입력하세요.", "Enter a time such as 2030-03-01 12:00.");
+        input::time::moment(text).or_else(local).map(moment).ok_or_else(|| Error::invalid(name, expected))
+    }
+
+    pub fn required_time(&self, name: &str) -> Result<Moment, Error> {
+        self.required(name)?;
+        self.optional_time(name)
+    }
+
+    /// Reads a positive duration, such as `30m`, `30 minutes` or `1시간 30분`.
+    pub fn duration(&self, name: &str) -> Result<Duration, Error> {
+        let expected = self.t("30분 또는 1시간 30분과 같이 입력하세요.", "Enter a duration such as 30m or 1h 30m.");
+        duration(self.param(name)).ok_or_else(|| Error::invalid(name, expected))
+    }
+}
+
+fn duration(text: &str) -> Option<Duration> {
+    const WORDS: [(&str, &[&str]); 4] = [
+        ("d", &["days", "day", "일"]),
+        ("h", &["hours", "hour", "시간"]),
+        ("m", &["minutes", "minute", "mins", "min", "분"]),
+        ("s", &["seconds", "second", "sec", "초"]),
+    ];
+    let mut text = input::text::plain(text).to_lowercase();
+    for (unit, words) in WORDS {
+        text = words.iter().fold(text, |text, word| text.replace(word, unit));
+    }
+    input::duration::parse(&text).filter(|length| !length.is_zero())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_are_read_in_both_languages() {
+        for text in ["90m", "1h30m", "1시간 30분", "90 Minutes", "1 hour 30 min", "５４００초"] {
+            assert_eq!(duration(text), Some(Duration::from_secs(5_400)), "{text}");
+        }
+        assert_eq!(["30", "-30m", "0s", "", "1 month"].map(duration), [None; 5]);
+    }
+}

@@ -1,0 +1,65 @@
+//! The web console at `/console/`. `docs/operations/console.md` describes it for users.
+//!
+//! A screen is a function that makes API calls and returns blocks, such as tables and forms. Templates turn the blocks
+//! into HTML. Every text stands in the code in Korean and English, so a missing translation does not compile.
+//!
+//! # Invariants
+//!
+//! - Every call passes the gateway with the person's key, so the console allows nothing that the API would deny.
+//! - A GET changes nothing in the cluster. A POST has a CSRF token, and a node runs the same POST only once.
+//! - All pages are in one folder and all links are relative, so a proxy may add a path prefix.
+//! - Live panels use only calls that are not audited.
+//!
+//! # Modules, in reading order
+//!
+//! - `view`: the blocks and their templates.
+//! - `access`: the screens that each role may open.
+//! - `context`: one request, with its person, language and parameters. `calls`, `forms`, `format`, `labels` and
+//!   `failure` add the tools of a screen. `memo` shares results between requests.
+//! - `screens`: one file for each screen or group of forms.
+//! - `session`: cookies and sign-in. `layout`: the frame around a screen. `serve`: the path of a request.
+
+/// Formats a text in the request's language: Korean first, then English.
+macro_rules! tr {
+    ($cx:expr, $korean:literal, $english:literal $(,)?) => {
+        match $cx.language {
+            pages::Language::Korean => format!($korean),
+            pages::Language::English => format!($english),
+        }
+    };
+}
+
+mod access;
+mod calls;
+mod context;
+mod failure;
+mod format;
+mod forms;
+mod labels;
+mod layout;
+mod memo;
+mod screens;
+mod serve;
+mod session;
+mod view;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::response::Redirect;
+use axum::routing::get;
+use rpc::gateway::Gateway;
+
+/// Returns the routes of the console, or none if `console.enabled` is off.
+pub fn router(gateway: Arc<Gateway>) -> Router {
+    if !gateway.node.config().console_enabled {
+        return Router::new();
+    }
+    let (enter, page) = (get(async || Redirect::to("console/")), get(serve::serve).post(serve::serve));
+    Router::new()
+        .route("/", enter.clone())
+        .route("/console", enter)
+        .route("/console/", page.clone())
+        .route("/console/{screen}", page)
+        .with_state(Arc::new(context::Console::new(gateway)))
+}

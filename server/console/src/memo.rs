@@ -1,0 +1,56 @@
+//! Runs a task once for all requests that ask for it within a time.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use node::error::Error;
+use sha2::{Digest, Sha256};
+
+const ENTRIES_MAX: usize = 10_000;
+
+pub type Key = [u8; 32];
+type Task<T> = Shared<BoxFuture<'static, Result<T, Error>>>;
+
+/// Returns the key for a list of values.
+pub fn key<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Key {
+    let add = |hash: Sha256, part: &[u8]| hash.chain_update(part.len().to_be_bytes()).chain_update(part);
+    parts.into_iter().fold(Sha256::new(), add).finalize().into()
+}
+
+pub struct Memo<T> {
+    keep_for: Duration,
+    tasks: Mutex<HashMap<Key, (Instant, Task<T>)>>,
+}
+
+impl<T: Clone + Send + Sync + 'static> Memo<T> {
+    pub fn new(keep_for: Duration) -> Self {
+        Memo { keep_for, tasks: Mutex::default() }
+    }
+
+    /// Returns the result of the task with this key, and starts `work` if there is none. The work continues when its
+    /// request is dropped.
+    pub fn run(&self, key: Key, work: BoxFuture<'static, Result<T, Error>>) -> Task<T> {
+        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        tasks.retain(|_, (began, _)| began.elapsed() < self.keep_for);
+        if tasks.len() >= ENTRIES_MAX && !tasks.contains_key(&key) {
+            let full = Error::Overloaded { what: "the console's list of requests", retry_after: self.keep_for };
+            return std::future::ready(Err(full)).boxed().shared();
+        }
+        let start = || {
+            let result = tokio::spawn(work).map(|ended| ended.map_err(|error| Error::Internal(error.to_string()))?);
+            (Instant::now(), result.boxed().shared())
+        };
+        tasks.entry(key).or_insert_with(start).1.clone()
+    }
+
+    pub fn forget(&self, key: &Key) {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+    }
+
+    pub fn clear(&self) {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+}

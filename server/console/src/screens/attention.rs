@@ -1,0 +1,127 @@
+//! Attention: dead letters, and the gifts and orders that need manual review.
+
+use node::error::Error;
+use proto::gift::v1::{Gift, ListAttentionRequest};
+use proto::sale::v1::{ListOrdersRequest, Order};
+use proto::v1::{ListDeadLettersRequest, ListTopicsRequest, Topic, Trigger};
+
+use crate::context::Cx;
+use crate::view::{Answer, Block, Cell, Link, PAGE_SIZE, Page, Tone};
+
+/// The number of dead letters that are shown before a topic is chosen.
+const SAMPLE_SIZE: u32 = 10;
+
+pub async fn show(cx: &Cx) -> Answer {
+    let (topics, letters, gifts, orders) = tokio::join!(topics(cx), dead_letters(cx), gifts(cx), orders(cx));
+    let topic = cx.param("topic");
+    let title = if topic.is_empty() {
+        tr!(cx, "데드 레터", "Dead letters")
+    } else {
+        tr!(cx, "{topic}의 데드 레터", "Dead letters of {topic}")
+    };
+    let sections = vec![
+        cx.section_or_error(cx.t("토픽별 데드 레터", "Dead letters by topic"), topics).note(
+            cx.t("재시도를 모두 쓰거나 영구 실패한 트리거", "Triggers that ran out of attempts or failed permanently"),
+        ),
+        cx.section_or_error(title, letters),
+        cx.section_or_error(cx.t("검토가 필요한 선물", "Gifts that need review"), gifts),
+        cx.section_or_error(cx.t("검토가 필요한 주문", "Orders that need review"), orders),
+    ];
+    Ok(Page::new(cx.t("확인 필요", "Attention"), sections).into())
+}
+
+async fn topics(cx: &Cx) -> Result<Vec<Block>, Error> {
+    let topics = cx.part(ListTopicsRequest::default()).await?.topics;
+    let row = |topic: &Topic| {
+        let (name, count) =
+            (topic.name.as_str(), topic.counts.map(|counts| counts.dead_lettered).filter(|count| *count > 0)?);
+        let requeue = cx.link(cx.t("모두 다시 실행", "Requeue all"), "bulk", &[("topic", name), ("action", "requeue")]);
+        Some([
+            cx.id_cell(name, "attention", &[("topic", name)]),
+            cx.count_cell(count, Tone::Bad),
+            Cell::actions(name, [requeue]),
+        ])
+    };
+    let headers = [cx.t("토픽", "Topic"), cx.t("데드 레터", "Dead letters"), cx.t("작업", "Actions")];
+    let empty = cx.t("데드 레터가 있는 토픽이 없습니다.", "No topic has dead letters.");
+    Ok(vec![Block::table(cx.t("토픽", "Topics"), headers, topics.iter().filter_map(row), empty)])
+}
+
+async fn dead_letters(cx: &Cx) -> Result<Vec<Block>, Error> {
+    let request = |page_token, page_size| ListDeadLettersRequest {
+        topic: cx.param("topic").into(),
+        page_size,
+        page_token,
+        ..Default::default()
+    };
+    let size = if cx.has("topic") || cx.has("page") { PAGE_SIZE } else { SAMPLE_SIZE };
+    let (letters, next) =
+        cx.list((cx.param("page").into(), size), request, |page| (page.triggers, page.next_page_token)).await?;
+    let row = |it: &Trigger| {
+        let change = |text, action| cx.link(text, "trigger-change", &[("id", &it.id), ("action", action)]);
+        let actions = [
+            change(cx.t("다시 실행", "Requeue"), "requeue"),
+            change(cx.t("폐기", "Drop"), "drop").map(Link::dangerous),
+        ];
+        let time = Cell::Time(cx.time(it.receipt.as_ref().and_then(|receipt| receipt.decided)));
+        [
+            cx.id_cell(&it.id, "trigger", &[("id", &it.id)]),
+            Cell::Id(it.topic.clone()),
+            time,
+            Cell::text(input::text::cut(&it.last_error, 200)),
+            Cell::actions(&it.id, actions),
+        ]
+    };
+    let headers = ["ID", cx.t("토픽", "Topic"), cx.t("시각", "Time"), cx.t("오류", "Error"), cx.t("작업", "Actions")];
+    let table = Block::table(
+        cx.t("데드 레터", "Dead letters"),
+        headers,
+        letters.iter().map(row),
+        cx.t("데드 레터가 없습니다.", "There are no dead letters."),
+    );
+    Ok(vec![table, Block::links([cx.next_page(&next, &["topic"])])])
+}
+
+/// Returns the link to the next page of the list whose token is the parameter `name`.
+fn more(cx: &Cx, name: &str, token: &str) -> Block {
+    Block::links([cx.link(cx.t("더 보기", "Show more"), "attention", &[(name, token)]).filter(|_| !token.is_empty())])
+}
+
+async fn gifts(cx: &Cx) -> Result<Vec<Block>, Error> {
+    let request = |page_token, page_size| ListAttentionRequest { page_size, page_token, ..Default::default() };
+    let (gifts, next) =
+        cx.list((cx.param("gifts").into(), PAGE_SIZE), request, |page| (page.gifts, page.next_page_token)).await?;
+    let row = |it: &Gift| {
+        let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &it.id)]);
+        [
+            cx.id_cell(&it.id, "gift", &[("id", &it.id)]),
+            cx.state(it.state()),
+            Cell::text(&it.trouble),
+            Cell::actions(&it.id, [settle]),
+        ]
+    };
+    let headers = [cx.t("선물", "Gift"), cx.t("상태", "State"), cx.t("원인", "Problem"), cx.t("작업", "Actions")];
+    let empty = cx.t("검토가 필요한 선물이 없습니다.", "No gift needs review.");
+    Ok(vec![Block::table(cx.t("선물", "Gifts"), headers, gifts.iter().map(row), empty), more(cx, "gifts", &next)])
+}
+
+async fn orders(cx: &Cx) -> Result<Vec<Block>, Error> {
+    let request =
+        |page_token, page_size| ListOrdersRequest { attention: true, page_size, page_token, ..Default::default() };
+    let (orders, next) =
+        cx.list((cx.param("orders").into(), PAGE_SIZE), request, |page| (page.orders, page.next_page_token)).await?;
+    let row = |it: &Order| {
+        let id = format!("{}={}", it.sale_id, it.id);
+        let problem = Cell::text(it.events.last().map_or("", |event| &event.what));
+        let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]);
+        [
+            cx.id_cell(&id, "order", &[("sale", &it.sale_id), ("id", &it.id)]),
+            cx.state(it.state()),
+            problem,
+            Cell::actions(&id, [settle]),
+        ]
+    };
+    let headers = [cx.t("주문", "Order"), cx.t("상태", "State"), cx.t("원인", "Problem"), cx.t("작업", "Actions")];
+    let empty = cx.t("검토가 필요한 주문이 없습니다.", "No order needs review.");
+    Ok(vec![Block::table(cx.t("주문", "Orders"), headers, orders.iter().map(row), empty), more(cx, "orders", &next)])
+}

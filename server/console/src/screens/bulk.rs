@@ -1,0 +1,163 @@
+//! Bulk changes. A GET previews the change in its URL, and the form below the preview applies it.
+
+use std::collections::BTreeMap;
+
+use node::error::Error;
+use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkSample, PreviewBulkRequest};
+
+use super::triggers::{FILTER, filter, filter_fields};
+use crate::calls::{is_transient, reason};
+use crate::context::Cx;
+use crate::format::{millis, moment, timestamp};
+use crate::view::{Answer, Block, Cell, Notice, Page, Section, Tone};
+
+const SAMPLES_SHOWN: usize = 5;
+const ACTIONS: [(&str, BulkAction, &str, &str); 6] = [
+    ("cancel", BulkAction::Cancel, "취소", "Cancel"),
+    ("later", BulkAction::Shift, "미루기", "Shift to later"),
+    ("earlier", BulkAction::Shift, "앞당기기", "Shift to earlier"),
+    ("skip", BulkAction::Skip, "중지된 토픽의 밀린 작업 건너뛰기", "Skip what is due in paused topics"),
+    ("requeue", BulkAction::Requeue, "데드 레터 다시 실행", "Requeue dead letters"),
+    ("drop", BulkAction::Drop, "데드 레터 폐기", "Drop dead letters"),
+];
+
+fn change(cx: &Cx) -> Result<BulkChange, Error> {
+    let action = ACTIONS.iter().find(|(name, ..)| *name == cx.param("action"));
+    let (_, action, ..) =
+        action.ok_or_else(|| Error::invalid("action", cx.t("작업을 선택하세요.", "Choose an action.")))?;
+    if !FILTER.iter().any(|name| cx.has(name)) {
+        return Err(Error::invalid(
+            "topic",
+            cx.t("토픽, 레이블, 시각 중 하나는 입력하세요.", "Enter a topic, a label or a time."),
+        ));
+    }
+    let by = if *action == BulkAction::Shift { cx.duration("by")?.try_into().ok() } else { None };
+    Ok(BulkChange { action: *action as i32, filter: Some(filter(cx)?), by, earlier: cx.param("action") == "earlier" })
+}
+
+fn params(cx: &Cx) -> Vec<(&str, &str)> {
+    cx.kept(&[&FILTER[..], &["action", "by"]].concat())
+}
+
+pub async fn show(cx: &Cx) -> Answer {
+    let offered = if cx.may("triggers") { &ACTIONS[..] } else { &ACTIONS[..3] };
+    let options: Vec<_> = offered.iter().map(|(name, _, korean, english)| (*name, cx.t(korean, english))).collect();
+    let by = cx.field("by", cx.t("옮길 시간", "Shift by")).example(cx.t("30분", "30m"));
+    let fields = filter_fields(cx).into_iter().chain([cx.select("action", cx.t("작업", "Action"), &options), by]);
+    let form = cx.filter_form("bulk", &[], cx.t("미리 보기", "Preview")).fields(fields).in_row();
+    let mut sections = vec![Section::new("", vec![form.into()])];
+    // A rejected POST keeps its preview. A rejected GET has none.
+    if cx.has("action") && (cx.rejected.is_none() || cx.is_post) {
+        let title = cx.t("미리 보기", "Preview");
+        sections.push(match preview(cx, change(cx)?).await {
+            Err(error) if reason(&error) == "INVALID_FIELD" => return Err(error),
+            blocks => Section { is_result: true, ..cx.section_or_error(title, blocks) },
+        });
+    }
+    Ok(Page::new(cx.t("일괄 변경", "Bulk change"), sections).into())
+}
+
+async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
+    let mut request = PreviewBulkRequest { change: Some(change.clone()), ..Default::default() };
+    let (mut topics, mut kept, mut first) = (BTreeMap::<String, u64>::new(), 0, Vec::<BulkSample>::new());
+    let token = loop {
+        let page = cx.step(request.clone()).await?;
+        page.topics.into_iter().for_each(|(topic, count)| *topics.entry(topic).or_default() += count);
+        kept += page.kept;
+        first.extend(page.first);
+        first.sort_by_key(|sample| timestamp(sample.due));
+        first.truncate(SAMPLES_SHOWN);
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
+            break page.token;
+        }
+    };
+    let total: u64 = topics.values().sum();
+    let (count, by) = (cx.triggers(total), jiff::SignedDuration::from_millis(millis(change.by) as i64));
+    let mut lines: Vec<String> =
+        topics.iter().map(|(topic, count)| format!("{topic}: {}", cx.triggers(*count))).collect();
+    if kept > 0 {
+        let kept = cx.triggers(kept);
+        lines.push(tr!(
+            cx,
+            "선물, 주문 등에 속한 {kept}는 그대로 둡니다.",
+            "{kept} of gifts, orders and other records will be left alone."
+        ));
+    }
+    if change.action() == BulkAction::Skip {
+        lines.push(
+            cx.t(
+                "건너뛴 트리거는 데드 레터가 됩니다. 그중 선물은 실패 처리되고 환불됩니다.",
+                "Skipped triggers become dead letters. Gifts among them fail and are refunded.",
+            )
+            .into(),
+        );
+    }
+    if total == 0 {
+        return Ok(vec![
+            Notice::new(Tone::Muted, cx.t("변경할 트리거가 없습니다", "There is nothing to change"), lines).into(),
+        ]);
+    }
+    let shifted =
+        |sample: &BulkSample| moment(timestamp(sample.due)?.checked_add(if change.earlier { -by } else { by }).ok()?);
+    if change.earlier && first.first().and_then(|it| timestamp(shifted(it))).is_some_and(|due| due <= cx.now()) {
+        lines.push(
+            cx.t("일부는 지난 시각으로 옮겨져 바로 실행됩니다.", "Some move into the past, and fire at once.").into(),
+        );
+    }
+    let row = |it: &BulkSample| {
+        let after = if by.is_zero() {
+            cx.long_time(it.due)
+        } else {
+            format!("{} → {}", cx.time(it.due), cx.long_time(shifted(it)))
+        };
+        [Cell::Id(it.id.clone()), Cell::Id(it.topic.clone()), Cell::Text(after)]
+    };
+    let headers = [cx.t("가장 이른 트리거", "Earliest triggers"), cx.t("토픽", "Topic"), cx.t("예정 시각", "Due")];
+    let button = match change.action() {
+        BulkAction::Shift => tr!(cx, "{count} 옮기기", "Shift {count}"),
+        BulkAction::Skip => tr!(cx, "{count} 건너뛰기", "Skip {count}"),
+        BulkAction::Requeue => tr!(cx, "{count} 다시 실행", "Requeue {count}"),
+        BulkAction::Drop => tr!(cx, "{count} 폐기", "Drop {count}"),
+        _ => tr!(cx, "{count} 취소", "Cancel {count}"),
+    };
+    let form = cx.form("bulk", &[params(cx), vec![("token", &token)]].concat(), button).fields([cx.reason_field()]);
+    Ok(vec![
+        Notice::new(Tone::Info, tr!(cx, "{count}를 변경합니다", "This changes {count}"), lines).into(),
+        Block::table(headers[0], headers, first.iter().map(row), ""),
+        if matches!(change.action(), BulkAction::Shift | BulkAction::Requeue) { form } else { form.dangerous() }.into(),
+    ])
+}
+
+pub async fn apply(cx: &Cx) -> Answer {
+    let change = change(cx)?;
+    let (action, token, reason) = (change.action(), cx.required("token")?, cx.reason()?);
+    let mut request = ApplyBulkRequest { change: Some(change), token, reason, ..Default::default() };
+    // The first page has the audit entry.
+    let mut page = match cx.call(request.clone()).await {
+        Err(error) if is_transient(&error) => cx.step(request.clone()).await?,
+        page => page?,
+    };
+    let (mut changed, mut missed) = (0, 0);
+    loop {
+        (changed, missed) = (changed + page.changed, missed + page.fired + page.outstanding);
+        if page.next_page_token.is_empty() {
+            break;
+        }
+        request.page_token = page.next_page_token;
+        // Some pages are applied. A new preview would shift them again, so only this request may be repeated.
+        let unfinished = |error: Error| Error::OutcomeUnknown { reason: format!("the change is unfinished: {error}") };
+        page = cx.step(request.clone()).await.map_err(unfinished)?;
+    }
+    let count = cx.triggers(page.changed_total.unwrap_or(changed));
+    let mut notice = tr!(cx, "{count}를 변경했습니다.", "Changed {count}.");
+    if missed > 0 {
+        let missed = cx.triggers(missed);
+        notice += &tr!(cx, " {missed}는 이미 실행되어 변경하지 못했습니다.", " It was too late for {missed}.");
+    }
+    Ok(match action {
+        _ if !cx.may("triggers") => cx.done(notice, "import", &[]),
+        BulkAction::Requeue | BulkAction::Drop => cx.done(notice, "attention", &[]),
+        _ => cx.done(notice, "triggers", &cx.kept(&["topic", "label"])),
+    })
+}

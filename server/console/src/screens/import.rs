@@ -1,0 +1,369 @@
+//! Import: schedules a trigger for each row of a spreadsheet, after a dry run of the same file.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine;
+use futures::future::join_all;
+use node::error::Error;
+use proto::v1::{GetRequest, ScheduleRequest};
+use sha2::{Digest, Sha256};
+use tables::import::columns::{self, Field};
+use tables::import::entry::{Entry, Outcome, Verdict, result_file};
+use tables::import::triggers::{Triggers, scheduled};
+use tables::import::{List, Settings, date_order};
+use tables::spreadsheet::{Choices, cell};
+
+use crate::calls::{is_transient, reason};
+use crate::context::Cx;
+use crate::format::moment;
+use crate::memo;
+use crate::view::{Answer, Block, Cell, Form, Input, Link, Notice, Page, Reply, Section, Tone, grouped};
+
+const CALLS_AT_ONCE: usize = 128;
+const ROWS_SHOWN: usize = 50;
+/// The fields of the form, without the file.
+const FIELDS: [&str; 11] = [
+    "campaign",
+    "topic",
+    "at",
+    "time",
+    "date-order",
+    "id-prefix",
+    "sheet",
+    "column",
+    "ignore-column",
+    "skip-wrong",
+    "allow-past",
+];
+
+/// The rows of a file, and what the person should know about its columns.
+struct Rows {
+    entries: Vec<Entry>,
+    requests: Vec<ScheduleRequest>,
+    warnings: Vec<String>,
+    payload_columns: String,
+    found_time: String,
+}
+
+pub fn show(cx: &Cx) -> Reply {
+    page(cx, None)
+}
+
+fn page(cx: &Cx, result: Option<Section>) -> Reply {
+    let own = cx.person.as_ref().and_then(|caller| caller.scope()).map(|scope| &scope.topics[..]).unwrap_or_default();
+    let topic = own.first().filter(|topic| !topic.ends_with('*')).map_or("", String::as_str);
+    let (zone, allowed) = (cx.zone_name(), own.join(", "));
+    // Error messages name the options of `bosingak import`, so the labels do too.
+    let option = |name: &str, label: &str| cx.field(name, format!("{label} (--{name})"));
+    let orders = [("", cx.t("자동", "Detect")), ("ymd", "ymd"), ("dmy", "dmy"), ("mdy", "mdy")];
+    let more = vec![
+        option("at", cx.t("날짜가 없는 행의 시각", "Time for rows without a date")).example("YYYY-MM-DD HH:MM"),
+        option("time", cx.t("시간이 없는 날짜의 시간", "Time for dates without one")).example("09:30"),
+        cx.select("date-order", cx.t("날짜 순서 (--date-order)", "Order of dates (--date-order)"), &orders),
+        option("id-prefix", cx.t("ID 접두사", "Prefix for ids")).example("spring-"),
+        option("sheet", cx.t("시트", "Sheet")),
+        option("column", cx.t("열 지정", "Map columns")).input(Input::Lines).example("due=행사일"),
+        option("ignore-column", cx.t("제외할 열", "Leave out columns")).input(Input::Lines),
+        cx.checkbox("skip-wrong", "yes", cx.t("잘못된 행은 건너뛰기", "Skip wrong rows")),
+        cx.checkbox(
+            "allow-past",
+            "yes",
+            cx.t("지난 시각은 바로 실행 (--allow-past)", "Fire past times at once (--allow-past)"),
+        ),
+    ];
+    let form = cx.form("import", &[], cx.t("파일 검사", "Check file")).in_row().fields([
+        cx.field("file", cx.t("파일", "File"))
+            .input(Input::File)
+            .required()
+            .hint(cx.t("CSV 또는 Excel, 100,000행까지", "CSV or Excel, up to 100,000 rows")),
+        cx.field("campaign", cx.t("캠페인 이름", "Campaign name"))
+            .required()
+            .hint(cx.t("나중에 이 이름으로 취소하거나 옮깁니다.", "You cancel or shift it by this name.")),
+        cx.field_with("topic", cx.t("토픽 (--topic)", "Topic (--topic)"), topic).hint(if own.is_empty() {
+            String::new()
+        } else {
+            tr!(cx, "허용: {allowed}", "Allowed: {allowed}")
+        }),
+    ]);
+    let form = Form { more: Some((cx.t("추가 옵션", "More options"), more)), is_in_place: true, ..form };
+    let note = tr!(
+        cx,
+        "id(주문번호)와 due(발송일시) 열이 필요하고, 나머지 열은 페이로드가 됩니다. 시각은 {zone} 기준입니다.",
+        "It needs the columns id and due. The other columns become the payload. Times are read in {zone}.",
+    );
+    let change = cx.link(
+        cx.t("캠페인 취소 또는 옮기기", "Cancel or shift a campaign"),
+        "bulk",
+        &[("topic", topic), ("label", "campaign=")],
+    );
+    let upload =
+        Section::new(cx.t("스프레드시트에서 트리거 예약", "Schedule triggers from a spreadsheet"), vec![form.into()])
+            .note(note);
+    Page::new(cx.t("가져오기", "Import"), [upload].into_iter().chain(result).collect()).actions([change]).into()
+}
+
+fn settings(cx: &Cx) -> Result<Settings, Error> {
+    let given = |name: &str| Some(input::text::line(cx.param(name))).filter(|text| !text.is_empty());
+    let lines =
+        |name: &str| cx.param(name).lines().map(input::text::line).filter(|line| !line.is_empty()).collect::<Vec<_>>();
+    let columns: Result<_, _> = lines("column").iter().map(|line| columns::choice(line.trim_matches('"'))).collect();
+    let time = |text: String| {
+        cell::time_of_day(&text)
+            .ok_or_else(|| Error::invalid("time", cx.t("09:30과 같이 입력하세요.", "Enter a time such as 09:30.")))
+    };
+    let defaults =
+        [(Field::Topic, given("topic")), (Field::Due, given("at")), (Field::Zone, Some(cx.zone_name().to_owned()))];
+    if !cx.param("id-prefix").bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(Error::invalid(
+            "id-prefix",
+            cx.t("공백 없는 영문과 숫자로 입력하세요.", "Enter ASCII characters without spaces."),
+        ));
+    }
+    Ok(Settings {
+        choices: Choices {
+            sheet: given("sheet"),
+            columns: columns.map_err(|error| Error::invalid("column", error))?,
+            ignored: lines("ignore-column"),
+        },
+        defaults: defaults.into_iter().filter_map(|(field, value)| Some((field, value?))).collect(),
+        id_prefix: cx.param("id-prefix").to_owned(),
+        date_order: date_order(cx.param("date-order")).ok(),
+        time: given("time").map(time).transpose()?,
+    })
+}
+
+fn read(file: &[u8], settings: &Settings, mut kind: Triggers) -> Result<Rows, String> {
+    let list = List::read(file, settings)?;
+    let (entries, requests) = list.entries(&mut kind, settings)?;
+    let (warnings, payload_columns) = (list.warnings::<Triggers>(), list.payload_columns::<Triggers>().join(", "));
+    Ok(Rows { entries, requests, warnings, payload_columns, found_time: list.found_time.unwrap_or_default() })
+}
+
+pub async fn submit(cx: &Cx) -> Answer {
+    let (campaign, settings) = (cx.required("campaign")?, settings(cx)?);
+    if campaign.len() > 255 {
+        return Err(Error::invalid("campaign", cx.t("더 짧은 이름을 입력하세요.", "Enter a shorter name.")));
+    }
+    let values = FIELDS.iter().chain(&["ns", "zone"]).map(|name| cx.param(name).as_bytes());
+    let checked = hex::encode(memo::key(values.chain([&cx.file[..]])));
+    if cx.has("checked") && cx.param("checked") != checked {
+        return Err(Error::invalid(
+            "file",
+            cx.t(
+                "검사한 뒤에 파일이나 옵션이 바뀌었습니다. 다시 검사하세요.",
+                "The file or the options have changed since the check. Check again.",
+            ),
+        ));
+    }
+    let busy =
+        |_| Error::Overloaded { what: "the node's one place for an import", retry_after: Duration::from_secs(5) };
+    let _only_import = cx.console.import.try_lock().map_err(busy)?;
+    let kind = || Triggers {
+        labels: BTreeMap::from([("campaign".to_owned(), campaign.clone())]),
+        allow_past: cx.has("allow-past"),
+    };
+    let (file, reader) = (cx.file.clone(), kind());
+    let rows = tokio::task::spawn_blocking(move || read(&file, &settings, reader)).await;
+    let mut rows =
+        rows.map_err(|error| error.to_string()).and_then(|rows| rows).map_err(|error| Error::invalid("file", error))?;
+    compare(cx, &kind(), &mut rows).await?;
+
+    let count = |outcome| rows.entries.iter().filter(|entry| entry.outcome == outcome).count();
+    let (ready, existing, wrong) = (count(Outcome::Ready), count(Outcome::Exists), count(Outcome::Wrong));
+    let is_held = wrong > 0 && !cx.has("skip-wrong");
+    let is_sent = cx.has("checked") && !is_held;
+    if is_sent {
+        let sha256 = hex::encode(Sha256::digest(&cx.file));
+        let subject = format!("sha256={sha256} new={ready} existing={existing} wrong={wrong} campaign={campaign}");
+        // The rows show an error, so it goes only to the audit log.
+        let _ = cx.audited("Import", &subject, send(cx, &mut rows)).await;
+    }
+    let mut blocks = report(cx, &rows, is_sent, is_held);
+    if !is_sent && !is_held && ready > 0 {
+        let count = cx.triggers(ready as u64);
+        blocks
+            .push(Block::Resubmit { screen: "import", checked, button: tr!(cx, "{count} 예약", "Schedule {count}") });
+    }
+    let content = result_file(&rows.entries).map_err(|error| Error::Internal(error.to_string()))?;
+    let href = format!("data:text/csv;base64,{}", base64::engine::general_purpose::STANDARD.encode(content));
+    let download = Link {
+        download: "import-result.csv",
+        ..Link::new(cx.t("결과 내려받기 (CSV)", "Download result (CSV)"), href)
+    };
+    let topic = rows
+        .requests
+        .first()
+        .map(|it| it.topic.as_str())
+        .filter(|topic| rows.requests.iter().all(|it| it.topic == *topic));
+    let params = [("topic", topic.unwrap_or_default()), ("label", &format!("campaign={campaign}"))];
+    let change = cx
+        .link(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", &params)
+        .filter(|_| is_sent || existing > 0);
+    let title = if is_sent {
+        cx.t("가져오기 결과", "Result of the import")
+    } else {
+        cx.t("검사 결과", "Result of the check")
+    };
+    Ok(page(cx, Some(Section { is_result: true, ..Section::new(title, blocks).actions([Some(download), change]) })))
+}
+
+fn ready(rows: &Rows) -> Vec<usize> {
+    (0..rows.entries.len()).filter(|at| rows.entries[*at].outcome == Outcome::Ready).collect()
+}
+
+/// Finds the rows that exist already, and those that the cluster would reject.
+async fn compare(cx: &Cx, kind: &Triggers, rows: &mut Rows) -> Result<(), Error> {
+    for chunk in ready(rows).chunks(CALLS_AT_ONCE) {
+        let lookups: Vec<_> =
+            chunk.iter().map(|at| look_up(cx, kind, &rows.entries[*at], &rows.requests[*at])).collect();
+        for (at, verdict) in chunk.iter().zip(join_all(lookups).await) {
+            rows.entries[*at].set(verdict?);
+        }
+    }
+    Ok(())
+}
+
+async fn look_up(cx: &Cx, kind: &Triggers, entry: &Entry, request: &ScheduleRequest) -> Result<Verdict, Error> {
+    let Some(due) = &entry.due else { return Ok((entry.outcome, entry.detail.clone())) };
+    cx.caller()?.check_namespace(&cx.namespace)?;
+    if let Err(error) = cx.caller()?.check_schedule(request) {
+        return Ok((Outcome::Wrong, error.to_string()));
+    }
+    match cx.step(GetRequest { id: request.id.clone(), ..Default::default() }).await {
+        Ok(found) => Ok(Triggers::compare(&found.trigger.unwrap_or_default(), request, due)),
+        Err(error) => match reason(&error) {
+            "NOT_FOUND" => Ok(kind
+                .check_due(due.timestamp().duration_since(cx.now()))
+                .map_or((Outcome::Ready, String::new()), |why| (Outcome::Wrong, why))),
+            "PERMISSION_DENIED" => Ok((Outcome::Wrong, "the id belongs to a trigger of another topic".into())),
+            _ => Err(error),
+        },
+    }
+}
+
+/// Schedules the rows that are ready. Stops if the cluster does not answer, and returns the first error.
+async fn send(cx: &Cx, rows: &mut Rows) -> Result<(), Error> {
+    let (ready, mut first_error) = (ready(rows), None);
+    ready.iter().for_each(|at| rows.entries[*at].set((Outcome::NotSent, "import the file again".into())));
+    for chunk in ready.chunks(CALLS_AT_ONCE) {
+        let calls: Vec<_> = chunk.iter().map(|at| cx.step(rows.requests[*at].clone())).collect();
+        let mut is_down = false;
+        for (at, answer) in chunk.iter().zip(join_all(calls).await) {
+            rows.entries[*at].set(answer.map(|answer| scheduled(answer.state())).unwrap_or_else(|error| {
+                is_down |= is_transient(&error);
+                let verdict =
+                    (if is_transient(&error) { Outcome::Unknown } else { Outcome::Refused }, error.to_string());
+                first_error.get_or_insert(error);
+                verdict
+            }));
+        }
+        if is_down {
+            break;
+        }
+    }
+    first_error.map_or(Ok(()), Err)
+}
+
+fn outcome_name(cx: &Cx, outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Ready => cx.t("예약 가능", "Ready"),
+        Outcome::Scheduled | Outcome::Reserved => cx.t("예약됨", "Scheduled"),
+        Outcome::Exists => cx.t("이미 있음", "Existing"),
+        Outcome::Cancelled | Outcome::Aborted => cx.t("이전에 취소됨", "Cancelled before"),
+        Outcome::Wrong => cx.t("잘못됨", "Wrong"),
+        Outcome::Refused | Outcome::Failed => cx.t("거부됨", "Rejected"),
+        Outcome::Unknown | Outcome::Pending => cx.t("알 수 없음", "Unknown"),
+        Outcome::NotSent => cx.t("보내지 않음", "Not sent"),
+    }
+}
+
+fn report(cx: &Cx, rows: &Rows, is_sent: bool, is_held: bool) -> Vec<Block> {
+    let main = if is_sent { Outcome::Scheduled } else { Outcome::Ready };
+    let mut counts = BTreeMap::from([(main, 0), (Outcome::Exists, 0), (Outcome::Wrong, 0)]);
+    rows.entries.iter().for_each(|entry| *counts.entry(entry.outcome).or_default() += 1);
+    let (count, is_unfinished) =
+        (cx.triggers(counts[&main]), counts.contains_key(&Outcome::Unknown) || counts.contains_key(&Outcome::Refused));
+    let (tone, title) = match is_sent {
+        true if is_unfinished => (
+            Tone::Bad,
+            tr!(
+                cx,
+                "{count}만 예약했습니다. 같은 파일을 다시 가져오면 나머지를 예약합니다.",
+                "Scheduled only {count}. Import the same file again for the rest."
+            ),
+        ),
+        true => (Tone::Good, tr!(cx, "{count}를 예약했습니다.", "Scheduled {count}.")),
+        false if is_held => (
+            Tone::Bad,
+            tr!(
+                cx,
+                "아무것도 예약하지 않았습니다. 잘못된 행을 고친 뒤 파일을 다시 선택하세요.",
+                "Nothing is scheduled. Correct the wrong rows, and choose the file again."
+            ),
+        ),
+        false if counts[&main] == 0 => (Tone::Info, tr!(cx, "새로 예약할 행이 없습니다.", "The file has no new rows.")),
+        false => (
+            Tone::Info,
+            tr!(
+                cx,
+                "아직 예약하지 않았습니다. 시각을 확인한 뒤 아래 버튼을 누르세요.",
+                "Nothing is scheduled yet. Check the times, and confirm below."
+            ),
+        ),
+    };
+    let dues = || {
+        rows.entries
+            .iter()
+            .filter(|entry| entry.outcome.is_good())
+            .filter_map(|entry| Some(entry.due.as_ref()?.timestamp()))
+    };
+    let first = rows.entries.iter().zip(&rows.requests).find(|(entry, _)| entry.outcome.is_good());
+    let mut blocks = vec![
+        Notice::new(tone, title, rows.warnings.clone()).into(),
+        Block::Figures(
+            counts
+                .iter()
+                .map(|(outcome, count)| (outcome_name(cx, *outcome), grouped(*count), String::new()))
+                .collect(),
+        ),
+        Block::facts([
+            (cx.t("첫 예정 시각", "First due"), Cell::Text(cx.long_time(dues().min().and_then(moment)))),
+            (cx.t("마지막 예정 시각", "Last due"), Cell::Text(cx.long_time(dues().max().and_then(moment)))),
+            (cx.t("시간을 읽은 열", "Column with the time of day"), Cell::text(&rows.found_time)),
+            (cx.t("페이로드가 되는 열", "Columns of the payload"), Cell::text(&rows.payload_columns)),
+            (
+                cx.t("첫 행의 페이로드", "Payload of the first row"),
+                Cell::Id(
+                    first
+                        .map(|(_, it)| input::text::cut(&String::from_utf8_lossy(&it.payload), 300).to_owned())
+                        .unwrap_or_default(),
+                ),
+            ),
+        ]),
+    ];
+    let troubled: Vec<&Entry> = rows.entries.iter().filter(|entry| !entry.outcome.is_good()).collect();
+    if !troubled.is_empty() {
+        let row = |it: &&Entry| {
+            [
+                Cell::text(it.row.to_string()),
+                Cell::Id(input::text::cut(&it.id, 60).into()),
+                Cell::Badge(Tone::Bad, outcome_name(cx, it.outcome).into()),
+                Cell::text(&it.detail),
+            ]
+        };
+        let headers = [cx.t("행", "Row"), "ID", cx.t("결과", "Result"), cx.t("원인", "Cause")];
+        blocks.push(Block::table(
+            cx.t("문제가 있는 행", "Rows with problems"),
+            headers,
+            troubled.iter().take(ROWS_SHOWN).map(row),
+            "",
+        ));
+    }
+    if troubled.len() > ROWS_SHOWN {
+        blocks.push(Block::Text(
+            cx.t("나머지 행은 결과 파일에 있습니다.", "The result file lists the other rows.").into(),
+        ));
+    }
+    blocks
+}

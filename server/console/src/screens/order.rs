@@ -1,0 +1,172 @@
+//! One order: its vouchers without their codes, its timeline, and the form that cancels units.
+
+use node::error::Error;
+use proto::payment::v1::GetPaymentRequest;
+use proto::sale::v1::{
+    CancelOrderRequest, GetOrderRequest, Order, OrderState, QuoteCancelRequest, Voucher, VoucherState,
+};
+
+use super::timeline;
+use crate::calls::if_found;
+use crate::context::Cx;
+use crate::view::{Answer, Block, Cell, Link, Page, Section, Tone};
+
+const ORDER: &[&str] = &["sale", "id"];
+
+async fn get(cx: &Cx) -> Result<Order, Error> {
+    let request =
+        GetOrderRequest { sale_id: cx.param("sale").into(), order_id: cx.param("id").into(), ..Default::default() };
+    Ok(cx.call(request).await?.order.unwrap_or_default())
+}
+
+pub async fn show(cx: &Cx) -> Answer {
+    let it = get(cx).await?;
+    let id = format!("{}={}", it.sale_id, it.id);
+    let payment = match it.price_won {
+        0 => None,
+        _ => if_found(cx.part(GetPaymentRequest { id: id.clone(), ..Default::default() }).await)?
+            .and_then(|it| it.payment),
+    };
+    let facts = Block::facts([
+        (cx.t("상태", "State"), cx.state(it.state())),
+        (cx.t("결제", "Payment"), payment.as_ref().map_or(Cell::text(""), |payment| cx.state(payment))),
+        (cx.t("판매", "Sale"), cx.id_cell(&it.sale_id, "sale", &[("id", &it.sale_id)])),
+        (cx.t("상품", "Item"), Cell::Text(format!("{} × {}", it.item_id, it.units))),
+        (cx.t("사용자 ID", "User id"), Cell::Id(it.user_id.clone())),
+        (cx.t("주문 시각", "Placed"), Cell::Text(cx.long_time(it.placed))),
+        (cx.t("금액", "Price"), Cell::Text(cx.won(it.price_won))),
+        (cx.t("환불액", "Refunds"), Cell::Text(if it.refund_won == 0 { String::new() } else { cx.won(it.refund_won) })),
+        (cx.t("거절 사유", "Rejection"), Cell::text(&it.rejection)),
+    ]);
+    let row = |(number, voucher): (u32, &Voucher)| {
+        let worth = if voucher.value_won > 0 { cx.won(voucher.balance_won) } else { voucher.seat.clone() };
+        let used = format!("{} {}", cx.time(voucher.used_at), voucher.shop);
+        [
+            Cell::text(number.to_string()),
+            cx.state(voucher.state()),
+            Cell::Time(worth),
+            Cell::Time(cx.time(voucher.expires_at)),
+            Cell::Text(used),
+        ]
+    };
+    let headers = [
+        cx.t("번호", "No."),
+        cx.t("상태", "State"),
+        cx.t("좌석 또는 잔액", "Seat or balance"),
+        cx.t("유효 기한", "Expires"),
+        cx.t("사용", "Used"),
+    ];
+    let title = cx.t("쿠폰과 티켓", "Vouchers");
+    let vouchers = Block::table(
+        title,
+        headers,
+        (1..).zip(&it.vouchers).map(row),
+        cx.t("발급된 것이 없습니다.", "None was issued."),
+    );
+    let mut events: Vec<_> =
+        it.events.iter().map(|event| (event.at, cx.state(event.state()), event.what.clone())).collect();
+    if events.is_empty() {
+        events.push((it.placed, cx.state(it.state()), String::new()));
+    }
+    let sections = vec![
+        Section::new(cx.t("상세", "Details"), vec![facts]),
+        Section::new(title, vec![vouchers]),
+        timeline::section(cx, events, payment.as_ref()),
+    ];
+    let is_open = matches!(it.state(), OrderState::Pending | OrderState::Completed);
+    let cancel = cx
+        .link(cx.t("주문 취소", "Cancel order"), "order-cancel", &cx.kept(ORDER))
+        .map(Link::dangerous)
+        .filter(|_| is_open);
+    let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]).filter(|_| it.attention);
+    Ok(Page::new(tr!(cx, "주문 {id}", "Order {id}"), sections).actions([cancel, settle]).into())
+}
+
+/// Returns the chosen vouchers, counted from 1.
+fn chosen(cx: &Cx) -> Vec<u32> {
+    cx.all("unit").iter().filter_map(|number| number.parse().ok()).collect()
+}
+
+/// Shows the choice of units, and after it the refund with the form that confirms it.
+pub async fn cancel_form(cx: &Cx) -> Answer {
+    let order = get(cx).await?;
+    let unit = |(number, voucher): (u32, &Voucher)| {
+        let label = format!("{number}. {} {}", voucher.seat, cx.state_name(voucher.state()));
+        (voucher.state() != VoucherState::Revoked).then(|| cx.checkbox("unit", &number.to_string(), label))
+    };
+    let in_full = cx.checkbox(
+        "in_full",
+        "yes",
+        cx.t("약관과 관계없이 전액 환불 (사용한 것 포함)", "Ignore the terms, and refund in full, even if used"),
+    );
+    let choice = cx.filter_form(
+        "order-cancel",
+        &[cx.kept(ORDER), vec![("quote", "yes")]].concat(),
+        cx.t("환불액 확인", "Preview refund"),
+    );
+    let choice = choice.fields((1..).zip(&order.vouchers).filter_map(unit).chain([in_full]));
+    let note =
+        cx.t("아무것도 선택하지 않으면 주문 전체를 취소합니다.", "Without a choice, the whole order is cancelled.");
+    let mut sections = vec![Section {
+        is_narrow: true,
+        ..Section::new(cx.t("취소할 항목", "Units to cancel"), vec![choice.into()]).note(note)
+    }];
+    if cx.has("quote") {
+        sections.push(Section {
+            is_narrow: true,
+            is_result: true,
+            ..cx.section_or_error(cx.t("환불", "Refund"), quote(cx, &order).await)
+        });
+    }
+    let (id, back) = (&order.id, cx.link(cx.t("돌아가기", "Back"), "order", &cx.kept(ORDER)));
+    Ok(Page::new(tr!(cx, "주문 {id} 취소", "Cancel order {id}"), sections).actions([back]).into())
+}
+
+async fn quote(cx: &Cx, order: &Order) -> Result<Vec<Block>, Error> {
+    let (sale_id, order_id) = (order.sale_id.clone(), order.id.clone());
+    let quote = cx
+        .part(QuoteCancelRequest {
+            sale_id,
+            order_id,
+            vouchers: chosen(cx),
+            in_full: cx.has("in_full"),
+            ..Default::default()
+        })
+        .await?;
+    let count = if quote.vouchers.is_empty() { u64::from(order.units) } else { quote.vouchers.len() as u64 };
+    let (units, refund, expected) =
+        (cx.counted(count, "개", "unit"), cx.won(quote.refund_won), quote.refund_won.to_string());
+    let button = match quote.refund_won {
+        0 => tr!(cx, "환불 없이 {units} 취소", "Cancel {units} without a refund"),
+        _ => tr!(cx, "{units} 취소하고 {refund} 환불", "Cancel {units} and refund {refund}"),
+    };
+    let hidden = [cx.kept(&["sale", "id", "unit", "in_full", "quote"]), vec![("refund", &expected)]].concat();
+    let amount = |won| Cell::Number(Tone::Plain, cx.won(won));
+    Ok(vec![
+        Block::facts([
+            (cx.t("환불액", "Refund"), amount(quote.refund_won)),
+            (cx.t("수수료", "Fee"), amount(quote.fee_won)),
+        ]),
+        cx.form("order-cancel", &hidden, button).fields([cx.reason_field()]).dangerous().into(),
+    ])
+}
+
+pub async fn cancel(cx: &Cx) -> Answer {
+    let refund = cx.number("refund")?;
+    let request = CancelOrderRequest {
+        sale_id: cx.required("sale")?,
+        order_id: cx.required("id")?,
+        vouchers: chosen(cx),
+        in_full: cx.has("in_full"),
+        expected_refund_won: Some(refund),
+        reason: cx.reason()?,
+        ..Default::default()
+    };
+    cx.call(request).await?;
+    let refund = cx.won(refund);
+    Ok(cx.done(
+        tr!(cx, "취소했습니다. 환불액은 {refund}입니다.", "Cancelled. The refund is {refund}."),
+        "order",
+        &cx.kept(ORDER),
+    ))
+}

@@ -1,0 +1,175 @@
+//! Sales: the list, one sale live, and the export of its orders.
+
+use std::collections::BTreeMap;
+
+use node::error::Error;
+use proto::sale::v1::{Item, ListOrdersRequest, ListSalesRequest, Sale, SaleState};
+use tables::{csv_file, orders};
+
+use super::campaign::{edit_form, get};
+use crate::context::Cx;
+use crate::view::{Answer, Block, Cell, Link, PAGE_SIZE, Page, Reply, Section, Tone, grouped};
+
+/// The export is built in memory, so that a failure cannot leave a file that looks complete.
+const EXPORT_BYTES_MAX: usize = 64 << 20;
+
+pub async fn list(cx: &Cx) -> Answer {
+    let request = |page_token, page_size| ListSalesRequest { page_size, page_token, ..Default::default() };
+    let (mut sales, next) =
+        cx.list((cx.param("page").into(), 4 * PAGE_SIZE), request, |page| (page.sales, page.next_page_token)).await?;
+    sales
+        .sort_by_key(|sale| (sale.state() == SaleState::Closed, std::cmp::Reverse(sale.opens_at.map(|at| at.seconds))));
+    let row = |it: &Sale| {
+        let id = cx.id_cell(&it.id, "sale", &[("id", &it.id)]);
+        [
+            id,
+            Cell::text(&it.title),
+            cx.state(it.state()),
+            Cell::Time(cx.time(it.opens_at)),
+            Cell::Time(cx.time(it.closes_at)),
+        ]
+    };
+    let headers = ["ID", cx.t("제목", "Title"), cx.t("상태", "State"), cx.t("시작", "Opens"), cx.t("종료", "Closes")];
+    let title = cx.t("판매", "Sales");
+    let table =
+        Block::table(title, headers, sales.iter().map(row), cx.t("아직 판매가 없습니다.", "There are no sales yet."));
+    let create = cx.link(cx.t("새 쿠폰 캠페인", "New coupon campaign"), "campaign", &[]).map(Link::primary);
+    Ok(Page::new(title, vec![Section::new("", vec![table, Block::links([cx.next_page(&next, &[])])])])
+        .actions([create])
+        .into())
+}
+
+pub async fn show(cx: &Cx) -> Answer {
+    let sale = get(cx).await?;
+    let id = [("id", sale.id.as_str())];
+    let results = || sale.items.iter().filter_map(|item| item.results.as_ref());
+    // The URL of the next refresh carries this count and its time, from which that refresh computes the rate.
+    let (orders, now_ms) = (results().map(|it| it.requests).sum::<u64>(), cx.now().as_millisecond());
+    let earlier = cx.param("orders").parse::<u64>().ok().zip(cx.param("at").parse::<u32>().ok());
+    let rate = earlier.and_then(|(before, at)| {
+        (orders.checked_sub(before)? * 1_000).checked_div((now_ms as u32).wrapping_sub(at).into())
+    });
+    let refresh = cx.url("sale", &[id[0], ("orders", &orders.to_string()), ("at", &(now_ms as u32).to_string())]);
+
+    let sum = |of: fn(&Item) -> u32| grouped(sale.items.iter().map(|item| u64::from(of(item))).sum());
+    let (used, total) = (sum(|it| it.used), grouped(orders));
+    let countdown = match sale.state() {
+        SaleState::Scheduled => format!("{}: {}", cx.t("시작", "Opens"), cx.distance(sale.opens_at)),
+        SaleState::Open => format!("{}: {}", cx.t("종료", "Closes"), cx.distance(sale.closes_at)),
+        _ => cx.distance(sale.closes_at),
+    };
+    let mut figures = vec![(cx.t("상태", "State"), cx.state_name(sale.state()).to_owned(), countdown)];
+    // The price classes of a show share their seats, so their free units cannot be added up.
+    if sale.items.iter().all(|item| item.show.is_empty()) {
+        figures.push((cx.t("남은 수량", "Free"), sum(|it| it.free), format!("/ {}", sum(|it| it.stock))));
+    }
+    figures.extend([
+        (cx.t("결제 대기", "Held"), sum(|it| it.held), String::new()),
+        (cx.t("판매됨", "Sold"), sum(|it| it.sold), tr!(cx, "사용 {used}", "{used} used")),
+        (
+            cx.t("초당 주문", "Orders a second"),
+            rate.map_or("…".into(), grouped),
+            tr!(cx, "누적 {total}", "{total} in total"),
+        ),
+    ]);
+    let mut sections = vec![Section::new("", vec![Block::Figures(figures)]).bare().live("figures")];
+    if let Some(line) = &sale.line {
+        let figure = |name, count: u64| (name, grouped(count), String::new());
+        let figures = vec![
+            figure(cx.t("대기 중", "Waiting"), line.waiting.into()),
+            figure(cx.t("입장 가능", "May enter"), line.offered.into()),
+            (cx.t("입장 중", "Inside"), grouped(line.active.into()), format!("/ {}", grouped(line.active_max.into()))),
+            figure(cx.t("누적 입장", "Entered so far"), line.entered),
+        ];
+        sections.push(Section::new(cx.t("대기열", "Waiting line"), vec![Block::Figures(figures)]).bare().live("line"));
+    }
+    let period = format!("{} – {}", cx.time(sale.opens_at), cx.time(sale.closes_at));
+    sections.push(Section::new(cx.t("상품", "Items"), vec![items(cx, &sale)]).note(period).live("items"));
+    sections.push(Section::new(cx.t("거절된 주문", "Rejected orders"), vec![rejections(cx, &sale)]).live("rejections"));
+    if cx.may("sale-edit") {
+        sections.push(Section::new(
+            cx.t("수량과 기간 변경", "Change stock and times"),
+            vec![edit_form(cx, &sale).in_row().into()],
+        ));
+    }
+    let state = |text, to| cx.link(text, "sale-state", &[id[0], ("to", to)]);
+    let page = Page::new(
+        if sale.title.is_empty() { sale.id.clone() } else { format!("{} ({})", sale.title, sale.id) },
+        sections,
+    )
+    .actions([
+        cx.link(cx.t("주문 내려받기 (CSV)", "Download orders (CSV)"), "orders.csv", &id),
+        state(cx.t("지금 시작", "Open now"), "open").map(Link::primary).filter(|_| sale.state() != SaleState::Open),
+        state(cx.t("지금 종료", "Close now"), "closed")
+            .map(Link::dangerous)
+            .filter(|_| sale.state() != SaleState::Closed),
+    ]);
+    Ok(Page { refresh, ..page }.into())
+}
+
+fn items(cx: &Cx, sale: &Sale) -> Block {
+    let row = |it: &Item| {
+        let price = Cell::Number(
+            Tone::Plain,
+            if it.price_won == 0 { cx.t("무료", "no charge").into() } else { cx.won(it.price_won) },
+        );
+        [
+            Cell::Id(it.id.clone()),
+            Cell::text(&it.name),
+            price,
+            Cell::number(it.stock),
+            Cell::number(it.free),
+            Cell::number(it.held),
+            Cell::number(it.sold),
+        ]
+    };
+    let headers = [
+        "ID",
+        cx.t("이름", "Name"),
+        cx.t("가격", "Price"),
+        cx.t("전체", "Stock"),
+        cx.t("남음", "Free"),
+        cx.t("결제 대기", "Held"),
+        cx.t("판매됨", "Sold"),
+    ];
+    Block::table(cx.t("상품", "Items"), headers, sale.items.iter().map(row), "")
+}
+
+fn rejections(cx: &Cx, sale: &Sale) -> Block {
+    let mut reasons = BTreeMap::<&str, u64>::new();
+    for (reason, count) in sale.items.iter().filter_map(|item| item.results.as_ref()).flat_map(|it| &it.refused) {
+        *reasons.entry(reason).or_default() += count;
+    }
+    let rows = reasons
+        .into_iter()
+        .map(|(reason, count)| [Cell::text(cx.reason_text(reason)), Cell::Id(reason.into()), Cell::number(count)]);
+    let headers = [cx.t("사유", "Reason"), cx.t("코드", "Code"), cx.t("주문", "Orders")];
+    Block::table(
+        cx.t("거절된 주문", "Rejected orders"),
+        headers,
+        rows,
+        cx.t("거절된 주문이 없습니다.", "No order was rejected."),
+    )
+}
+
+pub async fn export(cx: &Cx) -> Answer {
+    // A mistyped id must be an error, not an empty file.
+    let sale_id = get(cx).await?.id;
+    let failed = |error: std::io::Error| Error::Internal(error.to_string());
+    let mut content =
+        [csv_file::START, &csv_file::lines([orders::HEADER.map(str::to_owned)]).map_err(failed)?].concat();
+    let mut request = ListOrdersRequest { sale_id: sale_id.clone(), page_size: 1_000, ..Default::default() };
+    let mut page = cx.call(request.clone()).await?;
+    loop {
+        content.extend(csv_file::lines(page.orders.iter().map(orders::cells)).map_err(failed)?);
+        if page.next_page_token.is_empty() {
+            return Ok(Reply::Csv { name: format!("{sale_id}-orders.csv"), content: content.into() });
+        } else if content.len() > EXPORT_BYTES_MAX {
+            let why =
+                format!("the file would exceed {} MiB: use `bosingak order export {sale_id}`", EXPORT_BYTES_MAX >> 20);
+            return Err(Error::Forbidden { why });
+        }
+        request.page_token = page.next_page_token;
+        page = cx.step(request.clone()).await?;
+    }
+}

@@ -1,0 +1,93 @@
+//! Series: the list, and the form that pauses or resumes one.
+
+use proto::series::v1::{ListSeriesRequest, PauseSeriesRequest, ResumeSeriesRequest, Series, SeriesState};
+
+use crate::context::Cx;
+use crate::view::{Answer, Block, Cell, PAGE_SIZE, Page, Reply, Section, Tone, grouped};
+
+pub async fn show(cx: &Cx) -> Answer {
+    let request = |page_token, page_size| ListSeriesRequest { page_size, page_token, ..Default::default() };
+    let (series, next) =
+        cx.list((cx.param("page").into(), PAGE_SIZE), request, |page| (page.series, page.next_page_token)).await?;
+    let row = |series: &Series| {
+        let (id, status) = (series.id.as_str(), series.status.clone().unwrap_or_default());
+        let change = |text, action| cx.link(text, "series-change", &[("id", id), ("action", action)]);
+        let (state, action) = match status.state() {
+            SeriesState::Active => (cx.badge(Tone::Good, "활성", "Active"), change(cx.t("중지", "Pause"), "pause")),
+            SeriesState::Paused => {
+                (cx.badge(Tone::Warning, "일시 중지", "Paused"), change(cx.t("재개", "Resume"), "resume"))
+            }
+            _ => (cx.badge(Tone::Muted, "종료", "Ended"), None),
+        };
+        let counts = status.counts.unwrap_or_default();
+        let left_out = [
+            (counts.missed, cx.t("놓침", "missed")),
+            (counts.overlap, cx.t("이전 실행과 겹침", "overlapped")),
+            (counts.excluded, cx.t("제외", "excluded")),
+            (counts.clock_change, cx.t("시각 변경", "clock change")),
+            (counts.refused, cx.t("거부", "rejected")),
+            (counts.day_off, cx.t("휴일", "day off")),
+        ];
+        let left_out: Vec<_> = left_out
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, why)| format!("{why} {}", grouped(*count)))
+            .collect();
+        [
+            cx.id_cell(id, "triggers", &[("label", &format!("series={id}"))]),
+            state,
+            Cell::Text(format!("{} {}", status.description, series.time_zone)),
+            Cell::Time(cx.time(status.next.and_then(|next| next.due))),
+            Cell::number(counts.ran),
+            Cell::Text(left_out.join(", ")),
+            Cell::actions(id, [action]),
+        ]
+    };
+    let headers = [
+        "ID",
+        cx.t("상태", "State"),
+        cx.t("규칙", "Rule"),
+        cx.t("다음 실행", "Next"),
+        cx.t("실행 횟수", "Runs"),
+        cx.t("실행하지 않음", "Left out"),
+        cx.t("작업", "Actions"),
+    ];
+    let title = cx.t("반복 일정", "Series");
+    let table =
+        Block::table(title, headers, series.iter().map(row), cx.t("반복 일정이 없습니다.", "There are no series."));
+    Ok(Page::new(title, vec![Section::new("", vec![table, Block::links([cx.next_page(&next, &[])])])]).into())
+}
+
+pub fn change_form(cx: &Cx) -> Reply {
+    let id = cx.param("id");
+    let (title, text) = match cx.param("action") {
+        "pause" => (
+            tr!(cx, "{id} 일시 중지", "Pause {id}"),
+            cx.t(
+                "새 작업을 예약하지 않습니다. 이미 예약된 작업은 실행됩니다.",
+                "The series schedules no more work. Work that it has scheduled still runs.",
+            ),
+        ),
+        _ => (
+            tr!(cx, "{id} 재개", "Resume {id}"),
+            cx.t(
+                "다음 일정부터 실행합니다. 중지된 동안의 일정은 실행하지 않습니다.",
+                "The series continues with its next date. The dates during the pause do not run.",
+            ),
+        ),
+    };
+    let form = cx.form("series-change", &cx.kept(&["id", "action"]), &title);
+    cx.form_page(title, vec![Block::Text(text.into())], form, cx.url("series", &[]))
+}
+
+pub async fn change(cx: &Cx) -> Answer {
+    let id = cx.required("id")?;
+    let notice = if cx.param("action") == "pause" {
+        cx.call(PauseSeriesRequest { id: id.clone(), ..Default::default() }).await?;
+        tr!(cx, "{id} 일정을 중지했습니다.", "Paused {id}.")
+    } else {
+        cx.call(ResumeSeriesRequest { id: id.clone(), ..Default::default() }).await?;
+        tr!(cx, "{id} 일정을 재개했습니다.", "Resumed {id}.")
+    };
+    Ok(cx.done(notice, "series", &[]))
+}

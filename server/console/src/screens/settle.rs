@@ -1,0 +1,158 @@
+//! Records an operator's finding on a gift or a payment that needs manual review (docs/guides/gift-review.md).
+
+use proto::gift::v1::{EditGiftRequest, GetGiftRequest, GiftState, Party, ResolveGiftRequest};
+use proto::notification::v1::{ListNotificationsRequest, NotificationState, RetryNotificationRequest};
+use proto::payment::v1::{
+    GetPaymentRequest, PaymentState, RefundState, ResolvePaymentRequest, ResolveRefundRequest, RetryRefundRequest,
+};
+
+use crate::calls::if_found;
+use crate::context::Cx;
+use crate::failure::no_such;
+use crate::view::{Answer, Block, Cell, Field, Page, Section};
+
+/// Shows one form for each finding that is possible. `id` is that of a gift, or `SALE=ORDER`.
+pub async fn show(cx: &Cx) -> Answer {
+    let id = cx.param("id");
+    let payment =
+        if_found(cx.call(GetPaymentRequest { id: id.into(), ..Default::default() }).await)?.and_then(|it| it.payment);
+    let gift = match id.contains('=') {
+        true => None,
+        false => cx.part(GetGiftRequest { gift_id: id.into(), ..Default::default() }).await?.gift,
+    };
+    let (payment, gift) = (payment.unwrap_or_default(), gift.unwrap_or_default());
+    let facts = Block::facts([
+        (cx.t("원인", "Problem"), Cell::text(&gift.trouble)),
+        (cx.t("결제", "Payment"), if payment.id.is_empty() { Cell::text("") } else { cx.state(&payment) }),
+        (cx.t("금액", "Amount"), Cell::Text(cx.won(payment.amount_won))),
+        (cx.t("결제사 주문 ID", "Order id at the provider"), Cell::Id(payment.order_id.clone())),
+        (cx.t("결제사 오류", "Provider's error"), Cell::text(&payment.error)),
+    ]);
+    let note =
+        cx.t("먼저 결제사나 메시지 업체의 기록을 확인하세요.", "First look up the case in the provider's own records.");
+    let mut sections = vec![Section::new(cx.t("현재 상태", "The case"), vec![facts]).note(note)];
+    let mut offer = |finding: &str, title: &str, button: &str, extra: (&str, &str), field: Option<Field>| {
+        let form =
+            cx.form("settle", &[("id", id), ("finding", finding), extra], button).fields(field.map(Field::required));
+        sections.push(Section { is_narrow: true, ..Section::new(title, vec![form.into()]) });
+    };
+    let (version, amount) = (gift.version.to_string(), cx.won(payment.captured_won));
+    let version = ("version", version.as_str());
+    if gift.state() == GiftState::SendUnknown {
+        offer(
+            "sent",
+            cx.t("메시지가 발송되었습니다", "The message was sent"),
+            cx.t("발송됨으로 기록", "Record as sent"),
+            version,
+            None,
+        );
+        offer(
+            "not-sent",
+            cx.t("발송되지 않았습니다", "It was not sent"),
+            &tr!(cx, "실패 처리하고 {amount} 환불", "Fail the gift and refund {amount}"),
+            version,
+            None,
+        );
+    }
+    if matches!(payment.state(), PaymentState::Unknown | PaymentState::InProgress) {
+        let key = cx.field("payment_key", cx.t("결제사의 결제 키", "Payment key at the provider"));
+        offer(
+            "captured",
+            cx.t("결제가 승인되었습니다", "The payment was captured"),
+            cx.t("승인됨으로 기록", "Record as captured"),
+            version,
+            Some(key),
+        );
+        offer(
+            "not-captured",
+            cx.t("승인되지 않았고, 앞으로도 되지 않습니다", "It was not captured, and never will be"),
+            cx.t("결제 실패로 기록", "Record as failed"),
+            version,
+            None,
+        );
+    }
+    if payment.refund() == RefundState::Failed {
+        offer(
+            "retry-refund",
+            cx.t("환불 실패 원인을 해결했습니다", "The cause of the failed refund is fixed"),
+            cx.t("환불 재시도", "Retry the refund"),
+            version,
+            None,
+        );
+        let note = cx
+            .field("note", cx.t("환불 방법", "How it was refunded"))
+            .hint(cx.t("개인정보는 적지 마세요.", "Leave out personal data."));
+        offer(
+            "refunded",
+            cx.t("다른 방법으로 환불했습니다", "The customer was paid by other means"),
+            cx.t("환불됨으로 기록", "Record as refunded"),
+            version,
+            Some(note),
+        );
+    }
+    if matches!(gift.state(), GiftState::Sent | GiftState::Accepted) && !gift.trouble.is_empty() {
+        let messages =
+            cx.part(ListNotificationsRequest { gift_id: id.into(), ..Default::default() }).await?.notifications;
+        if let Some(dead) = messages.iter().rfind(|it| it.state() == NotificationState::Dead) {
+            offer(
+                "retry-message",
+                cx.t("주소는 맞습니다", "The address is right"),
+                cx.t("메시지 재시도", "Retry the message"),
+                ("message", &dead.id),
+                None,
+            );
+            let phone = cx.field("phone", cx.t("받는 사람의 전화번호", "Recipient's phone number"));
+            offer(
+                "new-address",
+                cx.t("주소가 틀렸습니다", "The address is wrong"),
+                cx.t("새 링크 보내기", "Send a new link"),
+                version,
+                Some(phone),
+            );
+        }
+    }
+    if sections.len() == 1 {
+        let text = cx.t(
+            "여기서 기록할 내용이 없습니다. 원인이 실패한 트리거라면 그 데드 레터를 다시 실행하세요.",
+            "There is nothing to record here. If the problem is a failed trigger, requeue its dead letter.",
+        );
+        sections.push(Section::new(
+            "",
+            vec![Block::Text(text.into()), Block::links([cx.link(cx.t("확인 필요", "Attention"), "attention", &[])])],
+        ));
+    }
+    Ok(Page::new(tr!(cx, "{id} 처리", "Settle {id}"), sections).into())
+}
+
+pub async fn submit(cx: &Cx) -> Answer {
+    let (id, operator) = (cx.required("id")?, cx.author().to_owned());
+    match cx.param("finding") {
+        finding @ ("sent" | "not-sent") => {
+            cx.call(ResolveGiftRequest { gift_id: id, was_sent: finding == "sent", operator, ..Default::default() })
+                .await?;
+        }
+        finding @ ("captured" | "not-captured") => {
+            let (was_captured, payment_key) = (finding == "captured", input::text::plain(cx.param("payment_key")));
+            cx.call(ResolvePaymentRequest { id, was_captured, payment_key, operator, ..Default::default() }).await?;
+        }
+        "retry-refund" => drop(cx.call(RetryRefundRequest { id, operator, ..Default::default() }).await?),
+        "refunded" => drop(
+            cx.call(ResolveRefundRequest { id, note: cx.required("note")?, operator, ..Default::default() }).await?,
+        ),
+        "retry-message" => {
+            drop(cx.call(RetryNotificationRequest { id: cx.required("message")?, ..Default::default() }).await?)
+        }
+        "new-address" => {
+            let recipient = Some(Party { phone: cx.required("phone")?, ..Default::default() });
+            cx.call(EditGiftRequest {
+                gift_id: id,
+                recipient,
+                expected_version: cx.number("version")?,
+                ..Default::default()
+            })
+            .await?;
+        }
+        _ => return Err(no_such("finding")),
+    }
+    Ok(cx.done(cx.t("처리 내용을 기록했습니다.", "The finding is recorded."), "attention", &[]))
+}

@@ -1,0 +1,52 @@
+//! The sign-in form, which takes the id and the secret of an API key.
+
+use std::sync::Arc;
+
+use node::error::Error;
+use node::security::api_keys::{Identity, Key};
+use rpc::auth::caller::Caller;
+
+use crate::access;
+use crate::context::Cx;
+use crate::view::{Input, Page, Reply, Section};
+
+pub fn show(cx: &Cx) -> Reply {
+    let hint = cx.t("API 키 ID.SECRET에서 점 뒤의 부분입니다.", "The part after the dot in your API key, ID.SECRET.");
+    let mut form = cx.form("sign-in", &cx.kept(&["next"]), cx.t("로그인", "Sign in")).fields([
+        cx.field("id", cx.t("키 ID", "Key id")).input(Input::Username).required(),
+        cx.field("secret", cx.t("시크릿", "Secret")).input(Input::Password).required().hint(hint),
+    ]);
+    // Without a namespace, the person starts in the first one of the key.
+    form.hidden.retain(|(name, _)| name != "ns");
+    Page::new(cx.t("콘솔 로그인", "Sign in to the console"), vec![Section::new("", vec![form.into()])]).into()
+}
+
+/// Returns the key, and the URL of the page that the person wanted.
+pub async fn submit(cx: &Cx) -> Result<(Arc<Key>, String), Error> {
+    let (id, secret) = (input::text::plain(cx.param("id")).to_lowercase(), input::text::plain(cx.param("secret")));
+    // People paste the whole key.
+    let secret = secret.strip_prefix(&format!("{id}.")).unwrap_or(&secret);
+    let Ok(Identity::Key(key)) =
+        cx.console.gateway.node.keys().caller(Some(format!("Bearer {id}.{secret}").as_bytes()))
+    else {
+        tracing::warn!(address = ?cx.address, "a sign-in to the console failed");
+        return Err(Error::invalid(
+            "secret",
+            cx.t("ID 또는 시크릿이 올바르지 않습니다.", "The id or the secret is wrong."),
+        ));
+    };
+    if !access::ROLES.contains(&key.role) {
+        let role = key.role.name();
+        return Err(Error::invalid(
+            "id",
+            tr!(cx, "{role} 역할은 콘솔을 사용할 수 없습니다.", "The role {role} cannot use the console."),
+        ));
+    }
+    let cx = Cx { person: Some(Caller::Key(key.clone())), namespace: String::new(), ..cx.clone() };
+    cx.audited("SignIn", "", async { Ok(()) }).await?;
+    // Only a screen of the console is accepted, so the link cannot lead to another site.
+    let next = cx.param("next");
+    let is_screen =
+        next.bytes().all(|byte| byte.is_ascii_graphic()) && cx.may(next.split('?').next().unwrap_or_default());
+    Ok((key, if is_screen { next } else { "./" }.to_owned()))
+}

@@ -1,0 +1,209 @@
+//! One trigger: its content, why it waits, and the forms that change it.
+
+use node::error::Error;
+use proto::v1::{
+    CancelRequest, DropDeadLetterRequest, GetRequest, GetTopicRequest, ListBacklogRequest, RequeueDeadLetterRequest,
+    RescheduleRequest, RunNowRequest, Trigger, TriggerState, When, when,
+};
+
+use super::triggers::labels;
+use crate::context::Cx;
+use crate::failure::no_such;
+use crate::format::timestamp;
+use crate::view::{Answer, Block, Cell, Line, Link, Notice, Page, Section, Tone, grouped};
+
+async fn get(cx: &Cx) -> Result<Trigger, Error> {
+    Ok(cx.call(GetRequest { id: cx.param("id").into(), ..Default::default() }).await?.trigger.unwrap_or_default())
+}
+
+/// Returns whether a trigger belongs to a gift, an order or another record, which it may describe in its payload.
+fn is_internal(trigger: &Trigger) -> bool {
+    trigger
+        .id
+        .strip_prefix("bosingak.")
+        .is_some_and(|rest| !rest.starts_with("series.") && !rest.starts_with("debounce."))
+}
+
+fn button(cx: &Cx, action: &str) -> Result<&'static str, Error> {
+    Ok(match action {
+        "cancel" => cx.t("트리거 취소", "Cancel trigger"),
+        "move" => cx.t("트리거 옮기기", "Move trigger"),
+        "run" => cx.t("지금 실행", "Run now"),
+        "requeue" => cx.t("다시 실행", "Requeue"),
+        "drop" => cx.t("데드 레터 폐기", "Drop dead letter"),
+        _ => return Err(no_such("action")),
+    })
+}
+
+pub async fn show(cx: &Cx) -> Answer {
+    let it = get(cx).await?;
+    let mut sections = Vec::new();
+    if matches!(it.state(), TriggerState::Scheduled | TriggerState::Fired) {
+        sections.push(cx.section_or_error("", explain(cx, &it).await.map(|notice| vec![notice.into()])).bare());
+    }
+    let receipt = it.receipt.clone().unwrap_or_default();
+    let facts = Block::facts([
+        (cx.t("상태", "State"), cx.state(it.state())),
+        (cx.t("토픽", "Topic"), cx.id_cell(&it.topic, "triggers", &[("topic", &it.topic)])),
+        (cx.t("예정 시각", "Due"), Cell::Text(cx.long_time(it.due))),
+        (cx.t("생성", "Created"), Cell::Time(cx.time(it.created))),
+        (cx.t("레이블", "Labels"), Cell::Id(labels(&it))),
+        (cx.t("실패한 시도", "Failed attempts"), Cell::number(it.attempt)),
+        (cx.t("최근 오류", "Last error"), Cell::text(&it.last_error)),
+        (cx.t("실행", "Fired"), Cell::Time(cx.time(receipt.fired))),
+        (cx.t("최근 결정", "Last decision"), Cell::Time(cx.time(receipt.decided))),
+        (cx.t("실행기", "Executor"), Cell::Id(receipt.executor)),
+        (
+            cx.t("영수증", "Receipt"),
+            Cell::Id(match receipt.log_index {
+                0 => String::new(),
+                index => format!("partition {}, index {index}, generation {}", receipt.partition, receipt.generation),
+            }),
+        ),
+    ]);
+    sections.push(Section::new(cx.t("상세", "Details"), vec![facts]));
+    sections.push(Section::new(cx.t("페이로드", "Payload"), vec![payload(cx, &it)]));
+    let actions: &[&str] = match it.state() {
+        TriggerState::Scheduled if is_internal(&it) => &[],
+        TriggerState::Scheduled if it.id.starts_with("bosingak.") => &["cancel"],
+        TriggerState::Scheduled => &["move", "run", "cancel"],
+        TriggerState::DeadLettered => &["requeue", "drop"],
+        _ => &[],
+    };
+    let link = |action: &&str| {
+        let link = cx.link(button(cx, action).ok()?, "trigger-change", &[("id", &it.id), ("action", action)]);
+        if matches!(*action, "cancel" | "drop") { link.map(Link::dangerous) } else { link }
+    };
+    Ok(Page::new(&it.id, sections).actions(actions.iter().map(link)).into())
+}
+
+fn payload(cx: &Cx, trigger: &Trigger) -> Block {
+    let remark = match std::str::from_utf8(&trigger.payload) {
+        _ if is_internal(trigger) => cx.t(
+            "선물과 주문의 페이로드는 개인정보가 있어 표시하지 않습니다.",
+            "The payloads of gifts and orders are not shown, because they hold personal data.",
+        ),
+        _ if trigger.unreadable => {
+            cx.t("암호화되어 있고, 이 노드에 키가 없습니다.", "It is encrypted, and this node lacks the key.")
+        }
+        Ok("") => cx.t(
+            "비어 있습니다. 종료된 트리거는 페이로드를 보관하지 않습니다.",
+            "It is empty. A trigger that has ended keeps no payload.",
+        ),
+        Ok(text) if !text.contains(|c: char| c.is_control() && !c.is_whitespace()) => {
+            return Block::Code(text.to_owned());
+        }
+        _ => return Block::Code(format!("hex: {}", hex::encode(&trigger.payload))),
+    };
+    Block::Text(remark.into())
+}
+
+/// Explains why a trigger has not ended, and what would keep it from being delivered.
+async fn explain(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error> {
+    let (topic, next) = (&trigger.topic, trigger.retry_at.or(trigger.due));
+    let (is_due, distance) = (timestamp(next).is_some_and(|at| at <= cx.now()), cx.distance(next));
+    let title = match trigger.retry_at {
+        _ if trigger.delivered => tr!(cx, "실행기에서 실행 중입니다", "An executor is running it"),
+        _ if is_due => tr!(cx, "{distance}부터 기다리고 있습니다", "It is waiting: it was due {distance}"),
+        Some(_) => tr!(cx, "{distance} 재시도합니다", "It is retried {distance}"),
+        None => tr!(cx, "{distance} 실행됩니다", "It is due {distance}"),
+    };
+    let mut lines = Vec::new();
+    if !trigger.delivered && !topic.starts_with("bosingak.") {
+        let backlog = cx.part(ListBacklogRequest { topic: topic.clone(), ..Default::default() }).await?.topics.pop();
+        let settings =
+            cx.part(GetTopicRequest { name: topic.clone(), ..Default::default() }).await?.topic.unwrap_or_default();
+        if let Some(pause) = &settings.pause {
+            let text = format!("{}: {}", cx.t("일시 중지", "Paused"), cx.pause_text(pause, topic));
+            lines.push(Line::new(text, cx.resume_link(pause, &cx.namespace, topic)));
+        }
+        if backlog.as_ref().is_some_and(|backlog| backlog.executors == 0) {
+            let text = tr!(cx, "{topic} 토픽에 실행기가 없습니다.", "{topic} has no executor.");
+            lines.push(cx.start_executor(&text, &cx.namespace, topic));
+        }
+        if let Some(backlog) = backlog.filter(|_| is_due && lines.is_empty()) {
+            let (limits, waiting, held) =
+                (settings.limits.unwrap_or_default(), grouped(backlog.waiting), grouped(backlog.outstanding));
+            lines.push(
+                tr!(
+                    cx,
+                    "이 토픽에서 {waiting}개가 기다리고 {held}개가 실행 중입니다.",
+                    "In its topic, {waiting} are waiting and {held} are running."
+                )
+                .into(),
+            );
+            if let rate @ 1.. = limits.rate_per_second() {
+                let text = tr!(cx, "초당 {rate}개로 제한되어 있습니다.", "The topic is limited to {rate} a second.");
+                lines.push(Line::new(text, cx.link(cx.t("속도 변경", "Change rate"), "rate", &[("topic", topic)])));
+            }
+            if let limit @ 1.. = limits.max_concurrency() {
+                lines.push(
+                    tr!(cx, "동시에 {limit}개로 제한되어 있습니다.", "The topic is limited to {limit} at a time.")
+                        .into(),
+                );
+            }
+        }
+    }
+    Ok(Notice::new(if lines.is_empty() { Tone::Info } else { Tone::Warning }, title, lines))
+}
+
+pub async fn change_form(cx: &Cx) -> Answer {
+    let (action, it) = (cx.param("action"), get(cx).await?);
+    let (title, generation) = (button(cx, action)?, it.generation.to_string());
+    let hidden = [("id", it.id.as_str()), ("action", action), ("generation", &generation)];
+    let form = match action {
+        "move" => cx
+            .form("trigger-change", &hidden, cx.t("다음", "Continue"))
+            .fields([cx.time_field("due", cx.t("새 시각", "New time"), it.due).required()]),
+        "drop" => cx.form("trigger-change", &hidden, title).fields([cx.reason_field()]).dangerous(),
+        "cancel" => cx.form("trigger-change", &hidden, title).dangerous(),
+        _ => cx.form("trigger-change", &hidden, title),
+    };
+    let facts = Block::facts([
+        ("ID", Cell::Id(it.id.clone())),
+        (cx.t("상태", "State"), cx.state(it.state())),
+        (cx.t("토픽", "Topic"), Cell::Id(it.topic.clone())),
+        (cx.t("예정 시각", "Due"), Cell::Text(cx.long_time(it.due))),
+        (cx.t("최근 오류", "Last error"), Cell::text(&it.last_error)),
+    ]);
+    Ok(cx.form_page(title, vec![facts], form, cx.url("trigger", &[("id", &it.id)])))
+}
+
+pub async fn change(cx: &Cx) -> Answer {
+    let (id, expected_generation) = (cx.required("id")?, cx.number("generation")?);
+    let notice = match cx.param("action") {
+        "cancel" => {
+            cx.call(CancelRequest { id, expected_generation, ..Default::default() }).await?;
+            cx.t("트리거를 취소했습니다.", "The trigger is cancelled.")
+        }
+        "move" => {
+            let due = cx.required_time("due")?;
+            if !cx.has("confirmed") {
+                let mut time = cx.long_time(due);
+                if timestamp(due).is_some_and(|due| due <= cx.now()) {
+                    time += cx.t(". 지난 시각이므로 바로 실행됩니다.", ". This time has passed, so it fires at once.");
+                }
+                let facts = Block::facts([("ID", Cell::Id(id)), (cx.t("새 시각", "New time"), Cell::Text(time))]);
+                return Ok(cx.confirmation(cx.t("새 시각 확인", "Check the new time"), facts, button(cx, "move")?));
+            }
+            let when = Some(When { when: due.map(when::When::At) });
+            cx.call(RescheduleRequest { id, when, expected_generation, ..Default::default() }).await?;
+            cx.t("트리거를 옮겼습니다.", "The trigger is moved.")
+        }
+        "run" => {
+            cx.call(RunNowRequest { id, expected_generation, ..Default::default() }).await?;
+            cx.t("트리거의 예정 시각을 지금으로 바꿨습니다.", "The trigger is due now.")
+        }
+        "requeue" => {
+            cx.call(RequeueDeadLetterRequest { id, expected_generation, ..Default::default() }).await?;
+            cx.t("트리거를 다시 대기열에 넣었습니다.", "The trigger is requeued.")
+        }
+        "drop" => {
+            cx.call(DropDeadLetterRequest { id, expected_generation, reason: cx.reason()?, ..Default::default() })
+                .await?;
+            return Ok(cx.done(cx.t("데드 레터를 폐기했습니다.", "The dead letter is dropped."), "attention", &[]));
+        }
+        _ => return Err(no_such("action")),
+    };
+    Ok(cx.done(notice, "trigger", &cx.kept(&["id"])))
+}

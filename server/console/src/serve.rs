@@ -1,0 +1,312 @@
+//! The path of a request: identify the person, check the role and the form, run the screen, and add the headers.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::header::{self, HeaderValue};
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
+use axum::response::{Html, IntoResponse, Redirect, Response};
+use bytes::Bytes;
+use futures::FutureExt;
+use node::error::Error;
+use node::ports::{Meter, Trust};
+use node::security::api_keys::Role;
+use rpc::auth::caller::Caller;
+
+use crate::context::{Console, Cx};
+use crate::layout::{self, Frame};
+use crate::view::{Block, Form, Line, Link, Notice, Page, Reply, Section, Tone};
+use crate::{access, calls, failure, memo, screens, session};
+
+const ASSETS: [(&str, &str, &str); 3] = [
+    ("console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")),
+    ("console.js", "text/javascript; charset=utf-8", include_str!("../assets/console.js")),
+    ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
+];
+const HEADERS: [(&str, &str); 4] = [
+    ("content-security-policy", "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"),
+    ("cache-control", "no-store"),
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "same-origin"),
+];
+const FORM_BYTES_MAX: usize = 64 << 10;
+const UPLOAD_BYTES_MAX: usize = (tables::spreadsheet::FILE_MIB_MAX as usize) << 20;
+const YEAR_S: u64 = 365 * 86_400;
+
+pub async fn serve(State(console): State<Arc<Console>>, request: Request) -> Response {
+    let (head, body) = request.into_parts();
+    let name = head.uri.path().strip_prefix("/console/").unwrap_or_default();
+    let mut response = match ASSETS.iter().find(|(file, ..)| *file == name) {
+        Some((_, kind, content)) => ([(header::CONTENT_TYPE, *kind)], *content).into_response(),
+        None => {
+            let mut exchange = Exchange::new(console, &head);
+            let mut response = exchange.answer(name, body).await;
+            for cookie in exchange.cookies {
+                response.headers_mut().append(header::SET_COOKIE, cookie);
+            }
+            response
+        }
+    };
+    for (name, value) in HEADERS {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+struct Exchange<'a> {
+    head: &'a Parts,
+    cx: Cx,
+    session: String,
+    cookies: Vec<HeaderValue>,
+}
+
+impl<'a> Exchange<'a> {
+    fn new(console: Arc<Console>, head: &'a Parts) -> Self {
+        let mut cookies = Vec::new();
+        let session = session::cookie(head, session::SESSION).unwrap_or_else(|| {
+            let nonce = session::nonce();
+            // Another site's POST comes without the cookie, and must not replace it.
+            if head.method != Method::POST {
+                cookies.push(session::set_cookie(head, session::SESSION, &nonce, YEAR_S));
+            }
+            nonce
+        });
+        let accepted = head.headers.get(header::ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
+        let zone = session::cookie(head, session::ZONE).and_then(|name| input::time::zone(&name));
+        let cx = Cx {
+            screen: "sign-in",
+            person: None,
+            address: rpc::address::address_of(&console.gateway.node, &head.extensions, &head.headers),
+            language: pages::negotiate(session::cookie(head, session::LANGUAGE).as_deref(), accepted),
+            zone: zone.or_else(|| input::time::zone(input::time::HOME)).unwrap_or(jiff::tz::TimeZone::UTC),
+            namespace: "default".to_owned(),
+            params: parse(head.uri.query().unwrap_or_default().as_bytes()),
+            file: Bytes::new(),
+            is_post: head.method == Method::POST,
+            csrf: session::csrf(&session),
+            rejected: None,
+            console,
+        };
+        Exchange { head, cx, session, cookies }
+    }
+
+    async fn answer(&mut self, name: &str, body: Body) -> Response {
+        match self.admit(name, body).await {
+            Err(error) => self.error_page(layout::frame(&self.cx).await, &error),
+            Ok(Some(url)) => Redirect::to(&url).into_response(),
+            Ok(None) if self.cx.is_post => self.post().await,
+            Ok(None) => self.get().await,
+        }
+    }
+
+    /// Completes the context and checks the request. Returns a URL if the browser must go elsewhere.
+    async fn admit(&mut self, name: &str, body: Body) -> Result<Option<String>, Error> {
+        let (head, cx) = (self.head, &mut self.cx);
+        cx.person = session::person(&cx.console.gateway.node, head, cx.address, &self.session)?;
+        if let Some((person, meter)) = cx.person.as_ref().zip(head.extensions.get::<Meter>()) {
+            let is_operator = person.role().is_none_or(|role| role == Role::Operator);
+            meter.set_trust(if is_operator { Trust::Essential } else { Trust::Key });
+        }
+        self.read_choices();
+        let cx = &mut self.cx;
+        let home = cx.person.as_ref().map_or("sign-in", access::home);
+        if name.is_empty() || name == "sign-in" && cx.person.is_some() && !cx.is_post {
+            return Ok(Some(cx.url(home, &[])));
+        }
+        cx.screen = home;
+        cx.screen = access::find(name).ok_or_else(|| failure::no_such("page"))?.0;
+        if cx.person.is_none() && name != "sign-in" {
+            let next = head.uri.query().map_or_else(|| name.to_owned(), |query| format!("{name}?{query}"));
+            return Ok(Some(cx.url("sign-in", &[("next", if cx.is_post { "" } else { &next })])));
+        }
+        if let Some(person) = cx.person.as_ref().filter(|_| !cx.may(name)) {
+            let role = person.role().map_or("", Role::name);
+            return Err(Error::Forbidden {
+                why: tr!(
+                    cx,
+                    "{role} 역할의 이 키로는 열 수 없는 화면입니다.",
+                    "This key of the role {role} cannot open this screen."
+                ),
+            });
+        }
+        if cx.is_post {
+            let forged = Error::Forbidden {
+                why: cx
+                    .t(
+                        "만료되었거나 다른 사이트에서 온 양식입니다. 페이지를 다시 열어 주세요.",
+                        "The form has expired or came from another site. Open the page again.",
+                    )
+                    .into(),
+            };
+            if head.headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin") {
+                return Err(forged);
+            }
+            (cx.params, cx.file) = read_form(head, body, name == "import").await?;
+            if cx.param("csrf") != cx.csrf {
+                return Err(forged);
+            }
+            self.read_choices();
+        }
+        Ok(None)
+    }
+
+    /// Reads the namespace, language and zone from the parameters. A GET stores the last two in cookies.
+    fn read_choices(&mut self) {
+        let cx = &mut self.cx;
+        let own = cx.person.as_ref().and_then(Caller::scope).and_then(|scope| scope.namespaces.first());
+        cx.namespace = if cx.has("ns") { cx.param("ns") } else { own.map_or("default", String::as_str) }.to_owned();
+        if let Some(language) = pages::Language::from_tag(cx.param("lang")) {
+            cx.language = language;
+            self.cookies.push(session::set_cookie(self.head, session::LANGUAGE, language.tag(), YEAR_S));
+        }
+        if let Some(zone) = input::time::zone(cx.param("zone")) {
+            cx.zone = zone;
+            if !cx.is_post {
+                self.cookies.push(session::set_cookie(self.head, session::ZONE, cx.zone_name(), YEAR_S));
+            }
+        }
+    }
+
+    async fn get(&mut self) -> Response {
+        let (reply, frame) = tokio::join!(screens::show(&self.cx), layout::frame(&self.cx));
+        let is_refresh = self.head.headers.contains_key("console-refresh");
+        let notice = session::cookie(self.head, session::NOTICE).filter(|_| !is_refresh).map(|text| {
+            self.cookies.push(session::set_cookie(self.head, session::NOTICE, "", 0));
+            Notice::new(Tone::Good, text, Vec::<Line>::new())
+        });
+        match reply {
+            Ok(reply) => self.reply(frame, reply, StatusCode::OK, notice),
+            Err(error) if calls::reason(&error) == "INVALID_FIELD" => self.show_again(frame, error).await,
+            Err(error) => self.error_page(frame, &error),
+        }
+    }
+
+    async fn post(&mut self) -> Response {
+        let result = match self.cx.screen {
+            "sign-in" => screens::sign_in::submit(&self.cx)
+                .await
+                .map(|(key, url)| self.replace_session(&session::begin(&self.cx.console.gateway.node, &key), url)),
+            "sign-out" => Ok(self.replace_session("", "./".to_owned())),
+            _ => self.submit_once().await,
+        };
+        let frame = if matches!(result, Ok(Reply::Done { .. })) { None } else { layout::frame(&self.cx).await };
+        match result {
+            Ok(reply) => self.reply(frame, reply, StatusCode::OK, None),
+            Err(error) if calls::is_transient(&error) && !["import", "customers"].contains(&self.cx.screen) => {
+                self.repeat_page(frame, &error)
+            }
+            Err(error) => self.show_again(frame, error).await,
+        }
+    }
+
+    fn replace_session(&mut self, session: &str, url: String) -> Reply {
+        self.cookies.push(session::set_cookie(self.head, session::SESSION, session, session::LIFETIME_S));
+        Reply::Done { url, notice: String::new() }
+    }
+
+    /// Runs a form in a task of its own, so that it ends even if the tab is closed. A duplicate gets the same reply.
+    async fn submit_once(&self) -> Result<Reply, Error> {
+        let (cx, console) = (self.cx.clone(), &self.cx.console);
+        let params = cx.params.iter().flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
+        let key = memo::key(params.chain([cx.screen.as_bytes(), &cx.file]));
+        let work = async move {
+            let result = screens::submit(&cx).await;
+            cx.console.panels.clear();
+            if !matches!(result, Ok(Reply::Done { .. })) {
+                cx.console.changes.forget(&key);
+            }
+            result
+        };
+        console.changes.run(key, work.boxed()).await
+    }
+
+    /// Shows a form again, with its input and the error.
+    async fn show_again(&mut self, frame: Option<Frame>, error: Error) -> Response {
+        self.cx.rejected = Some(error.clone());
+        match screens::show(&self.cx).await {
+            Ok(reply) => self.reply(frame, reply, status_of(&error), Some(self.cx.failure(&error))),
+            Err(_) => self.error_page(frame, &error),
+        }
+    }
+
+    /// Offers to send the same request again, after one that may or may not have taken effect.
+    fn repeat_page(&mut self, frame: Option<Frame>, error: &Error) -> Response {
+        let cx = &self.cx;
+        let text = cx.t(
+            "변경이 적용되었는지 알 수 없습니다. 같은 요청을 다시 보내도 두 번 적용되지 않습니다.",
+            "The change may or may not have taken effect. It is safe to send the same request again.",
+        );
+        let form =
+            Form { hidden: cx.params.clone(), ..cx.form(cx.screen, &[], cx.t("다시 보내기", "Send again")) };
+        let title = cx.t("결과를 알 수 없습니다", "The outcome is unknown");
+        let reply = cx.form_page(title, vec![Block::Text(text.into())], form, cx.url("./", &[]));
+        self.reply(frame, reply, status_of(error), Some(self.cx.failure(error)))
+    }
+
+    fn error_page(&mut self, frame: Option<Frame>, error: &Error) -> Response {
+        let (cx, mut notice) = (&self.cx, self.cx.failure(error));
+        let home = Block::links([Some(Link::new(cx.t("첫 화면으로", "Go to the first screen"), cx.url("./", &[])))]);
+        let title = std::mem::replace(&mut notice.title, calls::reason(error).to_owned());
+        let page = Page::new(title, vec![Section::new("", vec![home]).bare()]);
+        self.reply(frame, page.into(), status_of(error), Some(notice))
+    }
+
+    fn reply(&mut self, frame: Option<Frame>, reply: Reply, status: StatusCode, notice: Option<Notice>) -> Response {
+        match reply {
+            Reply::Page(page) => match layout::render(&self.cx, frame, page, notice) {
+                Ok(html) => (status, Html(html)).into_response(),
+                Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+            },
+            Reply::Done { url, notice } => {
+                self.cookies.push(session::set_cookie(self.head, session::NOTICE, &notice, 60));
+                Redirect::to(&url).into_response()
+            }
+            Reply::Csv { name, content } => {
+                let (kind, name) = ("text/csv; charset=utf-8".to_owned(), format!("attachment; filename=\"{name}\""));
+                ([(header::CONTENT_TYPE, kind), (header::CONTENT_DISPOSITION, name)], content).into_response()
+            }
+        }
+    }
+}
+
+fn status_of(error: &Error) -> StatusCode {
+    match calls::reason(error) {
+        "INVALID_FIELD" => StatusCode::BAD_REQUEST,
+        "PERMISSION_DENIED" | "UNAUTHENTICATED" => StatusCode::FORBIDDEN,
+        "NOT_FOUND" | "NO_SUCH_CALL" => StatusCode::NOT_FOUND,
+        "INTERNAL" => StatusCode::INTERNAL_SERVER_ERROR,
+        // A proxy would send the form to another node after a 503, or replace the page with its own.
+        _ => StatusCode::CONFLICT,
+    }
+}
+
+fn parse(query: &[u8]) -> Vec<(String, String)> {
+    form_urlencoded::parse(query).into_owned().collect()
+}
+
+/// Returns the fields of a form, and its file.
+async fn read_form(head: &Parts, body: Body, takes_file: bool) -> Result<(Vec<(String, String)>, Bytes), Error> {
+    let kind = head.headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+    let Some(boundary) = multer::parse_boundary(kind).ok().filter(|_| takes_file) else {
+        let too_large = |_| Error::invalid("form", format!("expected at most {} KiB", FORM_BYTES_MAX >> 10));
+        return Ok((parse(&axum::body::to_bytes(body, FORM_BYTES_MAX).await.map_err(too_large)?), Bytes::new()));
+    };
+    let limits = multer::SizeLimit::new()
+        .whole_stream((UPLOAD_BYTES_MAX + FORM_BYTES_MAX) as u64)
+        .per_field(FORM_BYTES_MAX as u64)
+        .for_field("file", UPLOAD_BYTES_MAX as u64);
+    let constraints = multer::Constraints::new().size_limit(limits);
+    let mut parts = multer::Multipart::with_constraints(body.into_data_stream(), boundary, constraints);
+    let unreadable =
+        |_| Error::invalid("file", format!("expected a complete upload of at most {} MiB", UPLOAD_BYTES_MAX >> 20));
+    let (mut params, mut file) = (Vec::new(), Bytes::new());
+    while let Some(part) = parts.next_field().await.map_err(unreadable)? {
+        match part.name().unwrap_or_default().to_owned() {
+            name if name == "file" => file = part.bytes().await.map_err(unreadable)?,
+            name => params.push((name, part.text().await.map_err(unreadable)?)),
+        }
+    }
+    Ok((params, file))
+}

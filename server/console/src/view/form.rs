@@ -1,0 +1,104 @@
+//! Forms and their fields.
+
+use askama::Template;
+
+use super::{Block, Link, Tone};
+
+#[derive(Clone, Default, Template)]
+#[template(path = "form.html")]
+pub struct Form {
+    /// The screen that receives the form.
+    pub action: &'static str,
+    pub is_post: bool,
+    pub hidden: Vec<(String, String)>,
+    pub fields: Vec<Field>,
+    /// Fields that few people need, under a heading that unfolds them.
+    pub more: Option<(&'static str, Vec<Field>)>,
+    pub button: String,
+    pub tone: Tone,
+    pub back: Option<Link>,
+    /// The fields stand side by side.
+    pub is_row: bool,
+    /// The result appears without leaving the page, so that a chosen file stays chosen.
+    pub is_in_place: bool,
+}
+
+impl Form {
+    pub fn fields(self, fields: impl IntoIterator<Item = Field>) -> Form {
+        Form { fields: fields.into_iter().collect(), ..self }
+    }
+
+    pub fn dangerous(self) -> Form {
+        Form { tone: Tone::Bad, ..self }
+    }
+
+    pub fn in_row(self) -> Form {
+        Form { is_row: true, ..self }
+    }
+
+    fn has_file(&self) -> bool {
+        self.fields.iter().any(|field| matches!(field.input, Input::File))
+    }
+}
+
+impl From<Form> for Block {
+    fn from(form: Form) -> Block {
+        Block::Form(form)
+    }
+}
+
+#[derive(Clone, Default, Template)]
+#[template(path = "field.html")]
+pub struct Field {
+    pub name: String,
+    pub label: String,
+    pub input: Input,
+    pub value: String,
+    pub example: &'static str,
+    pub hint: String,
+    pub error: String,
+    pub is_required: bool,
+}
+
+#[derive(Clone, Default)]
+pub enum Input {
+    #[default]
+    Text,
+    Username,
+    Password,
+    Lines,
+    File,
+    /// Whether it is checked.
+    Checkbox(bool),
+    /// The values with their names.
+    Select(Vec<(String, String)>),
+}
+
+impl Field {
+    pub fn required(self) -> Field {
+        Field { is_required: true, ..self }
+    }
+
+    pub fn hint(self, hint: impl Into<String>) -> Field {
+        Field { hint: hint.into(), ..self }
+    }
+
+    pub fn example(self, example: &'static str) -> Field {
+        Field { example, ..self }
+    }
+
+    pub fn input(self, input: Input) -> Field {
+        Field { input, ..self }
+    }
+
+    fn id(&self) -> String {
+        match self.input {
+            Input::Checkbox(_) => format!("field-{}-{}", self.name, self.value),
+            _ => format!("field-{}", self.name),
+        }
+    }
+
+    fn is_selected(&self, value: &str) -> bool {
+        self.value == value
+    }
+}

@@ -1,0 +1,280 @@
+//! The blocks of which screens are made. Their templates escape every text.
+
+mod chart;
+mod form;
+
+use askama::Template;
+pub use chart::{Bar, Chart};
+pub use form::{Field, Form, Input};
+
+/// The number of rows on one page of a list.
+pub const PAGE_SIZE: u32 = 50;
+
+pub type Answer = Result<Reply, node::error::Error>;
+
+/// The result of a screen.
+#[derive(Clone)]
+pub enum Reply {
+    Page(Page),
+    /// A change was made. The browser goes to `url`, which shows the notice once.
+    Done {
+        url: String,
+        notice: String,
+    },
+    Csv {
+        name: String,
+        content: bytes::Bytes,
+    },
+}
+
+#[derive(Clone, Default)]
+pub struct Page {
+    pub title: String,
+    pub actions: Vec<Link>,
+    pub sections: Vec<Section>,
+    /// The URL from which the live sections are refreshed. Empty if there are none.
+    pub refresh: String,
+}
+
+impl Page {
+    pub fn new(title: impl Into<String>, sections: Vec<Section>) -> Page {
+        Page { title: title.into(), sections, ..Page::default() }
+    }
+
+    pub fn actions(self, links: impl IntoIterator<Item = Option<Link>>) -> Page {
+        Page { actions: links.into_iter().flatten().collect(), ..self }
+    }
+}
+
+impl From<Page> for Reply {
+    fn from(page: Page) -> Reply {
+        Reply::Page(page)
+    }
+}
+
+/// A card with a heading.
+#[derive(Clone, Default, Template)]
+#[template(path = "section.html")]
+pub struct Section {
+    pub title: String,
+    pub note: String,
+    pub actions: Vec<Link>,
+    pub blocks: Vec<Block>,
+    /// The id of a section that is refreshed.
+    pub live: &'static str,
+    pub has_failed: bool,
+    /// The blocks bring their own frames.
+    pub is_bare: bool,
+    pub is_narrow: bool,
+    /// The section is the result of a form, and gets the focus.
+    pub is_result: bool,
+}
+
+impl Section {
+    pub fn new(title: impl Into<String>, blocks: Vec<Block>) -> Section {
+        Section { title: title.into(), blocks, ..Section::default() }
+    }
+
+    pub fn note(self, note: impl Into<String>) -> Section {
+        Section { note: note.into(), ..self }
+    }
+
+    pub fn actions(self, links: impl IntoIterator<Item = Option<Link>>) -> Section {
+        Section { actions: links.into_iter().flatten().collect(), ..self }
+    }
+
+    pub fn live(self, id: &'static str) -> Section {
+        Section { live: id, ..self }
+    }
+
+    pub fn bare(self) -> Section {
+        Section { is_bare: true, ..self }
+    }
+}
+
+#[derive(Clone, Template)]
+#[template(path = "block.html")]
+pub enum Block {
+    Text(String),
+    /// Text that is shown character for character.
+    Code(String),
+    Notice(Notice),
+    /// Large figures, each with its name and a remark.
+    Figures(Vec<(&'static str, String, String)>),
+    Facts(Vec<(String, Cell)>),
+    Table(Table),
+    Chart(Chart),
+    Form(Form),
+    Links(Vec<Link>),
+    /// A heading that unfolds the blocks.
+    Details(&'static str, Vec<Block>),
+    /// A button that submits the form of a screen again, with the parameter `checked`.
+    Resubmit {
+        screen: &'static str,
+        checked: String,
+        button: String,
+    },
+}
+
+impl Block {
+    /// Returns a list of names and values, without the empty ones.
+    pub fn facts<N: Into<String>>(facts: impl IntoIterator<Item = (N, Cell)>) -> Block {
+        let is_empty =
+            |cell: &Cell| matches!(cell, Cell::Text(text) | Cell::Id(text) | Cell::Time(text) if text.is_empty());
+        Block::Facts(
+            facts.into_iter().filter(|(_, cell)| !is_empty(cell)).map(|(name, cell)| (name.into(), cell)).collect(),
+        )
+    }
+
+    /// Returns a table. `label` names it for screen readers, and `empty` replaces it if it has no rows.
+    pub fn table<const N: usize>(
+        label: &'static str,
+        headers: [&'static str; N],
+        rows: impl IntoIterator<Item = [Cell; N]>,
+        empty: &'static str,
+    ) -> Block {
+        Block::Table(Table { label, headers: headers.into(), rows: rows.into_iter().map(Vec::from).collect(), empty })
+    }
+
+    pub fn links(links: impl IntoIterator<Item = Option<Link>>) -> Block {
+        Block::Links(links.into_iter().flatten().collect())
+    }
+}
+
+#[derive(Clone)]
+pub struct Table {
+    label: &'static str,
+    headers: Vec<&'static str>,
+    rows: Vec<Vec<Cell>>,
+    empty: &'static str,
+}
+
+impl Table {
+    fn class_of(&self, column: &usize) -> &'static str {
+        self.rows.first().map_or("", |row| row[*column].class())
+    }
+}
+
+#[derive(Clone, Template)]
+#[template(path = "cell.html")]
+pub enum Cell {
+    Text(String),
+    /// Text that is not wrapped.
+    Time(String),
+    Id(String),
+    Number(Tone, String),
+    Badge(Tone, String),
+    Link(Link),
+    Actions(Vec<Link>),
+}
+
+impl Cell {
+    pub fn text(text: impl Into<String>) -> Cell {
+        Cell::Text(text.into())
+    }
+
+    pub fn number(number: impl Into<u64>) -> Cell {
+        Cell::Number(Tone::Plain, grouped(number.into()))
+    }
+
+    /// Returns the buttons of a row. Screen readers add `subject` to the text of each.
+    pub fn actions(subject: &str, links: impl IntoIterator<Item = Option<Link>>) -> Cell {
+        Cell::Actions(links.into_iter().flatten().map(|link| Link { subject: subject.to_owned(), ..link }).collect())
+    }
+
+    fn class(&self) -> &'static str {
+        match self {
+            Cell::Number(..) | Cell::Actions(_) => "right",
+            Cell::Text(text) if text.len() > 30 => "long",
+            _ => "",
+        }
+    }
+}
+
+#[derive(Clone, Default, Template)]
+#[template(path = "link.html")]
+pub struct Link {
+    pub text: String,
+    pub href: String,
+    pub tone: Tone,
+    pub subject: String,
+    /// The name under which the target is saved, if it is a download.
+    pub download: &'static str,
+}
+
+impl Link {
+    pub fn new(text: impl Into<String>, href: String) -> Link {
+        Link { text: text.into(), href, ..Link::default() }
+    }
+
+    pub fn primary(self) -> Link {
+        Link { tone: Tone::Info, ..self }
+    }
+
+    pub fn dangerous(self) -> Link {
+        Link { tone: Tone::Bad, ..self }
+    }
+}
+
+#[derive(Clone, Template)]
+#[template(path = "notice.html")]
+pub struct Notice {
+    pub tone: Tone,
+    pub title: String,
+    pub lines: Vec<Line>,
+}
+
+impl Notice {
+    pub fn new(tone: Tone, title: impl Into<String>, lines: impl IntoIterator<Item = impl Into<Line>>) -> Notice {
+        Notice { tone, title: title.into(), lines: lines.into_iter().map(Into::into).collect() }
+    }
+}
+
+impl From<Notice> for Block {
+    fn from(notice: Notice) -> Block {
+        Block::Notice(notice)
+    }
+}
+
+/// A statement in a notice, with what to do about it.
+#[derive(Clone, Default)]
+pub struct Line {
+    pub text: String,
+    pub command: String,
+    pub link: Option<Link>,
+}
+
+impl Line {
+    pub fn new(text: String, link: Option<Link>) -> Line {
+        Line { text, link, command: String::new() }
+    }
+}
+
+impl From<String> for Line {
+    fn from(text: String) -> Line {
+        Line::new(text, None)
+    }
+}
+
+/// The colour of a block. It only repeats what the text says.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Tone {
+    #[default]
+    Plain,
+    Muted,
+    Info,
+    Good,
+    Warning,
+    Bad,
+}
+
+impl Tone {
+    pub fn class(&self) -> &'static str {
+        ["plain", "muted", "info", "good", "warning", "bad"][*self as usize]
+    }
+}
+
+/// Formats a number with commas: `1,200`.
+pub fn grouped(number: u64) -> String {
+    if number < 1_000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1_000), number % 1_000) }
+}

@@ -1,0 +1,64 @@
+//! Signatures that prove that a person has signed in with an API key. Every node can check them without a quorum.
+
+use std::sync::{Arc, PoisonError};
+
+use hmac::{Hmac, KeyInit, Mac};
+use sha2::Sha256;
+
+use super::{Key, KeyFile, Keys};
+
+impl Keys {
+    /// Signs `text` for a key. The signature reveals no secret.
+    pub fn sign(&self, key: &Key, text: &str) -> Option<String> {
+        let file = self.file()?;
+        Some(hex::encode(signer(file.node_secrets.first()?, key, text)?.finalize().into_bytes()))
+    }
+
+    /// Returns the key for which `text` was signed, unless the key was removed or changed since.
+    pub fn signed(&self, id: &str, text: &str, signature: &str) -> Option<Arc<Key>> {
+        let (file, signature) = (self.file()?, hex::decode(signature).ok()?);
+        let key = file.keys.get(id)?;
+        let mut signers = file.node_secrets.iter().filter_map(|secret| signer(secret, key, text));
+        signers.any(|signer| signer.verify_slice(&signature).is_ok()).then(|| key.clone())
+    }
+
+    fn file(&self) -> Option<Arc<KeyFile>> {
+        Some(self.0.as_ref()?.current.read().unwrap_or_else(PoisonError::into_inner).clone())
+    }
+}
+
+fn signer(node_secret: &str, key: &Key, text: &str) -> Option<Hmac<Sha256>> {
+    let (namespaces, topics) = (key.scope.namespaces.join(","), key.scope.topics.join(","));
+    let signed = ["bosingak sign-in", key.id, &hex::encode(key.hash), key.role.name(), &namespaces, &topics, text];
+    Some(Hmac::<Sha256>::new_from_slice(node_secret.as_bytes()).ok()?.chain_update(signed.join("\n")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keys(node_secrets: &[char], hash: char, rest: &str) -> Keys {
+        let secrets: Vec<String> = node_secrets.iter().map(|letter| letter.to_string().repeat(32)).collect();
+        let hash = hash.to_string().repeat(64);
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let text = format!("node_secrets = {secrets:?}\n[[keys]]\nid = 'kim'\nsha256 = '{hash}'\n{rest}");
+        std::fs::write(&file, text).expect("written");
+        Keys::open(Some(file.path())).expect("valid")
+    }
+
+    #[test]
+    fn a_signature_outlives_a_rotation_but_not_a_change_of_the_key() {
+        let first = keys(&['x'], 'a', "role = 'reader'");
+        let signature = first.sign(&first.file().expect("a file").keys["kim"], "text").expect("signed");
+        assert!(keys(&['y', 'x'], 'a', "role = 'reader'").signed("kim", "text", &signature).is_some());
+        assert!(first.signed("kim", "other text", &signature).is_none());
+        for changed in [
+            keys(&['y'], 'a', "role = 'reader'"),
+            keys(&['x'], 'b', "role = 'reader'"),
+            keys(&['x'], 'a', "role = 'operator'"),
+            keys(&['x'], 'a', "role = 'reader'\nnamespaces = ['shop']"),
+        ] {
+            assert!(changed.signed("kim", "text", &signature).is_none());
+        }
+    }
+}

@@ -1,0 +1,76 @@
+// Customers: search, resend and refunds. The Rust test then checks the provider's ledger.
+
+import assert from 'node:assert/strict';
+
+import { PHONE, api, audit, button, byKeyboard, check, inspect, link, setup, shows, signIn, until, urlOf } from './support.mjs';
+
+const hasNumber = (text) => /3333\D{0,3}4444/.test(text);
+
+await check('a phone number finds its gifts by keyboard, and a link is resent three times', async () => {
+  const page = await signIn('support', '', PHONE);
+  const urls = [];
+  page.on('request', (sent) => urls.push(sent.url()));
+  const search = page.getByLabel('Find a customer');
+  for (const phone of ['010-3333-4444', '+82 10 3333 4444']) {
+    await byKeyboard(page, search, '010-9999-9999');
+    await shows(page, '#result', 'No gift was found');
+    await byKeyboard(page, search, phone);
+    await link(page, 'coffee-used').waitFor();
+    assert.deepEqual(await page.locator('#result a').allInnerTexts(), ['coffee-jiwoo', 'coffee-used']);
+    await shows(page, '#result', '이*** · ***44');
+  }
+  await shows(page, 'main', 'search by user id');
+  await inspect(page, 'en-found');
+  await byKeyboard(page, link(page, 'coffee-jiwoo'));
+  await shows(page, 'h1', 'Gift coffee-jiwoo');
+  assert(!hasNumber(await page.content()) && !/이지우|\/g\//.test(await page.content()));
+
+  const messages = async () => {
+    const inbox = await (await fetch(setup.inbox)).json();
+    return (inbox.messages ?? inbox).filter((message) => JSON.stringify(message).includes(setup.link)).length;
+  };
+  const before = await messages();
+  for (const count of [1, 2, 3, 4]) {
+    await byKeyboard(page, link(page, 'Resend link'));
+    await byKeyboard(page, button(page, 'Resend link'));
+    await shows(page, '#notice', count < 4 ? 'being sent again' : 'three times in 24 hours');
+    await until('the message', async () => (await messages()) === before + Math.min(count, 3));
+  }
+  await page.goto(urlOf('gift?id=coffee-jiwoo'));
+  await byKeyboard(page, button(page, 'Show personal data (audited)'));
+  await shows(page, '.facts', '이지우 · +821033334444');
+  const entries = (await audit()).filter((entry) => entry.keyId === 'support');
+  const count = (method) => entries.filter((entry) => entry.method === method).length;
+  assert.deepEqual([count('SearchCustomers'), count('RevealGift'), count('ResendGift')], [4, 1, 4]);
+  assert(!hasNumber(JSON.stringify([entries, urls])));
+});
+
+await check('support refunds an accepted gift and one of two tickets', async () => {
+  const page = await signIn('support', 'gift?id=coffee-used');
+  await shows(page, '.facts', 'Used');
+  assert.equal(await page.getByRole('link', { name: 'Refund' }).count(), 0);
+  await page.goto(urlOf('gift?id=coffee-jiwoo'));
+  await link(page, 'Refund 4,500 won').click();
+  await page.getByLabel('Reason').fill('sent by mistake');
+  await button(page, 'Refund 4,500 won').click();
+  await shows(page, '#notice', 'refund has begun');
+
+  const { code } = (await api('GET', 'sales/concert/orders/tickets-1')).vouchers[0];
+  for (const text of ['jiwoo', 'concert=tickets-1', code.toLowerCase()]) {
+    await page.goto(urlOf('customers'));
+    await page.getByLabel('Find a customer').fill(text);
+    await button(page, 'Search').click();
+    await link(page, 'concert=tickets-1').click();
+    await shows(page, 'h1', 'Order concert=tickets-1');
+  }
+  assert(!(await page.content()).includes(code));
+  await link(page, 'Cancel order').click();
+  await page.getByLabel('A-3-12').check();
+  await button(page, 'Preview refund').click();
+  await page.getByLabel('Reason').fill('cannot come');
+  await button(page, 'Cancel 1 unit and refund 49,500 won').click();
+  await shows(page, 'tr', /Revoked.*A-3-12/);
+  await shows(page, 'tr', /Valid.*A-3-11/);
+  await until('the refund', async () => (await api('GET', 'payments/concert=tickets-1')).refundedWon === 49_500);
+  assert.deepEqual((await audit()).filter((entry) => entry.keyId === 'support' && entry.reason).map((entry) => entry.reason), ['sent by mistake', 'cannot come']);
+});

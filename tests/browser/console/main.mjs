@@ -1,0 +1,6 @@
+// Runs the cases of the console in order, on the shop of demos/src/showcase at 23:55.
+
+import { finish } from './support.mjs';
+
+for (const cases of ['access', 'screens', 'operator', 'marketer', 'customers']) await import(`./${cases}.mjs`);
+await finish();

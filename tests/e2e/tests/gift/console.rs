@@ -1,0 +1,71 @@
+//! The web console in Chromium, on real nodes. The cases are in `tests/browser/console`.
+
+#[path = "../../../../server/pages/tests/tools/mod.rs"]
+mod tools;
+
+use std::path::{Path, PathBuf};
+
+use gifts::{Midnight, Options, Showcase, World};
+use harness::Cluster;
+use jiff::SignedDuration;
+use proto::gift::v1::GiftState;
+use serde_json::json;
+use tools::Tools;
+
+/// Writes a keys file with a key for each role, named after it. Returns its path and the keys.
+fn write_keys(folder: &Path) -> (PathBuf, Vec<String>) {
+    let key = tls::ApiKey::new;
+    let mut keys = ["operator", "reader", "support", "service"].map(|role| key(role, role)).to_vec();
+    keys.push(key("leaver", "operator"));
+    keys.push(tls::ApiKey { topics: vec!["campaign.*".into()], ..key("marketer", "marketer") });
+    keys.push(tls::ApiKey { namespaces: vec!["mall".into()], ..key("tenant", "operator") });
+    let rows: Vec<String> = keys.iter().map(tls::ApiKey::row).collect();
+    let path = folder.join("keys.toml");
+    std::fs::write(&path, format!("node_secrets = [{:?}]\n{}", tls::new_secret(), rows.join("\n"))).expect("written");
+    (path, keys.iter().map(tls::ApiKey::token).collect())
+}
+
+async fn browse(tools: Tools, script: &'static str, setup: serde_json::Value) {
+    tokio::task::spawn_blocking(move || tools.run(script, &[setup.to_string()])).await.expect("every case passes");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_role_does_its_work_in_a_browser() -> anyhow::Result<()> {
+    let Some(tools) = Tools::find() else { return Ok(()) };
+    let folder = tempfile::tempdir()?;
+    let (keys_file, keys) = write_keys(folder.path());
+    // The test sets up its data without a key. The console still asks for one.
+    let settings = [("api.keys_file", keys_file.to_str().expect("text")), ("api.anonymous", "true")];
+    let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    let world = World::start(Options { settings, executors: 1, ..Options::default() }).await?;
+    let shop = Showcase::fill(&world).await?;
+    Midnight::reserve(&world, 500, |_| shop.midnight + SignedDuration::from_hours(72)).await?;
+    let links = world.links(Showcase::PHONE);
+
+    let nodes: Vec<String> = world.addresses().iter().map(|address| format!("http://{address}")).collect();
+    let setup = json!({ "nodes": nodes, "keys": keys, "keysFile": keys_file, "midnight": shop.midnight.to_string() });
+    let inbox = format!("http://{}/fake/messages", world.fakes().addr());
+    browse(tools, "console/main.mjs", json!({ "inbox": inbox, "link": links.last(), "cluster": setup })).await;
+
+    // Support has refunded one gift and one ticket.
+    world.until_state("coffee-jiwoo", GiftState::Refunded).await?;
+    assert!(world.redeem(&shop.code, "종로점").await.is_err());
+    let ledger = world.fakes().toss().ledger(0);
+    assert_eq!((ledger.refunds, ledger.refunded_won), (2, 4_500 + 49_500));
+    assert_eq!(world.books().await?.differences(), Vec::<String>::new());
+    assert!(!world.logs(usize::MAX).replace(['-', ' '], "").contains("1033334444"), "a phone number was logged");
+    world.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_quorum_shows_the_outage_in_a_browser() -> anyhow::Result<()> {
+    let Some(tools) = Tools::find() else { return Ok(()) };
+    let folder = tempfile::tempdir()?;
+    let (keys_file, keys) = write_keys(folder.path());
+    let options = harness::cluster::Options::default().with("api.keys_file", &format!("{keys_file:?}"));
+    let cluster = Cluster::start(options.with("api.anonymous", "true")).await?;
+    let nodes: Vec<String> = cluster.nodes().iter().map(|node| format!("http://{}", node.client)).collect();
+    let pids = [1, 2].map(|id| cluster.node(id).pid().expect("it runs"));
+    browse(tools, "console/outage.mjs", json!({ "pids": pids, "cluster": { "nodes": nodes, "keys": keys } })).await;
+    Ok(())
+}
