@@ -48,9 +48,10 @@ await check('a sale is watched live, exported and changed', async () => {
   await operator.reload();
   const entries = (await audit()).length;
   await operator.fill('[name=stock-coupon]', '25');
-  let refreshes = 0;
-  operator.on('response', (response) => (refreshes += Number(response.url().includes('sale?id=spring'))));
-  while (refreshes < 10) await operator.clock.runFor(500);
+  for (const _ of range(10)) {
+    const [response] = await Promise.all([operator.waitForResponse(/sale\?id=spring/), operator.clock.runFor(2000)]);
+    await response.finished();
+  }
   await operator.keyboard.type('0');
   assert.equal(await operator.inputValue('[name=stock-coupon]'), '250');
   assert.equal((await audit()).length, entries);
