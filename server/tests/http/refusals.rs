@@ -254,7 +254,7 @@ async fn headers_are_checked_too() {
 async fn there_is_no_other_page_and_no_other_verb() {
     let one = One::start_with(|config| config.canary_interval = None).await;
     let http = Http::of(&one).await;
-    for path in ["/", "/v1", "/v2/cluster", "/v1/namespaces/default/nothing", "/problems/NOBODY"] {
+    for path in ["/consoles", "/v1", "/v2/cluster", "/v1/namespaces/default/nothing", "/problems/NOBODY"] {
         let refused = http.get(path).await;
         assert_eq!(refused.reason(), (404, "NO_SUCH_CALL"), "{path}");
     }
