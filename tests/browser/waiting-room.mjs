@@ -121,7 +121,10 @@ function fitsWithoutHidden(name) {
 
 // A long line. The page keeps to the server's poll interval, also across a reload.
 await open('arena', { activeMax: 20 }, { stock: 4_812 });
-await Promise.all(Array.from({ length: 147 }, (_, number) => move('arena', 'join', `fan-${number}`)));
+// The fans who leave below must be at the front, so they join first.
+for (const [first, length] of [[0, 40], [40, 107]]) {
+  await Promise.all(Array.from({ length }, (_, number) => move('arena', 'join', `fan-${first + number}`)));
+}
 const { token: far } = await move('arena', 'join', 'jisoo');
 const headers = (await page.goto(link('arena', far))).headers();
 assert.match(headers['content-security-policy'], /^default-src 'none'; style-src 'sha256-\S+'; script-src 'sha256-\S+'; connect-src 'self';/);
