@@ -15,7 +15,7 @@ use crate::access;
 use crate::memo::Memo;
 use crate::view::{Cell, Link, Reply, Tone};
 
-/// What the requests of a node share.
+/// The state that all requests of a node share.
 pub struct Console {
     pub gateway: Arc<Gateway>,
     /// The responses behind live panels, so that ten open consoles cost as much as one.

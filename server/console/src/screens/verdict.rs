@@ -10,7 +10,7 @@ use crate::context::Cx;
 use crate::format::{Moment, millis};
 use crate::view::{Line, Notice, Tone, grouped};
 
-/// What the verdict rests on. A key that is limited to namespaces has neither status nor forecast.
+/// The inputs of the verdict. A key that is limited to namespaces has neither status nor forecast.
 pub struct Evidence<'a> {
     pub status: Option<&'a Result<StatusResponse, Error>>,
     pub forecast: Option<&'a Result<ForecastResponse, Error>>,

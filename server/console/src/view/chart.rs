@@ -11,7 +11,7 @@ const AXIS: f64 = 156.0;
 #[derive(Clone, Template)]
 #[template(path = "chart.html")]
 pub struct Chart {
-    /// What a screen reader says instead.
+    /// The alternative text for screen readers.
     pub description: String,
     pub bars: Vec<Bar>,
     /// The labels of the axis, each with its position from 0 to 1.
