@@ -53,7 +53,9 @@ impl Midnight {
         let request = gift::ReserveRequest {
             gift_id: id.clone(),
             product_id: "coffee".into(),
-            sender: Some(party("kim", "010-1111-2222")),
+            // A redelivered notification searches all messages to its number. With one sender for all gifts, those
+            // searches would keep the fake provider busy for minutes.
+            sender: Some(party("kim", &format!("010-6000-{number:04}"))),
             recipient: Some(party("", &phone)),
             message: "자정에 열어 봐 🔔".into(),
             send: Some(gift::SendTime { when: Some(gift::send_time::When::At(at)) }),

@@ -13,7 +13,7 @@
 //! - [`moves`]: crashes while replicas move between nodes.
 //! - [`workload`], `gifts`, [`sales`]: the load.
 //! - [`network`], [`switch`], [`disks`], [`clocks`], [`os`]: the environment of each node.
-//! - [`leftovers`], `threads`: the final check of the data directories, and thread dumps of stuck nodes.
+//! - [`leftovers`]: the final check of the data directories.
 //! - [`drill`]: runbook drills, which use a separate cluster on loopback.
 
 pub mod arguments;
@@ -33,5 +33,4 @@ pub mod overlap;
 pub mod run;
 pub mod sales;
 pub mod switch;
-mod threads;
 pub mod workload;

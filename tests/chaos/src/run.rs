@@ -24,7 +24,6 @@ use crate::network::{self, Network};
 use crate::outcome::{Outcome, Tally};
 use crate::overlap::Beside;
 use crate::sales::{self, Sales, Selling};
-use crate::threads;
 use crate::workload::Workload;
 
 /// The number of hosts for nodes that join later, in addition to the initial members.
@@ -148,7 +147,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
             outcome.verdict = Some(verdict);
             if outcome.stuck.is_some() {
                 // The next step stops the nodes.
-                dumps = threads::of_nodes(&world.cluster);
+                dumps = harness::threads::of_nodes(&world.cluster);
             }
             match leftovers::verify(&mut world.cluster, &world.members, server) {
                 Ok(damage) => outcome.damage = damage,
@@ -158,7 +157,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         Err(error) => outcome.stuck = Some(error.to_string()),
     }
     if outcome.stuck.is_some() && dumps.is_empty() {
-        dumps = threads::of_nodes(&world.cluster);
+        dumps = harness::threads::of_nodes(&world.cluster);
     }
     if outcome.last_word() == crate::outcome::LastWord::Broken {
         let given: Vec<String> = std::env::args().skip(1).collect();

@@ -14,6 +14,7 @@
 //! - [`worker`]: a scripted executor.
 //! - [`record`]: records calls and deliveries for the checkers.
 //! - [`wait`], [`clock`], [`route`], [`proc_stat`]: polling, time, the partition of an id, and resource usage.
+//! - [`threads`]: thread dumps of stuck nodes.
 
 pub mod binary;
 pub mod call;
@@ -26,6 +27,7 @@ pub mod process;
 pub mod record;
 pub mod route;
 mod secure;
+pub mod threads;
 pub mod wait;
 pub mod worker;
 

@@ -83,6 +83,12 @@ impl Site {
 
     async fn until(&self, what: &str, met: impl AsyncFn() -> bool) {
         let waited = wait::until(what, PATIENCE, || async { met().await.then_some(()).ok_or("not yet") }).await;
-        waited.unwrap_or_else(|error| panic!("{error}\n{}", self.cluster.logs(20)));
+        if let Err(error) = waited {
+            // A stuck node logs nothing.
+            for (node, dump) in harness::threads::of_nodes(&self.cluster) {
+                eprintln!("threads of node {node}:\n{dump}");
+            }
+            panic!("{error}\n{}", self.cluster.logs(20));
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::{fs, io};
 
-use harness::cluster::Cluster;
+use crate::cluster::Cluster;
 
 /// The time limit of gdb for one process. It never ends by itself if a thread is blocked in the kernel.
 const GDB_LIMIT: &str = "120s";
@@ -13,7 +13,7 @@ const GDB_LIMIT: &str = "120s";
 const TICK_MS: u64 = 10;
 
 /// Returns the id and the thread dump of each running node. Blocks while gdb runs.
-pub(crate) fn of_nodes(cluster: &Cluster) -> Vec<(u64, String)> {
+pub fn of_nodes(cluster: &Cluster) -> Vec<(u64, String)> {
     let running = cluster.nodes().iter().filter_map(|node| Some((node.id, node.pid()?)));
     // gdb stops a node, and the others would react to that. So /proc is read first for all of them.
     let states: Vec<_> = running.map(|(id, pid)| (id, pid, states(pid))).collect();
