@@ -60,6 +60,8 @@ fn price(order: &Order, units: &[usize], in_full: bool, now: Timestamp, level: u
         quote.fee_won += full_won - won;
         left_won -= won;
     }
+    // After such a refund, a later unit can return what an earlier one withheld.
+    quote.fee_won = quote.fee_won.min(left_won);
     Ok(quote)
 }
 

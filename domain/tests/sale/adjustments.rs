@@ -47,6 +47,17 @@ fn the_quote_and_the_cancellation_follow_the_free_period_the_fee_and_the_steps()
 }
 
 #[test]
+fn the_quoted_fee_is_what_the_seller_keeps_after_an_earlier_refund() {
+    for (refunded, expected) in [(100, (1_000, 900)), (600, (1_000, 400)), (1_200, (800, 0))] {
+        let mut world = bought(ticket(1_000, &[(0, 50)]), 2);
+        refund(&mut world, refunded, 1).expect("refunded");
+        let now = Timestamp::from_millis(world.now);
+        let quote = sale::quote(&world.order("order-1"), &CancelOrder::default(), now, world.level).expect("quoted");
+        assert_eq!((quote.refund_won(), quote.fee_won), expected, "after a refund of {refunded}");
+    }
+}
+
+#[test]
 fn a_cancellation_with_another_refund_than_expected_changes_nothing() {
     let mut world = bought(ticket(1_000, &[(10, 100), (1, 90)]), 1);
     world.now = march(22, 0, 0);
