@@ -61,12 +61,7 @@ pub const APPROVED: [Approved; 20] = [
         "선물을 예약하지 못했어요",
         "결제가 승인되지 않아 #{recipient}님께 드릴 #{product}을(를) 예약하지 못했어요.",
     ),
-    ko(
-        "arrived",
-        "ARRIVED-KO",
-        "선물이 도착했어요",
-        "#{recipient}님, #{sender}님의 선물 #{product}을(를) 전해 받았어요.",
-    ),
+    ko("arrived", "ARRIVED-KO", "선물이 도착했어요", "#{recipient}님, #{sender}님의 선물 #{product}이(가) 도착했어요."),
     ko(
         "expires_soon",
         "SOON-KO",
@@ -91,12 +86,7 @@ pub const APPROVED: [Approved; 20] = [
         "Not reserved",
         "The payment was declined: #{product} for #{recipient} is not reserved.",
     ),
-    en(
-        "arrived",
-        "ARRIVED-EN",
-        "A gift has arrived",
-        "Dear #{recipient}, #{product} from #{sender} was passed on to you.",
-    ),
+    en("arrived", "ARRIVED-EN", "A gift has arrived", "Dear #{recipient}, you have #{product} from #{sender}."),
     en(
         "expires_soon",
         "SOON-EN",

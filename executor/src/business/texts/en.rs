@@ -49,7 +49,7 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
             ("Your refund is done".to_owned(), body, "")
         }
         Subject::Arrived => {
-            let body = format!("Dear {recipient}, a gift from {sender} was passed on to you.\n\nGift: {what}{until}");
+            let body = format!("Dear {recipient}, you have a gift from {sender}.\n\nGift: {what}{until}");
             ("A gift has arrived".to_owned(), body, "Open the gift")
         }
         Subject::ExpiresSoon => {

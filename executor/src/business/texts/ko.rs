@@ -51,7 +51,7 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
             ("환불이 끝났어요".to_owned(), body, "")
         }
         Subject::Arrived => {
-            let body = format!("{recipient}님, {sender}님의 선물을 전해 받았어요.\n\n상품: {what}{until}");
+            let body = format!("{recipient}님, {sender}님의 선물이 도착했어요.\n\n상품: {what}{until}");
             ("선물이 도착했어요".to_owned(), body, "선물 받기")
         }
         Subject::ExpiresSoon => {
