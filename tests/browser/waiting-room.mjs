@@ -250,6 +250,14 @@ for (const request of requests) {
   assert(!request.headers().referer, request.url());
 }
 
+// With the browser's own timers, the first poll is made on any date. These two are half a cycle of 32 bits apart.
+for (const start of [419 * 2 ** 32 - 2 ** 30, 419 * 2 ** 32 + 2 ** 30]) {
+  const tab = await english.context.newPage();
+  await tab.addInitScript(`Date.now = () => ${start} + Math.floor(performance.now())`);
+  await tab.goto(link('tour', tokens.last));
+  await tab.locator('body[data-state=expired]').waitFor();
+}
+
 assert.deepEqual(complaints, []);
 await done();
 proxy.close();

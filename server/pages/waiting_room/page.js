@@ -171,8 +171,10 @@ function proceed() {
     hasWaited = false;
     location.replace(returnUrl);
   }
-  // The upper bound matters only if the device's clock was set back.
-  if (!FINAL_STATES.includes(state())) timer = setTimeout(() => run(poll), Math.min(saved.pollAt - Date.now(), 60_000));
+  // A timer truncates its delay to 32 bits, so a large negative one can become weeks. The upper bound matters only if
+  // the device's clock was set back.
+  const delayMs = Math.max(0, Math.min(saved.pollAt - Date.now(), 60_000));
+  if (!FINAL_STATES.includes(state())) timer = setTimeout(() => run(poll), delayMs);
 }
 
 /** @param {number} seconds */
