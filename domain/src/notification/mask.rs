@@ -10,7 +10,7 @@ pub(super) fn address(party: &Party, channel: Channel) -> String {
     match channel {
         // A message to a phone number reaches the Kakao account with that number.
         Channel::Kakao if party.kakao.is_empty() => phone(&party.phone),
-        Channel::Kakao => first(&party.kakao),
+        Channel::Kakao => name(&party.kakao),
         Channel::Sms => phone(&party.phone),
         Channel::Email => email(&party.email),
         // A push token means nothing to a reader.
@@ -19,17 +19,13 @@ pub(super) fn address(party: &Party, channel: Channel) -> String {
     }
 }
 
-/// Masks a name except for its first character.
-pub(super) fn name(name: &str) -> String {
-    first(name)
-}
-
-fn first(text: &str) -> String {
+/// Masks a name or an account except for its first character.
+pub fn name(text: &str) -> String {
     text.chars().next().map(|first| format!("{first}{HIDDEN}")).unwrap_or_default()
 }
 
 /// Masks a phone number except for its last two digits, which let a person who knows the number recognize it.
-fn phone(phone: &str) -> String {
+pub fn phone(phone: &str) -> String {
     match phone.char_indices().rev().nth(1) {
         Some((at, _)) => format!("{HIDDEN}{}", &phone[at..]),
         None => String::new(),
@@ -37,10 +33,10 @@ fn phone(phone: &str) -> String {
 }
 
 /// Masks an e-mail address except for its first character and its domain.
-fn email(email: &str) -> String {
+pub fn email(email: &str) -> String {
     match email.rsplit_once('@') {
-        Some((local, domain)) if !local.is_empty() => format!("{}@{domain}", first(local)),
-        _ => first(email),
+        Some((local, domain)) if !local.is_empty() => format!("{}@{domain}", name(local)),
+        _ => name(email),
     }
 }
 

@@ -5,7 +5,7 @@
 //! the gift ([`list`]).
 
 mod channel;
-mod mask;
+pub mod mask;
 mod news;
 mod party;
 mod record;

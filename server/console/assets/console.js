@@ -89,6 +89,7 @@ document.addEventListener('submit', async (event) => {
   if (!form.hasAttribute('data-in-place')) return;
   event.preventDefault();
   const data = new FormData(form, button);
+  if (data.has('search')) history.replaceState({ search: data.get('search') }, '');
   const isUpload = form.enctype === 'multipart/form-data';
   const body = isUpload ? data : new URLSearchParams([...data].map(([name, value]) => [name, String(value)]));
   const page = await load(form.getAttribute('action') ?? '', { method: 'POST', body });
@@ -104,6 +105,18 @@ document.addEventListener('submit', async (event) => {
     document.getElementById('notice')?.focus();
   }
 });
+
+// The button below a preview applies the previewed values, so it goes when they are edited.
+document.addEventListener('input', ({ target }) => {
+  if (/** @type {HTMLInputElement} */ (target).form?.method === 'get') document.querySelector('#result form')?.remove();
+});
+
+// A search text is never in the URL. The Back button finds it in the tab's history, and repeats the search.
+const search = /** @type {HTMLInputElement | null} */ (document.getElementById('field-search'));
+if (search && history.state?.search) {
+  search.value = history.state.search;
+  search.form?.requestSubmit();
+}
 
 // The browser may show this page again as it was left.
 addEventListener('pageshow', () => document.querySelector('[aria-busy]')?.removeAttribute('aria-busy'));

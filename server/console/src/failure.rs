@@ -69,11 +69,12 @@ impl Cx {
     }
 }
 
-/// Returns the message that an error has for the form field `name`. An API path such as `sale.items[0].stock` means the
-/// field `stock`.
+/// Returns the message that an error has for the form field `name`. An API path such as `sale.items[0].userLimit` means
+/// the field `user_limit`.
 pub fn of_field(error: &Error, name: &str) -> String {
     let problem = Problem::from(error.clone());
-    let found = problem.errors().iter().find(|it| it.field.rsplit('.').next() == Some(name));
+    let bare = |path: &str| path.rsplit('.').next().unwrap_or_default().replace('_', "").to_lowercase();
+    let found = problem.errors().iter().find(|it| bare(&it.field) == bare(name));
     found.map(|it| it.expected.clone()).unwrap_or_default()
 }
 

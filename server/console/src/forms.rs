@@ -107,7 +107,8 @@ impl Cx {
     }
 
     pub fn number<T: TryFrom<u64>>(&self, name: &str) -> Result<T, Error> {
-        let number = input::number::whole(self.param(name)).and_then(|number| T::try_from(number).ok());
+        let number = input::number::whole(self.param(name).trim_end_matches(['개', '장', '명', '일']))
+            .and_then(|number| T::try_from(number).ok());
         number.ok_or_else(|| {
             Error::invalid(name, self.t("1,000과 같은 정수를 입력하세요.", "Enter a whole number, such as 1,000."))
         })

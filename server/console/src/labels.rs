@@ -85,6 +85,7 @@ impl State for &Payment {
     fn label(self) -> (Tone, &'static str, &'static str) {
         match (self.refund(), self.state()) {
             (RefundState::Requested, _) => (Warning, "환불 중", "Refund in progress"),
+            (RefundState::Done, _) if self.refunded_won < self.captured_won => (Info, "부분 환불됨", "Partly refunded"),
             (RefundState::Done, _) => (Muted, "환불됨", "Refunded"),
             (RefundState::Failed, _) => (Bad, "환불 실패", "Refund failed"),
             (_, PaymentState::Done) => (Good, "결제 완료", "Paid"),

@@ -27,6 +27,8 @@ await check('sign-in and a pause work behind a proxy with a path prefix', async 
   assert.deepEqual([path, httpOnly, sameSite, others], ['/ops/console', true, 'Lax', []]);
   assert(!value.includes(secretOf('operator')));
   await api('POST', 'topics/points.expire/resume', {});
+  const overHttps = await fetch(`${base}/console/sign-in`, { headers: { 'x-forwarded-proto': 'https' } });
+  assert.match(overHttps.headers.get('set-cookie'), /; Secure$/);
   await button(page, 'Sign out').click();
   await button(page, 'Sign in').waitFor();
   await page.goto(`${base}/console/tonight`);

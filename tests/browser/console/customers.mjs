@@ -23,10 +23,13 @@ await check('a phone number finds its gifts by keyboard, and a link is resent th
   await inspect(page, 'en-found');
   await byKeyboard(page, link(page, 'coffee-jiwoo'));
   await shows(page, 'h1', 'Gift coffee-jiwoo');
+  await page.goBack();
+  await byKeyboard(page, link(page, 'coffee-jiwoo'));
+  await shows(page, 'h1', 'Gift coffee-jiwoo');
   assert(!hasNumber(await page.content()) && !/이지우|\/g\//.test(await page.content()));
 
   const messages = async () => {
-    const inbox = await (await fetch(setup.inbox)).json();
+    const inbox = await (await fetch(`${setup.fakes}/messages`)).json();
     return (inbox.messages ?? inbox).filter((message) => JSON.stringify(message).includes(setup.link)).length;
   };
   const before = await messages();
@@ -41,7 +44,7 @@ await check('a phone number finds its gifts by keyboard, and a link is resent th
   await shows(page, '.facts', '이지우 · +821033334444');
   const entries = (await audit()).filter((entry) => entry.keyId === 'support');
   const count = (method) => entries.filter((entry) => entry.method === method).length;
-  assert.deepEqual([count('SearchCustomers'), count('RevealGift'), count('ResendGift')], [4, 1, 4]);
+  assert.deepEqual([count('SearchCustomers'), count('RevealGift'), count('ResendGift')], [5, 1, 4]);
   assert(!hasNumber(JSON.stringify([entries, urls])));
 });
 
@@ -72,5 +75,30 @@ await check('support refunds an accepted gift and one of two tickets', async () 
   await shows(page, 'tr', /Revoked.*A-3-12/);
   await shows(page, 'tr', /Valid.*A-3-11/);
   await until('the refund', async () => (await api('GET', 'payments/concert=tickets-1')).refundedWon === 49_500);
+  await page.reload();
+  await shows(page, '.facts', 'Partly refunded');
+  await page.goBack();
+  await shows(page, '#result', 'already cancelled');
   assert.deepEqual((await audit()).filter((entry) => entry.keyId === 'support' && entry.reason).map((entry) => entry.reason), ['sent by mistake', 'cannot come']);
+});
+
+await check('a reserved gift is cancelled, and an operator retries its rejected refund', async () => {
+  const failure = { provider: 'toss', mode: 'fail', status: 400, code: 'REFUND_REJECTED', call: 'cancel', next: 1 };
+  assert((await fetch(`${setup.fakes}/switches`, { method: 'POST', body: JSON.stringify(failure) })).ok);
+  const page = await signIn('operator', 'gift?id=birthday-3');
+  await link(page, 'Cancel and refund 4,500 won').click();
+  await page.getByLabel('Reason').fill('wrong date');
+  await button(page, 'Cancel and refund 4,500 won').click();
+  await shows(page, '#notice', 'refund has begun');
+  const refundIs = (state) => until(state, async () => (await api('GET', 'payments/birthday-3')).refund === `REFUND_STATE_${state}`);
+  await refundIs('FAILED');
+  await link(page, 'Attention').click();
+  await link(page, 'Settle birthday-3').click();
+  await shows(page, '.facts', 'REFUND_REJECTED');
+  await inspect(page, 'en-settle-refund');
+  await button(page, 'Retry the refund').click();
+  await shows(page, '#notice', 'recorded');
+  await refundIs('DONE');
+  await page.reload();
+  await shows(page, 'main', 'No gift needs review');
 });

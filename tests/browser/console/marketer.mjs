@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 
 import { all, api, audit, button, check, figure, inspect, link, range, request, shows, signIn, urlOf } from './support.mjs';
 
@@ -13,13 +14,17 @@ async function download(page, name) {
 
 await check("a campaign's times are read in Seoul, and its id cannot be used twice", async () => {
   const page = await signIn('marketer', '', { timezoneId: 'America/Los_Angeles' });
-  const create = async (stock) => {
+  const create = async (stock, others) => {
     await page.goto(urlOf('campaign'));
-    const typed = { id: 'spring', title: '봄맞이 쿠폰', stock, opens_at: '2030-03-01 12:00', closes_at: '2030-03-08 12:00' };
+    const typed = { id: 'spring', title: '봄맞이 쿠폰', stock, opens_at: '2030-03-01 12:00', closes_at: '2030-03-08 12:00', ...others };
     for (const [name, text] of Object.entries(typed)) await page.fill(`input[name=${name}]`, text);
     await button(page, 'Continue').click();
   };
-  await create('100');
+  await create('100', { opens_at: 'soon' });
+  await shows(page, '#field-opens_at-error', 'Enter a time');
+  await create('100', { opens_at: '2020-01-01', closes_at: '2020-02-01' });
+  await shows(page, '#field-closes_at-error', 'has passed');
+  await create('100장');
   await shows(page, '.facts', 'Friday 2030-03-01 12:00 (Asia/Seoul), in ');
   await button(page, 'Create 100 coupons').click();
   await shows(page, '#notice', 'Created 100 coupons');
@@ -66,6 +71,11 @@ await check('a sale is watched live, exported and changed', async () => {
   await shows(operator, '#notice', 'changed meanwhile');
   const { title, items: [item] } = await api('GET', 'sales/spring');
   assert.deepEqual([title, item.stock, item.validDays], ['봄맞이 쿠폰', 1000, 30]);
+
+  await link(page, 'Close now').click();
+  await button(page, 'Close spring now').click();
+  await shows(page, '#notice', 'is closed');
+  assert.equal((await order(150)).ok, false);
 });
 
 await check('a spreadsheet is checked, imported once, and cancelled as a campaign', async () => {
@@ -107,6 +117,10 @@ await check('a spreadsheet is checked, imported once, and cancelled as a campaig
   const sha256 = createHash('sha256').update(file(0).buffer).digest('hex');
   const entries = (await audit()).filter((entry) => entry.method === 'Import' || entry.subject?.includes('campaign.sms'));
   assert.deepEqual(entries.map((entry) => entry.subject), [`namespace=default sha256=${sha256} new=1000 existing=0 wrong=0 campaign=spring`]);
+  await page.fill('[name=campaign]', 'summer');
+  await submit(0);
+  await shows(page, '#result tr', 'another campaign (spring)');
+  await page.fill('[name=campaign]', 'spring');
   await submit(0);
   await figure(page, 'Existing', '1,000');
   await figure(page, 'Ready', '0');
@@ -115,6 +129,18 @@ await check('a spreadsheet is checked, imported once, and cancelled as a campaig
   await button(page, 'Preview').click();
   await page.getByLabel('Reason').fill('wrong list');
   await button(page, 'Cancel 1,000 triggers').click();
-  await shows(page, '#notice', 'Changed 1,000 triggers.');
+  await shows(page, '#notice', 'Cancelled 1,000 triggers.');
   assert.deepEqual(await imported(), []);
+});
+
+await check('an Excel workbook is imported', async () => {
+  const page = await signIn('marketer', 'import');
+  await page.setInputFiles('[name=file]', fileURLToPath(new URL('../../e2e/tests/gift/lists/typed.xlsx', import.meta.url)));
+  await page.fill('[name=campaign]', 'workbook');
+  await page.fill('[name=topic]', 'campaign.mail');
+  await button(page, 'Check file').click();
+  await button(page, 'Schedule 2 triggers').click();
+  await shows(page, '#result', 'Scheduled 2 triggers.');
+  const dues = (await all('triggers?topic=campaign.mail', 'triggers')).map((trigger) => trigger.due);
+  assert.deepEqual(dues.sort(), ['2033-02-14T06:30:00Z', '2033-03-20T00:00:00Z']);
 });

@@ -55,16 +55,41 @@ await check('a shift moves exactly the previewed triggers, once', async () => {
   await page.getByLabel('Shift by').fill('30분');
   await button(page, 'Preview').click();
   await shows(page, '#result', '3 triggers of gifts');
+  await page.getByLabel('Shift by').fill('30m');
+  assert.equal(await page.locator('#result form').count(), 0);
+  await button(page, 'Preview').click();
+  await page.getByLabel('Reason').waitFor();
   await api('POST', 'triggers', { id: 'newer', topic: 'mail.send', when: { at: sendAt } });
   await page.getByLabel('Reason').fill('the mail is not ready');
   // A double click, as a slow connection delivers it: the same form twice.
   const form = await page.locator('#result form').evaluate((node) => Object.fromEntries(new FormData(node)));
   await Promise.all([page.request.post(urlOf('bulk'), { form, maxRedirects: 0, headers: { 'accept-language': 'en' } }), button(page, 'Shift 1,200 triggers').dblclick()]);
-  await shows(page, '#notice', 'Changed 1,200 triggers.');
+  await shows(page, '#notice', 'Shifted 1,200 triggers.');
   const dues = (await all('triggers?topic=mail.send', 'triggers')).map((trigger) => Date.parse(trigger.due));
   assert.deepEqual([0, 30].map((minutes) => dues.filter((due) => due === +after(minutes)).length), [1, 1200]);
   assert.equal((await api('GET', 'gifts/birthday-1')).sendAt, sendAt);
   assert.equal((await audit()).filter((entry) => entry.reason === 'the mail is not ready').length, 1);
+});
+
+await check('a cancellation that comes after midnight leads to a skip', async () => {
+  await schedule('late.send', 3, { after: '0s' });
+  await until('the firing', async () => (await all('triggers?topic=late.send&state=fired', 'triggers')).length === 3);
+  const page = await signIn('operator', 'pause?topic=late.send');
+  await page.getByLabel('Reason').fill('too late');
+  await button(page, 'Pause topic late.send').click();
+  await shows(page, '#pauses', 'too late');
+  await page.goto(urlOf('bulk?topic=late.send&action=cancel'));
+  await shows(page, '#result', 'already fired');
+  await link(page, 'Skip').click();
+  await page.getByLabel('Reason').fill('wrong coupon');
+  await button(page, 'Skip 3 triggers').click();
+  await shows(page, '#notice', 'Skipped 3 triggers.');
+  await api('POST', 'topics/late.send/resume', {});
+  await link(page, 'Attention').click();
+  await link(page, 'Drop all late.send').click();
+  await page.getByLabel('Reason').fill('wrong coupon');
+  await button(page, 'Drop 3 triggers').click();
+  await shows(page, '#notice', 'Dropped 3 triggers.');
 });
 
 await check('the dead letters of one topic are requeued together, and one is dropped', async () => {
@@ -75,7 +100,7 @@ await check('the dead letters of one topic are requeued together, and one is dro
   await link(page, 'Requeue all sms.send').click();
   await page.getByLabel('Reason').fill('topped up');
   await button(page, 'Requeue 2,500 triggers').click();
-  await shows(page, '#notice', 'Changed 2,500 triggers.');
+  await shows(page, '#notice', 'Requeued 2,500 triggers.');
   assert.deepEqual([await dead('sms.send'), await dead('partner.webhook')], [0, 4]);
   await until('the second attempts', async () => (await work('sms.send')) === 0);
   await link(page, 'Drop partner-webhook-0005').click();
@@ -101,4 +126,14 @@ await check('ids and payloads stay text, and a trigger can be moved and cancelle
   await shows(page, '#notice', 'cancelled');
   const { state, due } = await api('GET', `triggers/${encodeURIComponent(id)}`);
   assert.deepEqual([state, due], ['TRIGGER_STATE_CANCELLED', '2030-03-01T06:00:00Z']);
+});
+
+await check('a series is paused and resumed', async () => {
+  const page = await signIn('operator', 'series');
+  for (const [action, state] of [['Pause', 'PAUSED'], ['Resume', 'ACTIVE']]) {
+    await link(page, `${action} daily-report`).click();
+    await button(page, `${action} daily-report`).click();
+    await shows(page, '#notice', `${action}d daily-report`);
+    assert.equal((await api('GET', 'series/daily-report')).status.state, `SERIES_STATE_${state}`);
+  }
 });

@@ -13,6 +13,7 @@ await check('the last node names the others, keeps old figures, and does not cla
 
   const page = await signIn('operator', 'cluster', { base });
   for (const node of [1, 2]) await shows(page, '#alarms li', `node ${node} is unreachable`);
+  await shows(page, '#pauses', 'Lists may be out of date');
   await inspect(page, 'en-outage-cluster');
   await shows(open, '#verdict', /Not ready.*node 1 is unreachable/s);
   await shows(open, '#topics .stale', /\d+ s old/);

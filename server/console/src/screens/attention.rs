@@ -36,10 +36,11 @@ async fn topics(cx: &Cx) -> Result<Vec<Block>, Error> {
         let (name, count) =
             (topic.name.as_str(), topic.counts.map(|counts| counts.dead_lettered).filter(|count| *count > 0)?);
         let requeue = cx.link(cx.t("모두 다시 실행", "Requeue all"), "bulk", &[("topic", name), ("action", "requeue")]);
+        let drop = cx.link(cx.t("모두 폐기", "Drop all"), "bulk", &[("topic", name), ("action", "drop")]);
         Some([
             cx.id_cell(name, "attention", &[("topic", name)]),
             cx.count_cell(count, Tone::Bad),
-            Cell::actions(name, [requeue]),
+            Cell::actions(name, [requeue, drop.map(Link::dangerous)]),
         ])
     };
     let headers = [cx.t("토픽", "Topic"), cx.t("데드 레터", "Dead letters"), cx.t("작업", "Actions")];

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use node::error::Error;
-use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkSample, PreviewBulkRequest};
+use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkSample, ListRequest, PreviewBulkRequest, TriggerState};
 
 use super::triggers::{FILTER, filter, filter_fields};
 use crate::calls::{is_transient, reason};
 use crate::context::Cx;
 use crate::format::{millis, moment, timestamp};
-use crate::view::{Answer, Block, Cell, Notice, Page, Section, Tone};
+use crate::view::{Answer, Block, Cell, Line, Notice, Page, Section, Tone};
 
 const SAMPLES_SHOWN: usize = 5;
+const SHIFT_DAYS_MAX: u64 = 3_650;
 const ACTIONS: [(&str, BulkAction, &str, &str); 6] = [
     ("cancel", BulkAction::Cancel, "취소", "Cancel"),
     ("later", BulkAction::Shift, "미루기", "Shift to later"),
@@ -31,7 +32,14 @@ fn change(cx: &Cx) -> Result<BulkChange, Error> {
             cx.t("토픽, 레이블, 시각 중 하나는 입력하세요.", "Enter a topic, a label or a time."),
         ));
     }
-    let by = if *action == BulkAction::Shift { cx.duration("by")?.try_into().ok() } else { None };
+    if !cx.has("topic") && !cx.may("triggers") {
+        return Err(Error::invalid("topic", cx.t("캠페인의 토픽을 입력하세요.", "Enter the topic of the campaign.")));
+    }
+    let by = if *action == BulkAction::Shift { Some(cx.duration("by")?) } else { None };
+    if by.is_some_and(|by| by.as_secs() > SHIFT_DAYS_MAX * 86_400) {
+        return Err(Error::invalid("by", cx.t("10년 이내로 입력하세요.", "Enter at most ten years.")));
+    }
+    let by = by.and_then(|by| by.try_into().ok());
     Ok(BulkChange { action: *action as i32, filter: Some(filter(cx)?), by, earlier: cx.param("action") == "earlier" })
 }
 
@@ -57,6 +65,28 @@ pub async fn show(cx: &Cx) -> Answer {
     Ok(Page::new(cx.t("일괄 변경", "Bulk change"), sections).into())
 }
 
+/// Returns a remark on the matching triggers that are too late to cancel or shift, if there may be any.
+async fn already_fired(cx: &Cx, change: &BulkChange) -> Result<Option<Line>, Error> {
+    if !matches!(change.action(), BulkAction::Cancel | BulkAction::Shift) {
+        return Ok(None);
+    } else if !cx.may("triggers") {
+        let text = cx.t(
+            "이미 실행된 트리거는 포함되지 않습니다. 중지하려면 운영자에게 요청하세요.",
+            "Triggers that have already fired are not included. An operator can stop them.",
+        );
+        return Ok(Some(text.to_owned().into()));
+    }
+    let mut filter = change.filter.clone().unwrap_or_default();
+    filter.states = vec![TriggerState::Fired.into()];
+    let fired = cx.part(ListRequest { filter: Some(filter), page_size: 1, ..Default::default() }).await?.triggers;
+    let text = cx.t(
+        "이미 실행되어 전달을 기다리는 트리거는 취소하거나 옮길 수 없습니다. 토픽을 중지한 뒤 건너뛰세요.",
+        "Some have already fired, so they cannot be cancelled or shifted. To stop them, pause their topic and skip them.",
+    );
+    let skip = [cx.kept(&FILTER), vec![("action", "skip")]].concat();
+    Ok((!fired.is_empty()).then(|| Line::new(text.into(), cx.link(cx.t("건너뛰기", "Skip"), "bulk", &skip))))
+}
+
 async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
     let mut request = PreviewBulkRequest { change: Some(change.clone()), ..Default::default() };
     let (mut topics, mut kept, mut first) = (BTreeMap::<String, u64>::new(), 0, Vec::<BulkSample>::new());
@@ -74,15 +104,19 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
     };
     let total: u64 = topics.values().sum();
     let (count, by) = (cx.triggers(total), jiff::SignedDuration::from_millis(millis(change.by) as i64));
-    let mut lines: Vec<String> =
-        topics.iter().map(|(topic, count)| format!("{topic}: {}", cx.triggers(*count))).collect();
+    let mut lines: Vec<Line> =
+        topics.iter().map(|(topic, count)| format!("{topic}: {}", cx.triggers(*count)).into()).collect();
+    lines.extend(already_fired(cx, &change).await?);
     if kept > 0 {
         let kept = cx.triggers(kept);
-        lines.push(tr!(
-            cx,
-            "선물, 주문 등에 속한 {kept}는 그대로 둡니다.",
-            "{kept} of gifts, orders and other records will be left alone."
-        ));
+        lines.push(
+            tr!(
+                cx,
+                "선물, 주문 등에 속한 {kept}는 그대로 둡니다.",
+                "{kept} of gifts, orders and other records will be left alone."
+            )
+            .into(),
+        );
     }
     if change.action() == BulkAction::Skip {
         lines.push(
@@ -90,6 +124,7 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
                 "건너뛴 트리거는 데드 레터가 됩니다. 그중 선물은 실패 처리되고 환불됩니다.",
                 "Skipped triggers become dead letters. Gifts among them fail and are refunded.",
             )
+            .to_owned()
             .into(),
         );
     }
@@ -100,9 +135,14 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
     }
     let shifted =
         |sample: &BulkSample| moment(timestamp(sample.due)?.checked_add(if change.earlier { -by } else { by }).ok()?);
-    if change.earlier && first.first().and_then(|it| timestamp(shifted(it))).is_some_and(|due| due <= cx.now()) {
+    if !by.is_zero() && first.first().and_then(|it| timestamp(shifted(it))).is_some_and(|due| due <= cx.now()) {
         lines.push(
-            cx.t("일부는 지난 시각으로 옮겨져 바로 실행됩니다.", "Some move into the past, and fire at once.").into(),
+            tr!(
+                cx,
+                "일부는 새 시각도 이미 지나 바로 실행됩니다.",
+                "Some get a time that has passed, and fire at once."
+            )
+            .into(),
         );
     }
     let row = |it: &BulkSample| {
@@ -150,7 +190,13 @@ pub async fn apply(cx: &Cx) -> Answer {
         page = cx.step(request.clone()).await.map_err(unfinished)?;
     }
     let count = cx.triggers(page.changed_total.unwrap_or(changed));
-    let mut notice = tr!(cx, "{count}를 변경했습니다.", "Changed {count}.");
+    let mut notice = match action {
+        BulkAction::Shift => tr!(cx, "{count}를 옮겼습니다.", "Shifted {count}."),
+        BulkAction::Skip => tr!(cx, "{count}를 건너뛰었습니다.", "Skipped {count}."),
+        BulkAction::Requeue => tr!(cx, "{count}를 다시 대기열에 넣었습니다.", "Requeued {count}."),
+        BulkAction::Drop => tr!(cx, "{count}를 폐기했습니다.", "Dropped {count}."),
+        _ => tr!(cx, "{count}를 취소했습니다.", "Cancelled {count}."),
+    };
     if missed > 0 {
         let missed = cx.triggers(missed);
         notice += &tr!(cx, " {missed}는 이미 실행되어 변경하지 못했습니다.", " It was too late for {missed}.");

@@ -19,7 +19,10 @@ pub async fn get(cx: &Cx) -> Result<Sale, Error> {
 fn time_fields(cx: &Cx, sale: &Sale) -> [Field; 2] {
     [
         cx.time_field("opens_at", cx.t("시작", "Opens"), sale.opens_at).required(),
-        cx.time_field("closes_at", cx.t("종료", "Closes"), sale.closes_at).required(),
+        cx.time_field("closes_at", cx.t("종료", "Closes"), sale.closes_at).required().hint(cx.t(
+            "날짜만 입력하면 그날 00:00에 종료됩니다. 그날까지 판매하려면 23:59를 덧붙이세요.",
+            "A date alone means 00:00. To include that day, add 23:59.",
+        )),
     ]
 }
 
@@ -60,6 +63,9 @@ pub async fn create(cx: &Cx) -> Answer {
     }
     let (opens_at, closes_at) = (cx.required_time("opens_at")?, cx.required_time("closes_at")?);
     check_period(cx, opens_at, closes_at)?;
+    if timestamp(closes_at).is_some_and(|at| at <= cx.now()) {
+        return Err(Error::invalid("closes_at", cx.t("이미 지난 시각입니다.", "This time has passed.")));
+    }
     let coupons = format!("{}{}", cx.t("쿠폰 ", ""), cx.counted(u64::from(stock), "장", "coupon"));
     if !cx.has("confirmed") {
         let is_id = id.len() <= 24 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
@@ -188,9 +194,11 @@ pub async fn state_form(cx: &Cx) -> Answer {
                 "The sale takes no more orders. Coupons and tickets that were issued stay valid.",
             ),
         );
+        let period = format!("{} – {}", cx.time(sale.opens_at), cx.time(sale.closes_at));
+        let period = tr!(cx, "예정된 기간({period})은 지워집니다.", "This replaces its planned period, {period}.");
         return Ok(cx.form_page(
             &title,
-            vec![Block::Text(text.into())],
+            vec![Block::Text(text.into()), Block::Text(period)],
             cx.form("sale-state", &hidden, &title).dangerous(),
             back,
         ));

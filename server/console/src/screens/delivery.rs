@@ -69,8 +69,8 @@ pub async fn resume_form(cx: &Cx) -> Answer {
     };
     let text = tr!(
         cx,
-        "예정 시각이 지나 기다리는 작업({waiting})을 바로 전달합니다. 잘못된 작업은 재개하기 전에 취소하세요.",
-        "The work that is due and waiting ({waiting}) is delivered at once. Cancel wrong work before you resume.",
+        "예정 시각이 지나 기다리는 작업({waiting})을 바로 전달합니다. 잘못된 작업은 재개하기 전에 취소하거나 건너뛰세요.",
+        "The work that is due and waiting ({waiting}) is delivered at once. Cancel or skip wrong work before you resume.",
     );
     let review = cx.link(cx.t("일괄 변경", "Bulk change"), "bulk", &cx.kept(&["topic"]));
     let form = cx.form("resume", &cx.kept(TARGET), &title);

@@ -1,5 +1,6 @@
 //! One gift: its people, masked unless they are revealed, its timeline, and the forms that resend, cancel or refund it.
 
+use domain::notification::mask;
 use node::error::Error;
 use proto::gift::v1::{
     CancelGiftRequest, GetGiftRequest, Gift, GiftState, Party, RefundGiftRequest, ResendGiftRequest,
@@ -20,11 +21,7 @@ fn join(parts: impl IntoIterator<Item = String>) -> String {
 /// Returns a person's name and addresses, masked as in notifications: `김*** · ***78`.
 pub fn masked(party: &Option<Party>) -> String {
     let Some(Party { name, phone, kakao, email, .. }) = party else { return String::new() };
-    let start =
-        |text: &str| input::text::characters(text).next().map(|first| format!("{first}***")).unwrap_or_default();
-    let phone = phone.get(phone.len().saturating_sub(2)..).filter(|end| !end.is_empty()).map(|end| format!("***{end}"));
-    let email = email.rsplit_once('@').map(|(user, host)| format!("{}@{host}", start(user)));
-    join([start(name), phone.unwrap_or_default(), start(kakao), email.unwrap_or_default()])
+    join([mask::name(name), mask::phone(phone), mask::name(kakao), mask::email(email)])
 }
 
 fn in_clear(party: &Option<Party>) -> String {

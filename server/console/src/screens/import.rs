@@ -1,6 +1,6 @@
 //! Import: schedules a trigger for each row of a spreadsheet, after a dry run of the same file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base64::Engine;
@@ -81,9 +81,9 @@ fn page(cx: &Cx, result: Option<Section>) -> Reply {
             .required()
             .hint(cx.t("나중에 이 이름으로 취소하거나 옮깁니다.", "You cancel or shift it by this name.")),
         cx.field_with("topic", cx.t("토픽 (--topic)", "Topic (--topic)"), topic).hint(if own.is_empty() {
-            String::new()
+            tr!(cx, "토픽이 없는 행에 적용됩니다.", "For rows without a topic.")
         } else {
-            tr!(cx, "허용: {allowed}", "Allowed: {allowed}")
+            tr!(cx, "토픽이 없는 행에 적용됩니다. 허용: {allowed}", "For rows without a topic. Allowed: {allowed}")
         }),
     ]);
     let form = Form { more: Some((cx.t("추가 옵션", "More options"), more)), is_in_place: true, ..form };
@@ -231,7 +231,20 @@ async fn look_up(cx: &Cx, kind: &Triggers, entry: &Entry, request: &ScheduleRequ
         return Ok((Outcome::Wrong, error.to_string()));
     }
     match cx.step(GetRequest { id: request.id.clone(), ..Default::default() }).await {
-        Ok(found) => Ok(Triggers::compare(&found.trigger.unwrap_or_default(), request, due)),
+        Ok(found) => {
+            let found = found.trigger.unwrap_or_default();
+            let campaign = found.labels.get("campaign");
+            Ok(match Triggers::compare(&found, request, due) {
+                // A cancellation of this campaign would miss it.
+                (Outcome::Exists, _) if campaign != request.labels.get("campaign") => {
+                    let name = campaign.map_or("", String::as_str);
+                    let why =
+                        tr!(cx, "다른 캠페인({name})에 이미 있습니다.", "It exists in another campaign ({name}).");
+                    (Outcome::Wrong, why)
+                }
+                verdict => verdict,
+            })
+        }
         Err(error) => match reason(&error) {
             "NOT_FOUND" => Ok(kind
                 .check_due(due.timestamp().duration_since(cx.now()))
@@ -282,15 +295,22 @@ fn report(cx: &Cx, rows: &Rows, is_sent: bool, is_held: bool) -> Vec<Block> {
     let main = if is_sent { Outcome::Scheduled } else { Outcome::Ready };
     let mut counts = BTreeMap::from([(main, 0), (Outcome::Exists, 0), (Outcome::Wrong, 0)]);
     rows.entries.iter().for_each(|entry| *counts.entry(entry.outcome).or_default() += 1);
-    let (count, is_unfinished) =
-        (cx.triggers(counts[&main]), counts.contains_key(&Outcome::Unknown) || counts.contains_key(&Outcome::Refused));
+    let count = cx.triggers(counts[&main]);
     let (tone, title) = match is_sent {
-        true if is_unfinished => (
+        true if counts.contains_key(&Outcome::Unknown) => (
             Tone::Bad,
             tr!(
                 cx,
                 "{count}만 예약했습니다. 같은 파일을 다시 가져오면 나머지를 예약합니다.",
                 "Scheduled only {count}. Import the same file again for the rest."
+            ),
+        ),
+        true if counts.contains_key(&Outcome::Refused) => (
+            Tone::Bad,
+            tr!(
+                cx,
+                "{count}만 예약했습니다. 아래 행은 거부되었습니다.",
+                "Scheduled only {count}. The rows below were rejected."
             ),
         ),
         true => (Tone::Good, tr!(cx, "{count}를 예약했습니다.", "Scheduled {count}.")),
@@ -318,7 +338,8 @@ fn report(cx: &Cx, rows: &Rows, is_sent: bool, is_held: bool) -> Vec<Block> {
             .filter(|entry| entry.outcome.is_good())
             .filter_map(|entry| Some(entry.due.as_ref()?.timestamp()))
     };
-    let first = rows.entries.iter().zip(&rows.requests).find(|(entry, _)| entry.outcome.is_good());
+    let good = || rows.entries.iter().zip(&rows.requests).filter(|(entry, _)| entry.outcome.is_good());
+    let (first, topics) = (good().next(), BTreeSet::from_iter(good().map(|(_, request)| request.topic.as_str())));
     let mut blocks = vec![
         Notice::new(tone, title, rows.warnings.clone()).into(),
         Block::Figures(
@@ -328,6 +349,7 @@ fn report(cx: &Cx, rows: &Rows, is_sent: bool, is_held: bool) -> Vec<Block> {
                 .collect(),
         ),
         Block::facts([
+            (cx.t("토픽", "Topics"), Cell::text(input::text::cut(&Vec::from_iter(topics).join(", "), 300))),
             (cx.t("첫 예정 시각", "First due"), Cell::Text(cx.long_time(dues().min().and_then(moment)))),
             (cx.t("마지막 예정 시각", "Last due"), Cell::Text(cx.long_time(dues().max().and_then(moment)))),
             (cx.t("시간을 읽은 열", "Column with the time of day"), Cell::text(&rows.found_time)),

@@ -133,7 +133,10 @@ async fn quote(cx: &Cx, order: &Order) -> Result<Vec<Block>, Error> {
             ..Default::default()
         })
         .await?;
-    let count = if quote.vouchers.is_empty() { u64::from(order.units) } else { quote.vouchers.len() as u64 };
+    if quote.vouchers.is_empty() {
+        return Ok(vec![Block::Text(cx.t("이미 취소되었습니다.", "This is already cancelled.").into())]);
+    }
+    let count = quote.vouchers.len() as u64;
     let (units, refund, expected) =
         (cx.counted(count, "개", "unit"), cx.won(quote.refund_won), quote.refund_won.to_string());
     let button = match quote.refund_won {

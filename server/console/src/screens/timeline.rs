@@ -12,11 +12,9 @@ pub type Event = (Moment, Cell, String);
 
 pub fn section(cx: &Cx, mut events: Vec<Event>, payment: Option<&Payment>) -> Section {
     if let Some(it) = payment {
-        events.push((
-            it.captured_at,
-            cx.badge(Tone::Good, "결제", "Payment"),
-            format!("{} {}", cx.won(it.captured_won), it.method),
-        ));
+        let details = format!("{} {}", cx.won(it.captured_won), it.method);
+        // Among events of the same time, the payment precedes all that it has caused.
+        events.insert(events.len().min(1), (it.captured_at, cx.badge(Tone::Good, "결제", "Payment"), details));
         events.push((it.refunded_at, cx.badge(Tone::Good, "환불", "Refund"), cx.won(it.refunded_won)));
     }
     events.retain(|(at, ..)| at.is_some());

@@ -86,6 +86,9 @@ fn payload(cx: &Cx, trigger: &Trigger) -> Block {
         _ if trigger.unreadable => {
             cx.t("암호화되어 있고, 이 노드에 키가 없습니다.", "It is encrypted, and this node lacks the key.")
         }
+        Ok("") if matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) => {
+            cx.t("비어 있습니다.", "It is empty.")
+        }
         Ok("") => cx.t(
             "비어 있습니다. 종료된 트리거는 페이로드를 보관하지 않습니다.",
             "It is empty. A trigger that has ended keeps no payload.",
@@ -104,7 +107,7 @@ async fn explain(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error> {
     let (is_due, distance) = (timestamp(next).is_some_and(|at| at <= cx.now()), cx.distance(next));
     let title = match trigger.retry_at {
         _ if trigger.delivered => tr!(cx, "실행기에서 실행 중입니다", "An executor is running it"),
-        _ if is_due => tr!(cx, "{distance}부터 기다리고 있습니다", "It is waiting: it was due {distance}"),
+        _ if is_due => tr!(cx, "{distance}부터 기다리고 있습니다", "It is waiting (due {distance})"),
         Some(_) => tr!(cx, "{distance} 재시도합니다", "It is retried {distance}"),
         None => tr!(cx, "{distance} 실행됩니다", "It is due {distance}"),
     };

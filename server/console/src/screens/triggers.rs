@@ -31,7 +31,11 @@ pub fn filter(cx: &Cx) -> Result<TriggerFilter, Error> {
         TriggerFilter { topic: input::text::plain(cx.param("topic")), due_from, due_to, ..Default::default() };
     if cx.has("label") {
         let expected = cx.t("campaign=spring과 같이 입력하세요.", "Enter a label such as campaign=spring.");
-        let (key, value) = cx.param("label").split_once('=').ok_or_else(|| Error::invalid("label", expected))?;
+        let (key, value) = cx
+            .param("label")
+            .split_once('=')
+            .filter(|(_, value)| !value.is_empty())
+            .ok_or_else(|| Error::invalid("label", expected))?;
         filter.labels.insert(input::text::line(key), input::text::line(value));
     }
     Ok(filter)

@@ -44,14 +44,14 @@ async fn every_role_does_its_work_in_a_browser() -> anyhow::Result<()> {
 
     let nodes: Vec<String> = world.addresses().iter().map(|address| format!("http://{address}")).collect();
     let setup = json!({ "nodes": nodes, "keys": keys, "keysFile": keys_file, "midnight": shop.midnight.to_string() });
-    let inbox = format!("http://{}/fake/messages", world.fakes().addr());
-    browse(tools, "console/main.mjs", json!({ "inbox": inbox, "link": links.last(), "cluster": setup })).await;
+    let fakes = format!("http://{}/fake", world.fakes().addr());
+    browse(tools, "console/main.mjs", json!({ "fakes": fakes, "link": links.last(), "cluster": setup })).await;
 
-    // Support has refunded one gift and one ticket.
+    // The cases have refunded two gifts and one ticket.
     world.until_state("coffee-jiwoo", GiftState::Refunded).await?;
     assert!(world.redeem(&shop.code, "종로점").await.is_err());
     let ledger = world.fakes().toss().ledger(0);
-    assert_eq!((ledger.refunds, ledger.refunded_won), (2, 4_500 + 49_500));
+    assert_eq!((ledger.refunds, ledger.refunded_won), (3, 2 * 4_500 + 49_500));
     assert_eq!(world.books().await?.differences(), Vec::<String>::new());
     assert!(!world.logs(usize::MAX).replace(['-', ' '], "").contains("1033334444"), "a phone number was logged");
     world.end().await
