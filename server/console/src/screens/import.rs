@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::Engine;
 use futures::future::join_all;
 use node::error::Error;
-use proto::v1::{GetRequest, ScheduleRequest};
+use proto::v1::{GetRequest, ScheduleRequest, TriggerState};
 use sha2::{Digest, Sha256};
 use tables::import::columns::{self, Field};
 use tables::import::entry::{Entry, Outcome, Verdict, result_file};
@@ -234,9 +234,11 @@ async fn look_up(cx: &Cx, kind: &Triggers, entry: &Entry, request: &ScheduleRequ
         Ok(found) => {
             let found = found.trigger.unwrap_or_default();
             let campaign = found.labels.get("campaign");
+            // A trigger that has ended keeps no labels.
+            let is_foreign = found.state() == TriggerState::Scheduled && campaign != request.labels.get("campaign");
             Ok(match Triggers::compare(&found, request, due) {
                 // A cancellation of this campaign would miss it.
-                (Outcome::Exists, _) if campaign != request.labels.get("campaign") => {
+                (Outcome::Exists, _) if is_foreign => {
                     let name = campaign.map_or("", String::as_str);
                     let why =
                         tr!(cx, "다른 캠페인({name})에 이미 있습니다.", "It exists in another campaign ({name}).");

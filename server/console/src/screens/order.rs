@@ -40,7 +40,7 @@ pub async fn show(cx: &Cx) -> Answer {
     ]);
     let row = |(number, voucher): (u32, &Voucher)| {
         let worth = if voucher.value_won > 0 { cx.won(voucher.balance_won) } else { voucher.seat.clone() };
-        let used = format!("{} {}", cx.time(voucher.used_at), voucher.shop);
+        let used = format!("{} {}", cx.time(voucher.used_at), voucher.shop).trim().to_owned();
         [
             Cell::text(number.to_string()),
             cx.state(voucher.state()),
