@@ -1,5 +1,7 @@
 //! Runs many seeds and combines their results.
 
+use std::sync::Mutex;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::coverage::{Agreement, Coverage};
@@ -32,28 +34,45 @@ pub struct Sweep {
 }
 
 impl Sweep {
-    /// Runs `seeds` seeds from `first` on, and passes each outcome to `told`.
+    /// Runs `seeds` seeds from `first` on, one on each core, and passes each outcome to `report` when it is known.
     #[must_use]
-    pub fn run(agreement: Agreement, first: u64, seeds: u64, mut told: impl FnMut(&Outcome)) -> Self {
+    pub fn run(agreement: Agreement, first: u64, seeds: u64, report: impl Fn(&Outcome) + Sync) -> Self {
         let began = Instant::now();
-        let mut sweep = Sweep { agreement, ..Sweep::default() };
-        for seed in first..first.saturating_add(seeds) {
-            let outcome = run::run_as(agreement, seed);
-            if seed % again_every(agreement) == 0 {
-                sweep.again += 1;
-                if run::run_as(agreement, seed).trace != outcome.trace {
-                    sweep.unequal.push(seed);
-                }
+        let waiting = Mutex::new(first..first.saturating_add(seeds));
+        let next = || waiting.lock().expect("no panic under the lock").next();
+        let sweep = Mutex::new(Sweep { agreement, ..Sweep::default() });
+        let work = || {
+            while let Some(seed) = next() {
+                let outcome = run::run_as(agreement, seed);
+                let second_trace = (seed % again_every(agreement) == 0).then(|| run::run_as(agreement, seed).trace);
+                // The lock also keeps the reports of two seeds apart.
+                let mut sweep = sweep.lock().expect("no panic under the lock");
+                report(&outcome);
+                sweep.add(outcome, second_trace);
             }
-            told(&outcome);
-            sweep.seeds += 1;
-            sweep.coverage.add(&outcome.coverage);
-            if !outcome.violations.is_empty() {
-                sweep.failed.push(outcome);
+        };
+        thread::scope(|scope| {
+            for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+                scope.spawn(work);
             }
-        }
+        });
+        let mut sweep = sweep.into_inner().expect("no panic under the lock");
+        sweep.failed.sort_by_key(|outcome| outcome.seed);
+        sweep.unequal.sort_unstable();
         sweep.took = began.elapsed();
         sweep
+    }
+
+    fn add(&mut self, outcome: Outcome, second_trace: Option<u64>) {
+        self.seeds += 1;
+        self.again += u64::from(second_trace.is_some());
+        if second_trace.is_some_and(|trace| trace != outcome.trace) {
+            self.unequal.push(outcome.seed);
+        }
+        self.coverage.add(&outcome.coverage);
+        if !outcome.violations.is_empty() {
+            self.failed.push(outcome);
+        }
     }
 
     /// Returns the reasons why the sweep fails: violations, nondeterminism or too little coverage.
