@@ -112,6 +112,9 @@ impl Shared {
         // method for it.
         let mut options = Options::default()
             .get_options_from_string("memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.1")?;
+        // Free the cached blocks of a file that compaction has replaced. Otherwise they stay until the cache is full.
+        // With this value, RocksDB looks for every block of the file.
+        options = options.get_options_from_string("uncache_aggressiveness=10000")?;
         options.create_if_missing(true);
         options.set_block_based_table_factory(&table);
         options.set_env(&self.env);
@@ -182,4 +185,31 @@ fn add(_key: &[u8], existing: Option<&[u8]>, operands: &MergeOperands) -> Option
         sum = sum.wrapping_add(number(operand)?);
     }
     Some(sum.to_le_bytes().to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Batch, ReadRows, Store};
+    use super::*;
+
+    #[test]
+    fn compaction_frees_the_cached_blocks_of_replaced_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let shared = Shared::new(&StoreConfig::default(), 1).unwrap();
+        let store = Store::open(dir.path(), &shared, None).unwrap();
+        let keys: Vec<String> = (0..8_000).map(|number| format!("row-{number}")).collect();
+        // Two overlapping files, because compaction would only move a single one.
+        for _ in 0..2 {
+            let mut batch = Batch::default();
+            keys.iter().for_each(|key| batch.put(key.as_bytes(), &[7; 1_000]));
+            store.write(batch).unwrap();
+            store.flush().unwrap();
+        }
+        assert!(keys.iter().all(|key| store.get(key.as_bytes()).unwrap().is_some()));
+        assert!(shared.cache_bytes() > 8_000_000);
+        store.compact();
+        // Closing waits until the replaced files are deleted. It frees no blocks by itself.
+        drop(store);
+        assert!(shared.cache_bytes() < 1_000_000, "{} bytes are cached", shared.cache_bytes());
+    }
 }
