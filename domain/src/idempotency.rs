@@ -103,15 +103,10 @@ impl Request {
         listed: &mut Vec<Bytes>,
     ) -> Result<(), DomainError> {
         if !cx.has_control_level() || self.id.len() != REQUEST_BYTES {
-            return Ok(self.remember_in_record(cx, listed)?);
+            return Ok(remember(cx, listed, self.asked, &self.id)?);
         }
         let row = Remembered { digest: self.digest.clone(), log_index: cx.index(), time: cx.now().as_millis() };
         cx.put(&keys::request(cx.namespace(), subject, &self.id), &row)
-    }
-
-    /// Records the request only in the record's own list, which keeps the newest ids and no content.
-    pub fn remember_in_record(&self, cx: &Context<'_, '_, '_, '_>, listed: &mut Vec<Bytes>) -> Result<(), Refusal> {
-        remember(cx, listed, self.asked, &self.id)
     }
 }
 
@@ -137,7 +132,7 @@ fn decided(requests: &[Bytes], asked: RequestKind, request: &Bytes) -> Result<Op
     }
 }
 
-/// Adds a request to a record's own list.
+/// Adds a request to a record's own list, which keeps the newest ids and no content.
 fn remember(
     cx: &Context<'_, '_, '_, '_>,
     requests: &mut Vec<Bytes>,

@@ -67,6 +67,8 @@ pub enum Bug {
     DrawsEveryTurn,
     /// A prepared gift gets a turn that the log does not record.
     GrantsUnloggedTurn,
+    /// A cancelled gift is deleted if its payment never reached the provider, so a retry reserves it again.
+    WithdrawsCancelledGift,
     /// A transferred gift keeps the code that its previous holder has seen.
     KeepsOldCode,
     /// Units of unpaid orders count as free.
@@ -106,7 +108,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    pub const ALL: [Bug; 46] = [
+    pub const ALL: [Bug; 47] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
         Bug::SnapshotForgetsIds,
@@ -135,6 +137,7 @@ impl Bug {
         Bug::LeaseByOpenraft,
         Bug::DrawsEveryTurn,
         Bug::GrantsUnloggedTurn,
+        Bug::WithdrawsCancelledGift,
         Bug::KeepsOldCode,
         Bug::SellsHeldUnits,
         Bug::FreesSeatBeingPaid,

@@ -107,9 +107,8 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
     }
     expect_version(&gift, command.expected_version)?;
     if gift.state() == State::PendingPayment {
-        // The result of the payment is not known yet, and may not be for a day, so no refund can start. The gift may
-        // still be withdrawn and its id used again, so the request must not outlive the record.
-        request.remember_in_record(cx, &mut gift.requests)?;
+        // The result of the payment is not known yet, and may not be for a day, so no refund can start.
+        request.remember(cx, &gift.id, &mut gift.requests)?;
         if !gift.taken_back {
             gift.taken_back = true;
             add_event(cx, &mut gift, "taken back by the sender, whatever becomes of the payment");

@@ -27,6 +27,10 @@ impl payment::Owner for Gifts {
         reserve::unpaid(cx, payment, captured)
     }
 
+    fn may_withdraw(&self, cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
+        reserve::may_withdraw(cx, id)
+    }
+
     fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
         reserve::withdraw(cx, id)
     }

@@ -3,6 +3,7 @@
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::{Class, Generation};
+use scheduler::planted::{self, Bug};
 use scheduler::time::{Delay, Timestamp};
 
 use crate::business::Answered;
@@ -138,6 +139,14 @@ pub(crate) fn unpaid(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment, captur
     }
     save(cx, &mut gift)?;
     Ok(gift)
+}
+
+/// Returns false for a cancelled gift. If it were deleted, a retry of its reservation would charge for it and send it.
+pub(crate) fn may_withdraw(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
+    if !cx.has_control_level() || planted::is(Bug::WithdrawsCancelledGift) {
+        return Ok(true);
+    }
+    Ok(get(cx, cx.namespace(), id)?.is_none_or(|gift| !gift.taken_back))
 }
 
 /// Deletes a gift and its payment, because the provider was never reached.

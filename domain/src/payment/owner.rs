@@ -45,6 +45,11 @@ pub(crate) trait Owner {
         captured: bool,
     ) -> Result<Self::Record, DomainError>;
 
+    /// Returns whether a payment that never reached the provider may be withdrawn. Otherwise it fails.
+    fn may_withdraw(&self, _cx: &Context<'_, '_, '_, '_>, _id: &str) -> Result<bool, DomainError> {
+        Ok(true)
+    }
+
     /// Undoes a payment that never reached the provider, as if it had not begun.
     fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError>;
 

@@ -72,7 +72,10 @@ pub(crate) fn settle<O: Owner>(
         }
         found => found?,
     };
-    let outcome = command.outcome();
+    let outcome = match command.outcome() {
+        Outcome::NotReached if payment.is_confirming() && !owner.may_withdraw(cx, &payment.id)? => Outcome::Declined,
+        outcome => outcome,
+    };
     let open = payment.is_open();
     if outcome == Outcome::Captured && !(1..=super::WON_MAX).contains(&command.captured_won) {
         return Err(Refusal::invalid("captured_won", "1..100,000,000").into());

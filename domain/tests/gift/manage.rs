@@ -32,6 +32,19 @@ fn taken_back_in_time() {
     assert_eq!((again.replayed, again.log_index, again.time), (true, first.log_index, first.time));
 }
 
+/// Fails if the gift is withdrawn, so that its id is free again.
+#[test]
+fn a_retried_reservation_does_not_undo_a_cancellation() {
+    let mut world = World::default();
+    let reserve = Kind::Reserve(world.reserve("g1"));
+    world.ask(reserve.clone()).expect("reserved");
+    (1..=20).for_each(|number| drop(world.ask(cancel(number)).expect("cancelled")));
+    world.provider(Purpose::Pay, Outcome::NotReached, 0);
+    assert!(world.ask(reserve).expect("a retry").replayed);
+    assert_eq!((world.state("g1"), world.money(), world.live_ids()), (State::Failed, [0; 4], vec![]));
+    assert!(world.ask(cancel(1)).expect("a retry").replayed);
+}
+
 /// Fails if a gift that was cancelled before its payment succeeded is sent, or is not refunded.
 #[test]
 fn taken_back_before_it_is_known_whether_it_is_paid() {

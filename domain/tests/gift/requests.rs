@@ -63,8 +63,8 @@ fn a_request_from_before_the_upgrade_is_still_known() {
 }
 
 #[test]
-fn a_withdrawn_gift_leaves_no_request_behind() {
-    let mut world = World::default();
+fn a_cancelled_gift_is_withdrawn_with_its_request_at_level_2() {
+    let mut world = World::at_level(2);
     let cancel = Kind::Cancel(Cancel { gift: "g1".into(), request: request(1), ..Cancel::default() });
     world.reserved("g1");
     world.ask(cancel.clone()).expect("cancelled");

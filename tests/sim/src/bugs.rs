@@ -40,7 +40,7 @@ const MONEY: &str = checkers::gifts::PROMISES[4];
 const CORE: &str = "core";
 
 /// Every injected bug. Some are listed twice, once for each consensus implementation.
-pub const PLANTED: [Planted; 49] = [
+pub const PLANTED: [Planted; 50] = [
     ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 82),
     ideal(Bug::CommitsAlone, "commits-alone", &[LOST, REPLICAS], 2),
     ideal(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 12),
@@ -64,6 +64,7 @@ pub const PLANTED: [Planted; 49] = [
     ideal(Bug::WritesOwnLevel, "writes-own-level", &[CORE], 9),
     ideal(Bug::DrawsEveryTurn, "draws-every-turn", &[ISSUED], 8),
     ideal(Bug::GrantsUnloggedTurn, "grants-unlogged-turn", &[SENT, MONEY], 8),
+    ideal(Bug::WithdrawsCancelledGift, "withdraws-cancelled-gift", &[SENT], 208),
     ideal(Bug::KeepsOldCode, "keeps-old-code", &[ISSUED], 24),
     ideal(Bug::TakesSilenceForAbsence, "takes-silence-for-absence", &[MONEY], 8),
     ideal(Bug::SendsAgainUnseen, "sends-again-unseen", &[SENT], 96),

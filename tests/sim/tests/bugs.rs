@@ -56,6 +56,7 @@ found! {
     writes_own_level Ideal WritesOwnLevel
     draws_every_turn Ideal DrawsEveryTurn
     grants_unlogged_turn Ideal GrantsUnloggedTurn
+    withdraws_cancelled_gift Ideal WithdrawsCancelledGift
     keeps_old_code Ideal KeepsOldCode
     takes_silence_for_absence Ideal TakesSilenceForAbsence
     sends_again_unseen Ideal SendsAgainUnseen

@@ -49,6 +49,8 @@ impl World {
             gifts.accept(request)
         } else if what < 84 {
             gifts.transfer(request)
+        } else if what < 88 {
+            gifts.retry_reservation()
         } else {
             gifts.redeem(request, number)
         };
@@ -75,6 +77,11 @@ impl World {
         let Some(gifts) = &mut self.gifts else { return };
         if let Some(code) = shown {
             gifts.codes.push((call.gift.id.clone(), code));
+        }
+        if let (Request::Cancel, Outcome::Done(answer)) = (&call.request, &call.outcome)
+            && answer.state == State::PendingPayment
+        {
+            gifts.cancelled_unpaid.push(call.gift.id.clone());
         }
         gifts.calls.push(call);
     }
@@ -117,7 +124,15 @@ impl Gifts {
             payment: Some(payment),
         };
         self.known.push(id.clone());
+        self.reservations.insert(id.clone(), command.clone());
         (id, Request::Reserve { won: WON, send_at_ms: send_at as i64 }, Kind::Reserve(command))
+    }
+
+    /// Sends an earlier reservation again, preferably one that was cancelled before its caller got a response.
+    fn retry_reservation(&mut self) -> Chosen {
+        let gift = self.cancelled_unpaid.pop().or_else(|| self.any())?;
+        let command = self.reservations.get(&gift)?.clone();
+        Some((gift, Request::Reserve { won: WON, send_at_ms: command.send_at as i64 }, Kind::Reserve(command)))
     }
 
     /// Returns a person with phone and e-mail (`place` below 7), with e-mail only (below 9), or with neither.

@@ -21,7 +21,7 @@ pub mod upkeep;
 
 use std::collections::BTreeMap;
 
-use ::domain::gift::{Draw, Secret};
+use ::domain::gift::{Draw, Reserve, Secret};
 use ::domain::{Command, triggers};
 use bytes::Bytes;
 use checkers::gifts::history;
@@ -71,6 +71,10 @@ pub struct Gifts {
     pub began_ms: u64,
     /// The ids that callers tried to reserve, in order.
     pub known: Vec<String>,
+    /// The reservation of each id, for retries.
+    pub reservations: BTreeMap<String, Reserve>,
+    /// The ids of gifts that were cancelled while their payment was pending.
+    pub cancelled_unpaid: Vec<String>,
     /// The codes that holders were shown, as (gift id, code).
     pub codes: Vec<(String, Bytes)>,
     /// The payment and message providers.
@@ -95,6 +99,8 @@ impl Gifts {
                 rng,
                 began_ms,
                 known: Vec::new(),
+                reservations: BTreeMap::new(),
+                cancelled_unpaid: Vec::new(),
                 codes: Vec::new(),
                 provider,
                 calls: Vec::new(),
