@@ -1,10 +1,12 @@
 //! [`Client::send`], which makes any unary call that is declared in a .proto file.
 
+use futures::future::BoxFuture;
 use http::uri::PathAndQuery;
 use proto::calls::{Place, Request};
 use tonic::Status;
 
 use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
+use crate::erased;
 use crate::error::Error;
 
 impl Client {
@@ -34,14 +36,24 @@ impl Client {
             Place::Code(_) | Place::Link(_) | Place::Settings | Place::Anywhere => CallOptions::repeatable(),
         };
         let how = CallOptions { repeatable: request.is_repeatable(), ..about };
-        let call = |channel, request| async move {
+        let request = erased::Request::new(request);
+        let response = self.send_erased(how, R::CALL.path, request, erased::Codec::of::<R>()).await?;
+        Ok(*response.downcast().expect("the codec decodes the response type of the request"))
+    }
+
+    fn send_erased(
+        &self,
+        how: CallOptions,
+        path: &'static str,
+        request: erased::Request,
+        codec: erased::Codec,
+    ) -> BoxFuture<'_, Result<erased::Response, Error>> {
+        let call = move |channel, request| async move {
             let mut service = tonic::client::Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
             let closed = |error: tonic::transport::Error| Status::from_error(error.into());
             service.ready().await.map_err(closed)?;
-            service
-                .unary(request, PathAndQuery::from_static(R::CALL.path), proto::Codec::<R, R::Response>::default())
-                .await
+            service.unary(request, PathAndQuery::from_static(path), codec).await
         };
-        self.change(how, request, R::request_id, call).await
+        Box::pin(self.change(how, request, erased::Request::request_id, call))
     }
 }

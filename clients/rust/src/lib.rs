@@ -30,7 +30,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `builder`, `call`, `declared` | [`Builder`], [`Client`] with its call loop, and [`Client::send`] |
+//! | `builder`, `call`, `declared`, `erased` | [`Builder`], [`Client`] with its call loop, and [`Client::send`] |
 //! | `error`, [`retry`], `ids` | errors, the retry policy, and request ids |
 //! | [`route`], [`leaders`] | the partition of an id, and the leader of a partition |
 //! | `connection`, `dial`, [`gathered`] | API keys, TCP and TLS, and write coalescing |
@@ -56,6 +56,7 @@ mod connection;
 mod dead_letters;
 mod declared;
 mod dial;
+mod erased;
 mod error;
 pub mod gathered;
 mod gift_delivery;
