@@ -6,13 +6,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-const modules = createRequire(join(process.env.BROWSER_MODULES, 'package.json'));
-const { chromium } = modules('playwright-core');
-const axe = modules('axe-core');
+import { browser, violations } from './chromium.mjs';
 
 const shots = process.env.SCREENSHOTS;
 const work = mkdtempSync(join(tmpdir(), 'gift-page-'));
@@ -27,7 +24,6 @@ const CAKE = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 120 120"><rec
 <path d="M22 72c10 6 66 6 76 0v6c-10 6-66 6-76 0z" fill="#ec5f78"/><ellipse cx="60" cy="62" rx="38" ry="10" fill="#fff"/>
 <path d="M60 36c9 0 13 7 11 14-2 6-7 10-11 10s-9-4-11-10c-2-7 2-14 11-14z" fill="#e2384f"/><path d="M52 38l8-7 8 7-8 3z" fill="#4e9a63"/></svg>`;
 
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ['--no-sandbox'] });
 // What the browser itself complained about.
 export const complaints = [];
 
@@ -58,10 +54,7 @@ export async function shoot(page, name) {
 
 // No serious or critical finding of axe-core.
 export async function accessible(page, name) {
-  await page.evaluate(axe.source);
-  const result = await page.evaluate(() => globalThis.axe.run(document, { resultTypes: ['violations'] }));
-  assert(result.passes.length > 5, `${name}: axe-core looked at next to nothing`);
-  const grave = result.violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
+  const grave = (await violations(page, name)).filter(({ impact }) => impact === 'serious' || impact === 'critical');
   const told = grave.map(({ id, help, nodes }) => `${id}: ${help}: ${nodes.map((node) => node.html).join(' ')}`);
   assert.deepEqual(told, [], name);
 }

@@ -5,16 +5,10 @@
 
 import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 
-const modules = createRequire(join(process.env.BROWSER_MODULES, 'package.json'));
-const axe = modules('axe-core');
-const browser = await modules('playwright-core').chromium.launch({
-  executablePath: process.env.CHROMIUM,
-  args: ['--no-sandbox'],
-});
+import { browser, violations } from '../chromium.mjs';
 
 export const setup = JSON.parse(process.argv[2]);
 export const { nodes } = setup.cluster;
@@ -135,10 +129,7 @@ export async function byKeyboard(page, target, text) {
 // Checks that axe-core finds nothing, and that the page does not scroll sideways.
 export async function inspect(page, name) {
   await page.waitForLoadState();
-  await page.evaluate(axe.source);
-  const result = await page.evaluate(() => globalThis.axe.run(document, { resultTypes: ['violations'] }));
-  assert(result.passes.length > 5, `${name}: axe-core checked next to nothing`);
-  const found = result.violations.map(({ id, nodes: [node] }) => `${name}: ${id}: ${node.html}: ${node.failureSummary}`);
+  const found = (await violations(page, name)).map(({ id, nodes: [node] }) => `${name}: ${id}: ${node.html}: ${node.failureSummary}`);
   const wider = await page.evaluate(() => document.scrollingElement.scrollWidth - document.documentElement.clientWidth);
   complaints.push(...found, ...(wider > 0 ? [`${name} scrolls sideways by ${wider} px`] : []));
   if (shots) await page.screenshot({ path: join(shots, `${name.replace(/[^\w.-]+/g, '-')}.png`), fullPage: true });

@@ -31,7 +31,8 @@ impl Tools {
                 missing(program);
             }
         }
-        let chromium = ["chromium", "chromium-browser", "google-chrome"].into_iter().find_map(on_path);
+        let programs = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
+        let chromium = programs.into_iter().find_map(on_path);
         Some(Self {
             modules: modules.unwrap_or_else(|| missing("tests/browser/package.json")),
             chromium: chromium.unwrap_or_else(|| missing("chromium")),
