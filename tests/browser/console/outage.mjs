@@ -11,6 +11,8 @@ await check('the last node names the others, keeps old figures, and does not cla
   await shows(open, '#topics tr', /mail.sendNo executor7/);
   for (const pid of setup.pids) process.kill(pid, 'SIGKILL');
 
+  // Pages share recent responses. A page that loads before these expire keeps them, and shows only their age.
+  await shows(open, '#pauses .stale', /\d+ s old/);
   const page = await signIn('operator', 'cluster', { base });
   for (const node of [1, 2]) await shows(page, '#alarms li', `node ${node} is unreachable`);
   await shows(page, '#pauses', 'Lists may be out of date');
