@@ -6,6 +6,8 @@ use crate::{Error, Result};
 
 /// The environment variable that names a directory to search first, for binaries that were built elsewhere.
 pub const BINARIES: &str = "BOSINGAK_BIN_DIR";
+/// The environment variable that names the programs of a release. `./dev upgrade-test` sets it.
+pub const RELEASED: &str = "BOSINGAK_RELEASED";
 
 /// Returns the path of the binary `name`. If it is missing, the error explains how to build it.
 pub fn find(name: &str) -> Result<PathBuf> {
@@ -19,6 +21,14 @@ pub fn find(name: &str) -> Result<PathBuf> {
     let looked: Vec<String> = places.iter().map(|place| place.display().to_string()).collect();
     let release = if directory()?.ends_with("release") { " --release" } else { "" };
     Err(Error(format!("{name} is not in {}; build it with `./dev build {name}{release}`", looked.join(" nor "))))
+}
+
+/// Returns the release's binary if there is a release to upgrade from, and otherwise today's.
+pub fn released(name: &str) -> Result<PathBuf> {
+    match std::env::var_os(RELEASED) {
+        Some(folder) => Ok(std::path::absolute(folder)?.join(name)),
+        None => find(name),
+    }
 }
 
 /// Returns the directory of the running binary, or its parent for a test binary in `deps`.

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::{Access, Client};
+use harness::binary::RELEASED;
 use harness::cluster::{Cluster, Options, PATIENCE};
 use harness::wait::until;
 use proto::v1::{GetRequest, TriggerState};
@@ -19,7 +20,6 @@ use tokio::task::JoinSet;
 
 use crate::setup::Shell;
 
-const RELEASED: &str = "BOSINGAK_RELEASED";
 const FILES: [(&str, &str); 4] = [
     ("tls.ca_file", "'ca.pem'"),
     ("tls.certificate_file", "'node.pem'"),
@@ -102,12 +102,8 @@ async fn total(cluster: &Cluster, name: &str) -> u64 {
     lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
 }
 
-/// Returns the release's program if there is one to upgrade from, otherwise today's.
 fn first_program(name: &str) -> PathBuf {
-    match std::env::var_os(RELEASED) {
-        Some(folder) => std::path::absolute(folder).unwrap().join(name),
-        None => harness::binary::find(name).unwrap(),
-    }
+    harness::binary::released(name).unwrap()
 }
 
 async fn start() -> Cluster {

@@ -3,7 +3,7 @@
 //! - Gifts: `story`, `faults`, `demo`.
 //! - Sales and payments: `sales`, `checkout`, `compare`.
 //! - The CLI: `cli`, `sales_cli`, `import`, `lunar`, and `released` for compatibility with releases.
-//! - Operations: `console`, `proxy`, `restore`.
+//! - Operations: `console`, `migrate`, `proxy`, `restore`.
 
 mod checkout;
 mod cli;
@@ -13,6 +13,7 @@ mod demo;
 mod faults;
 mod import;
 mod lunar;
+mod migrate;
 mod proxy;
 mod released;
 mod restore;
