@@ -146,6 +146,12 @@ pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Fail
         let message = format!("expected a member of the cluster, got {node}");
         return Err(Failure::usage("NODE", message, "`bosingak cluster status` lists the members"));
     }
+    // This continues an interrupted replacement, but it may also be a mistyped number.
+    let shrinks = new != node && member(node).is_some() && member(new).is_some();
+    if shrinks {
+        let left = plural(status.nodes.len() - 1, "node");
+        warn(context.out.format, &format!("node {new} is a member already, so this leaves the cluster with {left}"));
+    }
     confirm.ask(&format!("replacing node {node}"))?;
     // A number cannot be a member twice, so an emptied node leaves before it joins.
     if new == node && member(node).is_some_and(|member| member.lost_data) {
@@ -164,6 +170,7 @@ pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Fail
     let outcome = match member(node) {
         None if new != node => format!("node {node} is not a member; node {new} is a member already"),
         Some(member) if new == node && !member.lost_data => format!("node {node} is a member already"),
+        _ if shrinks => format!("node {node} is removed; node {new} is a member already"),
         _ => format!("node {new} has replaced node {node}"),
     };
     context.out.print(&answer, &format!("{outcome}, and votes in {partitions}"))

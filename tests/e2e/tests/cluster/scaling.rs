@@ -80,7 +80,10 @@ async fn a_cluster_under_load_grows_loses_a_zone_and_shrinks() {
         cluster.spawn(6).unwrap();
         until_even(cluster, &[1, 2, 3, 4, 5, 6], 2).await;
 
-        for node in 4..=6 {
+        let mistyped = format!("replace-node 6 --with 3 --yes {}", addresses(cluster, 3));
+        expect(cluster, &mistyped, 0, "leaves the cluster with 5 nodes").await;
+        cluster.kill(6).unwrap();
+        for node in 4..=5 {
             expect(cluster, &format!("remove-node {node} --yes"), 0, "is removed").await;
             cluster.kill(node).unwrap();
         }
