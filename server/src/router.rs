@@ -37,7 +37,6 @@ pub(crate) fn router(
     let (size, small) = (node.config().message_bytes_max, gzip::SMALL_BYTES_MAX);
     let mut routes = RoutesBuilder::default();
     scheduling.add_grpc(&mut routes);
-    commerce.add_grpc(&mut routes);
     routes
         .add_service(with_gzip!(HealthServer::new(admin.clone()), small))
         .add_service(with_gzip!(RecoveryServiceServer::new(admin.clone()), size))
@@ -52,6 +51,7 @@ pub(crate) fn router(
         .merge(reflection::router())
         .merge(grpc::router(&gateway))
         .merge(scheduling.work_route())
+        .merge(commerce.grpc())
         .merge(http::router(api, by_hand, document, commerce.pages()))
         .merge(console::router(gateway.clone()))
         .merge(admin_port::client_router(node.clone(), metrics))

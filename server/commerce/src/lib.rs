@@ -41,14 +41,10 @@ use futures::future::BoxFuture;
 use node::Node;
 use node::metrics::gauges::Page;
 use node::partition::Replica;
-use proto::gift::v1::gift_service_server::GiftServiceServer;
-use proto::sale::v1::sale_service_server::SaleServiceServer;
 use rpc::auth::customers::Customers;
 use rpc::calls::{Handler, Served};
-use rpc::gzip::SMALL_BYTES_MAX;
 use rpc::http::Api;
-use rpc::{pagination, with_gzip};
-use tonic::service::RoutesBuilder;
+use rpc::pagination;
 use utoipa::openapi::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 
@@ -145,10 +141,9 @@ impl Commerce {
         .concat()
     }
 
-    /// Adds the gRPC streams. Users can reach them, and their requests hold only ids, so their size limit is small.
-    pub fn add_grpc(&self, routes: &mut RoutesBuilder) {
-        routes.add_service(with_gzip!(GiftServiceServer::new(self.gifts.clone()), SMALL_BYTES_MAX));
-        routes.add_service(with_gzip!(SaleServiceServer::new(self.sales.clone()), SMALL_BYTES_MAX));
+    /// Returns the gRPC routes of the streams.
+    pub fn grpc(&self) -> Router {
+        self.gifts.clone().watch_route().merge(sale::watch_routes(&self.sales))
     }
 
     /// Returns the HTTP routes that are written by hand, which are those of the streams.

@@ -320,8 +320,7 @@ impl Node {
         let Some(leader) = call.pass_on_to(&error) else { return Err(error) };
         let channel = self.forwarder().channel(&leader)?;
         let request = call.passed_on(message.encode_to_vec().into());
-        // Forwarding is rare and its future takes kilobytes. Boxing it keeps local calls small.
-        let answer = Box::pin(forward::pass_on(channel, R::CALL.path, request)).await.map_err(|error| match error {
+        let answer = forward::pass_on(channel, R::CALL.path, request).await.map_err(|error| match error {
             Error::Passed(status) if status.code() == tonic::Code::Unimplemented => {
                 Error::UpgradeUnfinished { partition: partition.number() }
             }

@@ -1,4 +1,5 @@
-//! Serves calls over gRPC whose handlers encode their own responses: the declared calls, and the stream of work.
+//! Serves calls over gRPC whose handlers encode their own responses: the declared calls, watches, and the stream
+//! of work.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -6,8 +7,10 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::Request as HttpRequest;
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, TryFutureExt};
+use futures::future::BoxFuture;
+use futures::{FutureExt, Stream, StreamExt, TryFutureExt};
 use node::cluster::forward::AsBytes;
+use node::error::Error;
 use prost::Message;
 use tonic::codec::CompressionEncoding;
 use tonic::{Request, Response, Status, Streaming};
@@ -38,9 +41,8 @@ where
     In: Message + Default + 'static,
     F: Future<Output = Result<Answers<Bytes>, Status>> + Send + 'static,
 {
-    let decode = |bytes: Result<Bytes, Status>| In::decode(bytes?).map_err(|error| Status::internal(error.to_string()));
     let method = service_fn(move |request: Request<Streaming<Bytes>>| {
-        let request = request.map(|inbound| -> Answers<In> { Box::pin(inbound.map(decode)) });
+        let request = request.map(|inbound| -> Answers<In> { Box::pin(inbound.map(|bytes| decode(bytes?))) });
         handle(request).map_ok(Response::new).boxed()
     });
     let serve = move |request: HttpRequest| {
@@ -52,6 +54,43 @@ where
         .boxed()
     };
     Router::new().route_service(path, service_fn(serve))
+}
+
+/// Returns a router for a method that answers one request with a stream. Users can reach such methods, and their
+/// requests hold only ids, so the size limit is small.
+///
+/// A generated service could serve it too, but would compile a stub for each of its declared calls.
+pub fn watch_router<In, Out, S>(
+    path: &'static str,
+    handle: impl Fn(Caller, In) -> BoxFuture<'static, Result<S, Error>> + Clone + Send + Sync + 'static,
+) -> Router
+where
+    In: Message + Default + 'static,
+    Out: Message + 'static,
+    S: Stream<Item = Result<Out, Error>> + Send + 'static,
+{
+    let method = service_fn(move |request: Request<Bytes>| {
+        let opening =
+            decode(request.get_ref().clone()).map(|message| handle(Caller::of(request.extensions()), message));
+        async move {
+            let encoded = opening?.await?.map(|message| Ok(Bytes::from(message?.encode_to_vec())));
+            Ok::<Response<Answers<Bytes>>, Status>(Response::new(Box::pin(encoded)))
+        }
+        .boxed()
+    });
+    let serve = move |request: HttpRequest| {
+        let method = method.clone();
+        async move {
+            let mut grpc = with_gzip!(tonic::server::Grpc::new(AsBytes), gzip::SMALL_BYTES_MAX);
+            Ok::<_, Infallible>(grpc.server_streaming(method, request).await)
+        }
+        .boxed()
+    };
+    Router::new().route_service(path, service_fn(serve))
+}
+
+fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
+    M::decode(bytes).map_err(|error| Status::internal(error.to_string()))
 }
 
 /// Serves one HTTP request of a declared call.

@@ -24,15 +24,9 @@ mod terminal;
 mod turns;
 mod watch;
 
-use futures::TryStreamExt;
 use node::Node;
 use node::error::Error;
 use node::partition::Partition;
-use proto::gift::v1;
-use proto::gift::v1::gift_service_server::GiftService;
-use rpc::auth::caller::Caller;
-use rpc::calls::Answers;
-use tonic::{Request, Response, Status};
 
 pub(crate) use backfill::run as complete_index;
 pub(crate) use convert::shown_channel;
@@ -71,18 +65,4 @@ pub(crate) fn serve(node: &Node) {
     rpc::pagination::serve::<list::Attention>(node);
     rpc::pagination::serve::<support::OfPhone>(node);
     node.serve::<summary::Count>();
-}
-
-#[tonic::async_trait]
-impl GiftService for GiftHandler {
-    async fn watch_gift(
-        &self,
-        request: Request<v1::WatchGiftRequest>,
-    ) -> Result<Response<Answers<v1::WatchGiftResponse>>, Status> {
-        let (caller, mut message) = (Caller::of(request.extensions()), request.into_inner());
-        caller.check_namespace(&message.namespace)?;
-        caller.claim(&mut message.sender_id)?;
-        let gifts = self.gifts(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) });
-        Ok(Response::new(Box::pin(gifts.err_into())))
-    }
 }

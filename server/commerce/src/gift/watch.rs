@@ -6,12 +6,14 @@
 
 use std::time::Duration;
 
+use axum::Router;
 use domain::{gift, keys};
-use futures::Stream;
+use futures::{FutureExt, Stream, TryStreamExt};
 use node::call::Call;
 use node::error::Error;
 use proto::gift::v1;
 use rpc::calls::Lead;
+use rpc::grpc::watch_router;
 
 use super::manage::of_sender;
 use super::{GiftHandler, convert};
@@ -35,6 +37,19 @@ impl Watched for v1::Gift {
 }
 
 impl GiftHandler {
+    /// Returns the gRPC route of the stream.
+    pub(crate) fn watch_route(self) -> Router {
+        watch_router("/bosingak.gift.v1.GiftService/WatchGift", move |caller, mut message: v1::WatchGiftRequest| {
+            let handler = self.clone();
+            async move {
+                caller.check_namespace(&message.namespace)?;
+                caller.claim(&mut message.sender_id)?;
+                Ok(handler.gifts(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) }))
+            }
+            .boxed()
+        })
+    }
+
     /// Returns a stream of the gift's current state and each change, until the gift has ended.
     pub(crate) fn gifts(
         &self,

@@ -42,6 +42,7 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 pub use convert::names_of_code;
 pub use figures::{attention, figures, payments};
 pub use readiness::readiness;
+pub(crate) use watch::routes as watch_routes;
 
 /// The handler of the calls about sales, orders, vouchers and waiting lines.
 #[derive(Clone)]

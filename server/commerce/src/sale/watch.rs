@@ -3,16 +3,15 @@
 
 use std::time::Duration;
 
+use axum::Router;
 use domain::{keys, sale, subject};
-use futures::{Stream, TryStreamExt};
+use futures::{FutureExt, Stream, TryStreamExt};
 use node::call::Call;
 use node::error::{Error, invalid};
 use node::validate::Violations;
 use proto::sale::v1;
-use proto::sale::v1::sale_service_server::SaleService;
-use rpc::auth::caller::Caller;
-use rpc::calls::{Answers, Lead};
-use tonic::{Request, Response, Status};
+use rpc::calls::Lead;
+use rpc::grpc::watch_router;
 
 use super::line::Asked;
 use super::{SaleHandler, convert};
@@ -122,27 +121,29 @@ fn timed_out() -> Error {
     Error::OutcomeUnknown { reason: "the leader does not answer".into() }
 }
 
-#[tonic::async_trait]
-impl SaleService for SaleHandler {
-    async fn watch_order(
-        &self,
-        request: Request<v1::WatchOrderRequest>,
-    ) -> Result<Response<Answers<v1::WatchOrderResponse>>, Status> {
-        let (caller, message) = (Caller::of(request.extensions()), request.into_inner());
-        caller.check_namespace(&message.namespace)?;
-        self.check_buyer(&caller, &message.sale_id, &message.order_id).await?;
-        let orders = self.orders(message)?.map_ok(|order| v1::WatchOrderResponse { order: Some(order) });
-        Ok(Response::new(Box::pin(orders.err_into())))
-    }
-
-    async fn watch_place(
-        &self,
-        request: Request<v1::WatchPlaceRequest>,
-    ) -> Result<Response<Answers<v1::WatchPlaceResponse>>, Status> {
-        let (caller, mut message) = (Caller::of(request.extensions()), request.into_inner());
-        caller.check_namespace(&message.namespace)?;
-        caller.claim(&mut message.user_id)?;
-        let places = self.places(message)?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) });
-        Ok(Response::new(Box::pin(places.err_into())))
-    }
+/// Returns the gRPC routes of the streams.
+pub(crate) fn routes(sales: &SaleHandler) -> Router {
+    let handler = sales.clone();
+    let orders =
+        watch_router("/bosingak.sale.v1.SaleService/WatchOrder", move |caller, message: v1::WatchOrderRequest| {
+            let handler = handler.clone();
+            async move {
+                caller.check_namespace(&message.namespace)?;
+                handler.check_buyer(&caller, &message.sale_id, &message.order_id).await?;
+                Ok(handler.orders(message)?.map_ok(|order| v1::WatchOrderResponse { order: Some(order) }))
+            }
+            .boxed()
+        });
+    let handler = sales.clone();
+    let places =
+        watch_router("/bosingak.sale.v1.SaleService/WatchPlace", move |caller, mut message: v1::WatchPlaceRequest| {
+            let handler = handler.clone();
+            async move {
+                caller.check_namespace(&message.namespace)?;
+                caller.claim(&mut message.user_id)?;
+                Ok(handler.places(message)?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) }))
+            }
+            .boxed()
+        });
+    orders.merge(places)
 }

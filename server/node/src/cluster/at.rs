@@ -222,20 +222,26 @@ impl Queries {
         partition: &Partition,
         query: Q,
     ) -> Result<Q::Response, Error> {
-        let (number, query) = (partition.number(), Bytes::from(query.encode_to_vec()));
-        let here = lock(&self.node_handlers).get(Q::NAME).filter(|_| node == self.raft.id()).cloned();
-        let body = match here {
-            Some(handler) => handler(partition.clone(), query).await?,
-            None => {
-                let request = Request { name: Q::NAME.into(), partition: number, query }.encode_to_vec().into();
-                let answer = self.raft.query(node, request).await.map_err(|error| Error::NoQuorum {
-                    partition: number,
-                    reason: format!("node {node} cannot be reached: {error}"),
-                })?;
-                body_of(Q::NAME, answer)?
-            }
-        };
+        let body = self.ask_node(node, partition, Q::NAME, query.encode_to_vec().into()).await?;
         Q::Response::decode(body).map_err(|error| undecodable(Q::NAME, error))
+    }
+
+    fn ask_node<'a>(
+        &'a self,
+        node: u64,
+        partition: &Partition,
+        name: &'static str,
+        query: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, Error>> {
+        let here = lock(&self.node_handlers).get(name).filter(|_| node == self.raft.id()).cloned();
+        if let Some(handler) = here {
+            return handler(partition.clone(), query);
+        }
+        let partition = partition.number();
+        let request = Request { name: name.into(), partition, query }.encode_to_vec().into();
+        let failed =
+            move |error| Error::NoQuorum { partition, reason: format!("node {node} cannot be reached: {error}") };
+        async move { body_of(name, self.raft.query(node, request).await.map_err(failed)?) }.boxed()
     }
 
     /// Answers the encoded query of another node.

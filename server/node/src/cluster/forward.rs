@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
+use futures::future::BoxFuture;
 use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
 use raft::{Connection, Transport};
@@ -145,14 +146,21 @@ fn parse_timeout(text: &str) -> Option<Duration> {
 }
 
 /// Sends an encoded request to the leader, and returns the encoded response.
-pub(crate) async fn pass_on(channel: Passage, path: &'static str, request: Request<Bytes>) -> Result<Bytes, Error> {
+///
+/// The future is boxed because it takes kilobytes, and because the compiler would otherwise prove it `Send` again for
+/// every call that may be forwarded.
+pub(crate) fn pass_on(
+    channel: Passage,
+    path: &'static str,
+    request: Request<Bytes>,
+) -> BoxFuture<'static, Result<Bytes, Error>> {
     let mut leader = tonic::client::Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
     let unavailable = |error: Box<dyn std::error::Error + Send + Sync>| Status::unavailable(error.to_string());
-    let answer = async {
+    let answer = async move {
         leader.ready().await.map_err(|error| unavailable(error.into()))?;
         leader.unary(request, PathAndQuery::from_static(path), AsBytes).await
     };
-    answer.await.map(Response::into_inner).map_err(failed)
+    Box::pin(async { answer.await.map(Response::into_inner).map_err(failed) })
 }
 
 /// A codec that leaves messages encoded.

@@ -38,7 +38,7 @@ impl Replica {
     pub fn read_local<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         let rows = self.snapshot()?;
         // Rows may come from disk, so another thread takes over this thread's tasks.
-        self.readable(blocking(|| read(&Rows(&rows))))
+        blocking(|| read(&Rows(&rows))).map_err(|error| self.unreadable(&error))
     }
 
     /// Like [`read_local`](Self::read_local), for a few rows with known keys.
@@ -49,20 +49,19 @@ impl Replica {
         let rows = self.snapshot()?;
         let in_memory = rows.in_memory();
         let found = read(&Rows(&in_memory));
-        self.readable(if in_memory.missed() { blocking(|| read(&Rows(&rows))) } else { found })
+        let found = if in_memory.missed() { blocking(|| read(&Rows(&rows))) } else { found };
+        found.map_err(|error| self.unreadable(&error))
     }
 
     fn snapshot(&self) -> Result<raft::Snapshot, Error> {
         Ok(self.group().store().ok_or_else(|| self.not_open())?.snapshot())
     }
 
-    fn readable<T>(&self, found: Result<T, StoreError>) -> Result<T, Error> {
-        found.map_err(|error| {
-            // Halt, so that a retry reaches a replica with readable rows.
-            let (group, reason) = (self.group().clone(), error.to_string());
-            tokio::spawn(async move { group.halt(&reason).await });
-            Error::Internal(error.to_string())
-        })
+    /// Halts the replica, so that a retry reaches one with readable rows.
+    fn unreadable(&self, error: &StoreError) -> Error {
+        let (group, reason) = (self.group().clone(), error.to_string());
+        tokio::spawn(async move { group.halt(&reason).await });
+        Error::Internal(error.to_string())
     }
 
     /// Returns this partition's part of a forecast, the topics indexed by their local ids, and the matching snapshot of
@@ -99,11 +98,17 @@ impl Replica {
 
 /// Runs work that may wait for the disk. On a single-threaded runtime, as in tests, it blocks all tasks.
 fn blocking<T>(work: impl FnOnce() -> T) -> T {
-    use tokio::runtime::{Handle, RuntimeFlavor};
-    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
-        _ => work(),
+    // Not generic, so that tokio's part is compiled once for all reads.
+    fn run(work: &mut dyn FnMut()) {
+        use tokio::runtime::{Handle, RuntimeFlavor};
+        match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+            Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+            _ => work(),
+        }
     }
+    let (mut work, mut result) = (Some(work), None);
+    run(&mut || result = work.take().map(|work| work()));
+    result.expect("`run` calls its argument once")
 }
 
 /// Converts a failed read into the error for a client.
