@@ -62,8 +62,15 @@ async fn a_business_of_the_first_release_goes_on() {
     let world = World::open(dir, life::END, life::settings).await;
     let mut caller = Caller { http: Http::of(&world.one).await, world, said: BTreeMap::new() };
     let mut exchanges = Exchanges::of(kept("exchanges.1.txt"), ANY);
+    // A report without a time ends where the slowest partition is, and a background task can advance that partition at
+    // any moment. So each report is requested for the time that the release chose.
+    let mut report_times = ["2027-03-17T15:00:59.999Z", "2027-03-17T15:34:59.999Z"].into_iter();
     while let Some(request) = exchanges.next_request() {
-        exchanges.answered(&as_released(&request, caller.ask(&request).await));
+        let asked = match request.ends_with("/reconciliation") {
+            true => format!("{request}?asOf={}", report_times.next().expect("two reports")),
+            false => request.clone(),
+        };
+        exchanges.answered(&as_released(&request, caller.ask(&asked).await));
     }
     exchanges.done();
 
