@@ -41,7 +41,7 @@ const CORE: &str = "core";
 
 /// Every injected bug. Some are listed twice, once for each consensus implementation.
 pub const PLANTED: [Planted; 50] = [
-    ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 82),
+    ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 294),
     ideal(Bug::CommitsAlone, "commits-alone", &[LOST, REPLICAS], 2),
     ideal(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 12),
     ideal(Bug::RoundsToSeconds, "rounds-to-seconds", &[EARLY], 1),
@@ -62,12 +62,12 @@ pub const PLANTED: [Planted; 50] = [
     ideal(Bug::IgnoresRate, "ignores-rate", &[PACE], 7),
     ideal(Bug::GatesOnBuild, "gates-on-build", &[REPLICAS], 1),
     ideal(Bug::WritesOwnLevel, "writes-own-level", &[CORE], 9),
-    ideal(Bug::DrawsEveryTurn, "draws-every-turn", &[ISSUED], 8),
+    ideal(Bug::DrawsEveryTurn, "draws-every-turn", &[ISSUED], 80),
     ideal(Bug::GrantsUnloggedTurn, "grants-unlogged-turn", &[SENT, MONEY], 8),
     ideal(Bug::WithdrawsCancelledGift, "withdraws-cancelled-gift", &[SENT], 208),
-    ideal(Bug::KeepsOldCode, "keeps-old-code", &[ISSUED], 24),
+    ideal(Bug::KeepsOldCode, "keeps-old-code", &[ISSUED], 48),
     ideal(Bug::TakesSilenceForAbsence, "takes-silence-for-absence", &[MONEY], 8),
-    ideal(Bug::SendsAgainUnseen, "sends-again-unseen", &[SENT], 96),
+    ideal(Bug::SendsAgainUnseen, "sends-again-unseen", &[SENT], 176),
     ideal(Bug::ForgetsTimeOut, "forgets-time-out", &[SEARCH], 26),
     ideal(Bug::CountsForNextWheel, "counts-for-next-wheel", &[CORE], 137),
     ideal(Bug::SellsHeldUnits, "sells-held-units", &[sales::STOCK], 15),

@@ -63,3 +63,7 @@ pub mod upgrade;
 pub mod wire;
 pub mod worker;
 pub mod world;
+
+/// With glibc's allocator, a run spends a sixth of its time on allocations. Declared here, it also applies to the tests.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
