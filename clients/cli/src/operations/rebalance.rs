@@ -147,9 +147,19 @@ pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Fail
         return Err(Failure::usage("NODE", message, "`bosingak cluster status` lists the members"));
     }
     // This continues an interrupted replacement, but it may also be a mistyped number.
-    let shrinks = new != node && member(node).is_some() && member(new).is_some();
-    if shrinks {
+    let both = member(node).zip(member(new)).filter(|_| new != node);
+    if let Some((old, existing)) = both {
         let left = plural(status.nodes.len() - 1, "node");
+        let is_too_few = !old.lost_data && status.nodes.len() <= status.replicas as usize;
+        if is_too_few || existing.endpoint != addresses.endpoint {
+            let message =
+                format!("expected the number of a new node, but node {new} is the member at {}", existing.endpoint);
+            return Err(Failure::usage(
+                "--with",
+                clean(&message),
+                "the `node.id` of an empty node with `cluster.join = true`",
+            ));
+        }
         warn(context.out.format, &format!("node {new} is a member already, so this leaves the cluster with {left}"));
     }
     confirm.ask(&format!("replacing node {node}"))?;
@@ -157,7 +167,9 @@ pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Fail
     if new == node && member(node).is_some_and(|member| member.lost_data) {
         client.remove_node(RemoveNodeRequest { node }).await?;
     }
-    remark(context.out.format, &format!("adding node {new}"));
+    if both.is_none() {
+        remark(context.out.format, &format!("adding node {new}"));
+    }
     let mut answer = client.add_node(addresses.request(new)).await?;
     if new != node && member(node).is_some() {
         if status.replicas != 0 {
@@ -170,7 +182,7 @@ pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Fail
     let outcome = match member(node) {
         None if new != node => format!("node {node} is not a member; node {new} is a member already"),
         Some(member) if new == node && !member.lost_data => format!("node {node} is a member already"),
-        _ if shrinks => format!("node {node} is removed; node {new} is a member already"),
+        _ if both.is_some() => format!("node {node} is removed; node {new} is a member already"),
         _ => format!("node {new} has replaced node {node}"),
     };
     context.out.print(&answer, &format!("{outcome}, and votes in {partitions}"))

@@ -80,8 +80,9 @@ async fn a_cluster_under_load_grows_loses_a_zone_and_shrinks() {
         cluster.spawn(6).unwrap();
         until_even(cluster, &[1, 2, 3, 4, 5, 6], 2).await;
 
-        let mistyped = format!("replace-node 6 --with 3 --yes {}", addresses(cluster, 3));
-        expect(cluster, &mistyped, 0, "leaves the cluster with 5 nodes").await;
+        let with_member = |node, at| format!("replace-node {node} --with 3 --yes {}", addresses(cluster, at));
+        expect(cluster, &with_member(6, 5), 2, "node 3 is the member at").await;
+        expect(cluster, &with_member(6, 3), 0, "leaves the cluster with 5 nodes").await;
         cluster.kill(6).unwrap();
         for node in 4..=5 {
             expect(cluster, &format!("remove-node {node} --yes"), 0, "is removed").await;
@@ -103,6 +104,8 @@ async fn a_node_that_lost_its_disk_and_a_dead_node_are_replaced() {
     let cluster = &mut scene.cluster;
     cluster.kill(3).unwrap();
     expect(cluster, "remove-node 3 --yes", 4, "replace-node").await;
+    let too_few = format!("replace-node 3 --with 2 --yes {}", addresses(cluster, 2));
+    expect(cluster, &too_few, 2, "expected the number of a new node").await;
     std::fs::remove_dir_all(cluster.node(3).data()).unwrap();
     let _empty = cluster.spawn_with(3, &cluster.config(3, "join = true")).unwrap();
     let is_empty = || async {
