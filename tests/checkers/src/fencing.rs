@@ -99,13 +99,17 @@ fn take_return(returns: &mut Vec<&Returned>, token: Token) -> bool {
     true
 }
 
-/// Returns whether `delivery` comes from an older leader than `before` and arrived at most `within_us` after it.
+/// Returns whether `delivery` was sent earlier than `before` on another connection, and arrived at most `within_us`
+/// after it.
 ///
-/// This is allowed because a process can be paused between checking its leadership and sending. A receiver that has
-/// seen the higher token can reject the late delivery.
+/// An older leader can be paused between checking its leadership and sending. One leader's connection to an executor
+/// can stall until the lease has expired and another executor has the next attempt. A receiver that has seen the higher
+/// token can reject the late delivery.
 fn held_back(before: &Delivery, delivery: &Delivery, within_us: i64) -> bool {
     let leader = |delivery: &Delivery| (delivery.token.epoch, delivery.token.term);
-    leader(delivery) < leader(before) && delivery.received_us - before.received_us <= within_us
+    let is_overtaken =
+        delivery.token < before.token && delivery.attempt < before.attempt && delivery.executor != before.executor;
+    (leader(delivery) < leader(before) || is_overtaken) && delivery.received_us - before.received_us <= within_us
 }
 
 #[cfg(test)]
@@ -153,7 +157,7 @@ mod tests {
         assert_eq!(violations(&[(0, Released), (3, Snoozed)]), 2);
     }
 
-    /// Fails if the tolerance for a paused process also applies within one term, or has no time limit.
+    /// Fails if the tolerance for a paused process also applies to a later attempt, or has no time limit.
     #[test]
     fn an_older_leader_may_be_heard_late_where_that_is_granted() {
         let mut history = fixture::life();
@@ -165,6 +169,18 @@ mod tests {
         history.push(Event::Delivery(Delivery { attempt: 2, ..redelivered(2, 9, 10) }));
         history.push(Event::Delivery(Delivery { attempt: 3, ..redelivered(2, 8, 20) }));
         assert_eq!(check(&history, &Options { held_back_us: 1_000, ..Options::default() }).len(), 1);
+    }
+
+    #[test]
+    fn only_an_earlier_attempt_to_another_executor_may_arrive_late_within_a_term() {
+        let violations = |attempt, executor: &str, held_back_us| {
+            let mut history = fixture::life();
+            history.push(Event::Delivery(Delivery { attempt: 3, executor: "a".into(), ..redelivered(2, 9, 10) }));
+            history.push(Event::Delivery(Delivery { attempt, executor: executor.into(), ..redelivered(2, 8, 20) }));
+            check(&history, &Options { held_back_us, ..Options::default() }).len()
+        };
+        assert_eq!(violations(2, "b", 10), 0);
+        assert_eq!([violations(2, "b", 9), violations(2, "a", 10), violations(4, "b", 10)], [1; 3]);
     }
 
     /// Fails if terms are not compared before counters.

@@ -30,7 +30,7 @@ pub struct Options {
     /// The allowed clock error, in microseconds: how long before its due time a delivery may arrive on the recorder's
     /// wall clock. 0 unless the run disturbs clocks. It never applies to replicated time.
     pub clock_error_us: i64,
-    /// The time by which an older leader's delivery may arrive after a newer leader's, in microseconds. It covers
+    /// The time by which a delivery may arrive after a newer one on another connection, in microseconds. It covers
     /// network delays and paused processes, and is 0 unless the run injects those faults.
     pub held_back_us: i64,
     /// The longest time from the dispatch of a delivery to its record when nothing was disturbed, in microseconds. The
