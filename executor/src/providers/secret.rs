@@ -64,10 +64,10 @@ mod tests {
 
     #[test]
     fn an_invalid_secret_is_rejected_without_being_shown() {
-        for bytes in [&b""[..], b" \n", b"test\0sk", b"\xff\xfe", "열쇠".as_bytes()] {
+        for bytes in [&b""[..], b" \n", b"test\0sk_live", b"\xff\xfe", "열쇠".as_bytes()] {
             let error = read(bytes).expect_err("no secret");
             assert_eq!(error.field, "secret_key_file");
-            assert!(!error.message.contains("sk"), "{error}");
+            assert!(!error.message.contains("sk_live"), "{error}");
         }
         assert!(read(&[b'k'; 65_537]).is_err());
         let missing = Secret::from_file("secret_key_file", Path::new("/no/such/file")).expect_err("no file");
