@@ -4,7 +4,7 @@ use scheduler::planted::Bug;
 use sim::bugs::{PLANTED, hunt};
 use sim::coverage::Agreement;
 
-/// About as many seeds as one core runs in ten seconds.
+/// The length of a search, which takes a few minutes if the bug is not found.
 const SEEDS_MAX: u64 = 500;
 
 fn is_found(agreement: Agreement, bug: Bug) {
