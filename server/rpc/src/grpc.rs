@@ -70,8 +70,9 @@ where
     S: Stream<Item = Result<Out, Error>> + Send + 'static,
 {
     let method = service_fn(move |request: Request<Bytes>| {
-        let opening =
-            decode(request.get_ref().clone()).map(|message| handle(Caller::of(request.extensions()), message));
+        let opening = In::decode(request.get_ref().clone())
+            .map(|message| handle(Caller::of(request.extensions()), message))
+            .map_err(|error| Error::invalid("request", format!("expected a request of {path}: {error}")));
         async move {
             let encoded = opening?.await?.map(|message| Ok(Bytes::from(message?.encode_to_vec())));
             Ok::<Response<Answers<Bytes>>, Status>(Response::new(Box::pin(encoded)))

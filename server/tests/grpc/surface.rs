@@ -132,6 +132,24 @@ async fn executors_without_streams_poll_and_complete() {
     one.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_malformed_request_to_watch_a_record_is_an_invalid_argument() {
+    let one = One::start().await;
+    for path in [
+        "/bosingak.gift.v1.GiftService/WatchGift",
+        "/bosingak.sale.v1.SaleService/WatchOrder",
+        "/bosingak.sale.v1.SaleService/WatchPlace",
+    ] {
+        let mut client = tonic::client::Grpc::new(one.channel.clone());
+        client.ready().await.expect("connected");
+        let request = tonic::Request::new(bytes::Bytes::from_static(&[0xff]));
+        let call = client.server_streaming(request, path.parse().expect("a path"), node::cluster::forward::AsBytes);
+        let status = within(call).await.expect_err(path);
+        assert_eq!(status.code(), Code::InvalidArgument, "{path}: {status}");
+    }
+    one.stop().await;
+}
+
 /// Fails if reflection omits a service, or describes a method that has no handler.
 #[tokio::test(flavor = "multi_thread")]
 async fn reflection_names_every_service_and_every_method_is_answered() {
