@@ -98,6 +98,8 @@ pub struct Attempts {
     /// Whether the call is idempotent.
     repeatable: bool,
     made: u32,
+    /// The time from the start of the call to its latest failure.
+    spent: Duration,
     followed_hint: bool,
     /// The error of the latest attempt that may have taken effect.
     unknown: Option<Error>,
@@ -113,6 +115,7 @@ impl Attempts {
             deadline: now.saturating_add(policy.total),
             repeatable,
             made: 0,
+            spent: Duration::ZERO,
             followed_hint: false,
             unknown: None,
             outage: None,
@@ -133,6 +136,7 @@ impl Attempts {
 
     /// Records a failed attempt, and decides whether to retry.
     pub fn failed(&mut self, now: Duration, error: &Error, random: u32) -> Next {
+        self.spent = self.policy.total.saturating_sub(self.deadline.saturating_sub(now));
         if matches!(error.reason(), Some(Reason::NotLeader | Reason::NoQuorum)) && error.leader_endpoint().is_none() {
             self.outage = Some(error.to_string());
         }
@@ -173,6 +177,7 @@ impl Attempts {
             (Error::TimedOut { after }, _) if self.made > 1 && after < self.policy.attempt => {
                 Error::TimedOut { after: self.policy.total }
             }
+            (Error::TimedOut { after }, _) if self.made > 1 => Error::TimedOut { after: after.max(self.spent) },
             (error, _) => error,
         }
     }
@@ -349,6 +354,18 @@ mod tests {
         assert!(matches!(attempts.failed(MS, &gone(), 0), Next::Again { .. }));
         attempts.begin(MS);
         assert_eq!(attempts.failed(2 * MS, &gone(), 0), Next::GiveUp);
+    }
+
+    #[test]
+    fn a_timeout_reports_the_time_of_the_whole_call() {
+        let mut attempts = Attempts::new(Policy::default(), 500 * MS, true);
+        let timeout = Error::TimedOut { after: 3_000 * MS };
+        let not_leader = refused(Reason::NotLeader, None, None);
+        for (start, end, error) in [(500, 3_500, &timeout), (3_500, 10_400, &not_leader)] {
+            attempts.begin(start * MS);
+            attempts.failed(end * MS, error, 0);
+        }
+        assert_eq!(attempts.verdict(not_leader).to_string(), "no answer within 9900 ms");
     }
 
     #[test]
