@@ -23,9 +23,9 @@ fn chaos(arguments: &[&str], directory: &Path) -> Output {
 }
 
 /// Runs the program, requires the verdict PROVEN, and returns the report. Returns `None` if the platform does not allow
-/// the run.
+/// the run. After a failure, the history and the logs stay in the folder that the output names.
 fn proven(arguments: &[&str]) -> Option<serde_json::Value> {
-    let directory = tempfile::tempdir().unwrap();
+    let mut directory = tempfile::tempdir().unwrap();
     let report = directory.path().join("report.json");
     let output = chaos(&[arguments, &["--report", report.to_str().unwrap()]].concat(), directory.path());
     let said = format!("{}{}", String::from_utf8_lossy(&output.stderr), String::from_utf8_lossy(&output.stdout));
@@ -34,6 +34,7 @@ fn proven(arguments: &[&str]) -> Option<serde_json::Value> {
         return None;
     }
     println!("{said}");
+    directory.disable_cleanup(!output.status.success());
     assert_eq!(output.status.code(), Some(0), "{said}");
     let report: serde_json::Value = serde_json::from_slice(&std::fs::read(report).unwrap()).unwrap();
     assert_eq!(report["verdict"], "PROVEN", "{report:#}");
