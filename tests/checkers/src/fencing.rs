@@ -18,7 +18,7 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     };
     let mut in_order: Vec<&Delivery> = history.deliveries.iter().collect();
     in_order.sort_by_key(|delivery| delivery.received_us);
-    let mut newest: BTreeMap<(&Key, u64), &Delivery> = BTreeMap::new();
+    let mut arrived: BTreeMap<(&Key, u64), Vec<&Delivery>> = BTreeMap::new();
     let mut used: BTreeMap<(u32, Token), &Delivery> = BTreeMap::new();
     let mut made: BTreeMap<(&Key, u64, u32, u64, u64), Token> = BTreeMap::new();
     let mut returns: BTreeMap<(&Key, u64), Vec<&Returned>> = BTreeMap::new();
@@ -27,20 +27,12 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     }
     for delivery in in_order {
         let trigger = &delivery.trigger;
-        let newest = newest.entry((trigger, delivery.generation)).or_insert(delivery);
-        let before = std::mem::replace(newest, if newest.token > delivery.token { newest } else { delivery });
-        if !std::ptr::eq(before, delivery)
-            && before.token >= delivery.token
-            && !held_back(before, delivery, options.held_back_us)
-        {
-            report(
-                trigger,
-                format!(
-                    "generation {}: {:?} to {} came after {:?} to {}",
-                    delivery.generation, delivery.token, delivery.executor, before.token, before.executor
-                ),
-            );
+        let earlier = arrived.entry((trigger, delivery.generation)).or_default();
+        if let Some(before) = wrongly_ahead(earlier, delivery, options.held_back_us) {
+            let (generation, late, early) = (delivery.generation, describe(delivery), describe(before));
+            report(trigger, format!("generation {generation}: {late} came after {early}"));
         }
+        earlier.push(delivery);
         let Token { epoch, term, .. } = delivery.token;
         let attempt = (trigger, delivery.generation, delivery.attempt, epoch, term);
         if let Some(before) = made.insert(attempt, delivery.token)
@@ -99,17 +91,28 @@ fn take_return(returns: &mut Vec<&Returned>, token: Token) -> bool {
     true
 }
 
-/// Returns whether `delivery` was sent earlier than `before` on another connection, and arrived at most `within_us`
-/// after it.
+/// Returns one of the `earlier` arrivals that `delivery` must not follow.
 ///
-/// An older leader can be paused between checking its leadership and sending. One leader's connection to an executor
-/// can stall until the lease has expired and another executor has the next attempt. A receiver that has seen the higher
-/// token can reject the late delivery.
-fn held_back(before: &Delivery, delivery: &Delivery, within_us: i64) -> bool {
+/// A lower token may arrive up to `within_us` late in two cases. An older leader can be paused between checking its
+/// leadership and sending. One leader's connections to two executors can have different delays, so that the next
+/// attempt arrives first. A receiver that has seen the higher token can reject the late delivery.
+fn wrongly_ahead<'a>(earlier: &[&'a Delivery], delivery: &Delivery, within_us: i64) -> Option<&'a Delivery> {
+    let mut ahead = earlier.iter().copied().filter(|before| before.token >= delivery.token);
+    let newest = ahead.clone().max_by_key(|before| before.token)?;
     let leader = |delivery: &Delivery| (delivery.token.epoch, delivery.token.term);
-    let is_overtaken =
-        delivery.token < before.token && delivery.attempt < before.attempt && delivery.executor != before.executor;
-    (leader(delivery) < leader(before) || is_overtaken) && delivery.received_us - before.received_us <= within_us
+    let is_in_time = |before: &Delivery| delivery.received_us - before.received_us <= within_us;
+    if leader(delivery) < leader(newest) {
+        return (!is_in_time(newest)).then_some(newest);
+    }
+    let is_next_attempt_elsewhere = |before: &Delivery| {
+        delivery.token < before.token && delivery.attempt < before.attempt && delivery.executor != before.executor
+    };
+    ahead.find(|before| !(is_next_attempt_elsewhere(before) && is_in_time(before)))
+}
+
+fn describe(delivery: &Delivery) -> String {
+    let Delivery { attempt, token, executor, received_us, .. } = delivery;
+    format!("attempt {attempt} with {token:?} to {executor} at {received_us} µs")
 }
 
 #[cfg(test)]
@@ -157,7 +160,7 @@ mod tests {
         assert_eq!(violations(&[(0, Released), (3, Snoozed)]), 2);
     }
 
-    /// Fails if the tolerance for a paused process also applies to a later attempt, or has no time limit.
+    /// Fails if the tolerance for a paused process also applies within one term, or has no time limit.
     #[test]
     fn an_older_leader_may_be_heard_late_where_that_is_granted() {
         let mut history = fixture::life();
@@ -181,6 +184,25 @@ mod tests {
         };
         assert_eq!(violations(2, "b", 10), 0);
         assert_eq!([violations(2, "b", 9), violations(2, "a", 10), violations(4, "b", 10)], [1; 3]);
+        // The attempt is also reported as made twice.
+        assert_eq!(violations(3, "b", 10), 2);
+    }
+
+    /// Fails if a late delivery is compared only with the highest token.
+    #[test]
+    fn a_late_delivery_must_fit_every_delivery_that_overtook_it() {
+        let violations = |deliveries: [(u32, u64, &str); 3]| {
+            let mut history = fixture::life();
+            for (later_us, (attempt, counter, executor)) in (10..).zip(deliveries) {
+                let delivery = Delivery { attempt, executor: executor.into(), ..redelivered(2, counter, later_us) };
+                history.push(Event::Delivery(delivery));
+            }
+            check(&history, &Options { held_back_us: 1_000, ..Options::default() }).len()
+        };
+        assert_eq!(violations([(2, 70, "a"), (3, 79, "b"), (1, 66, "c")]), 0);
+        assert_eq!(violations([(2, 70, "a"), (3, 79, "b"), (1, 66, "a")]), 1, "reversed on one connection");
+        assert_eq!(violations([(1, 70, "a"), (3, 79, "b"), (2, 66, "c")]), 1, "a later attempt has a lower token");
+        assert_eq!(violations([(2, 70, "a"), (3, 79, "b"), (1, 70, "c")]), 1, "a token is used twice");
     }
 
     /// Fails if terms are not compared before counters.
