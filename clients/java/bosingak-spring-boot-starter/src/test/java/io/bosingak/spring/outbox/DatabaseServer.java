@@ -19,6 +19,7 @@ import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import org.springframework.boot.SpringApplication;
 
 /**
  * A real database server in New York's time zone, which all tests of one JVM share. It runs on loopback, in a
@@ -156,7 +157,8 @@ public enum DatabaseServer {
         command.addAll(unprivileged(prepare(programs)));
         ownFolder();
         Process supervisor = spawn(command, programs);
-        Runtime.getRuntime().addShutdownHook(new Thread(() -> stop(supervisor)));
+        // These handlers run after the cached application contexts, which need the database, have been closed.
+        SpringApplication.getShutdownHandlers().add(() -> stop(supervisor));
         try {
             await().atMost(Duration.ofMinutes(2))
                     .ignoreExceptionsInstanceOf(SQLException.class)
