@@ -6,7 +6,7 @@
   <parent>
     <groupId>io.bosingak</groupId>
     <artifactId>bosingak-parent</artifactId>
-    <version>0.3.0</version>
+    <version>0.4.0</version>
   </parent>
   <artifactId>bosingak-spring-boot-starter</artifactId>
   <description>Bosingak for Spring Boot 3.5 and 4</description>
