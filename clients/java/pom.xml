@@ -179,5 +179,53 @@
         </plugins>
       </build>
     </profile>
+    <!-- scripts/check-java-api runs this. It compares each jar with the released one in the folder released.jars. -->
+    <profile>
+      <id>released-api</id>
+      <activation>
+        <property>
+          <name>released.jars</name>
+        </property>
+      </activation>
+      <build>
+        <plugins>
+          <plugin>
+            <groupId>com.github.siom79.japicmp</groupId>
+            <artifactId>japicmp-maven-plugin</artifactId>
+            <version>0.27.0</version>
+            <configuration>
+              <oldVersion>
+                <file>
+                  <path>${released.jars}/${project.artifactId}.jar</path>
+                </file>
+              </oldVersion>
+              <parameter>
+                <breakBuildOnBinaryIncompatibleModifications>true</breakBuildOnBinaryIncompatibleModifications>
+                <breakBuildOnSourceIncompatibleModifications>true</breakBuildOnSourceIncompatibleModifications>
+                <ignoreMissingOldVersion>false</ignoreMissingOldVersion>
+                <onlyModified>true</onlyModified>
+                <!--
+                  The packages that the Javadoc leaves out. japicmp takes a new element of an annotation for an abstract
+                  method. If it has a default, list it here, as in io.bosingak.spring.TriggerHandler#name().
+                -->
+                <excludes>
+                  <exclude>io.bosingak.internal</exclude>
+                  <exclude>io.bosingak.json</exclude>
+                  <exclude>io.bosingak.spring.test</exclude>
+                </excludes>
+              </parameter>
+            </configuration>
+            <executions>
+              <execution>
+                <phase>package</phase>
+                <goals>
+                  <goal>cmp</goal>
+                </goals>
+              </execution>
+            </executions>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
   </profiles>
 </project>
