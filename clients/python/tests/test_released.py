@@ -1,0 +1,162 @@
+"""Checks that the package still has the names and signatures that the files in `released` list for each release.
+
+It needs no cluster. To record a release, run this file with that release installed, and save the output there.
+"""
+
+import dataclasses
+import inspect
+import socket
+import typing
+import unittest
+from collections.abc import Callable, Iterator
+from inspect import Parameter, Signature
+from pathlib import Path
+
+import bosingak
+
+# A name or a statement about one, such as `Retry extends Exception`, and the signature if it can be called.
+Entry = tuple[str, Signature | None]
+
+POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+PROTOCOLS = ("__enter__", "__exit__", "__aenter__", "__aexit__")
+
+
+class Released(unittest.TestCase):
+    def test_the_api_of_every_release_still_works(self) -> None:
+        present = dict(public_api())
+        files = sorted((Path(__file__).parent / "released").glob("*.txt"))
+        self.assertTrue(files)
+        problems = []
+        for file in files:
+            for name, old in map(parse, file.read_text().splitlines()):
+                if name not in present:
+                    problems.append(f"{file.stem}: `{name}` is gone")
+                elif old is not None:
+                    problems += [f"{file.stem}: {name}: {one}" for one in breaks(old, present[name])]
+        self.assertFalse(problems, "\n" + "\n".join(problems))
+
+    def test_only_compatible_changes_of_a_signature_are_accepted(self) -> None:
+        old = signature_from("(a, b=1, *, c=2)")
+        for new, expected in [
+            ("(a, b=1, *, c=2)", []),
+            ("(a=0, b=1, d=3, c=2, *, e=4, **more)", []),
+            ("(a, b=1)", ["c is gone"]),
+            ("(a, d=3, b=1, *, c=2)", ["b has moved"]),
+            ("(a, *, b=1, c=2)", ["b has moved"]),
+            ("(a, /, b=1, *, c=2)", ["a is no longer a keyword"]),
+            ("(a, b=5, *, c)", ["b has another default", "c is now required"]),
+            ("(a, b=1, *, c=2, d)", ["d is new and has no default"]),
+        ]:
+            self.assertEqual(list(breaks(old, signature_from(new))), expected, new)
+        self.assertEqual(list(breaks(signature_from("(*args)"), signature_from("(a=1)"))), ["*args is gone"])
+
+
+def breaks(old: Signature, new: Signature | None) -> Iterator[str]:
+    """Yields the reasons why a call that fits `old` could fail or behave differently with `new`."""
+    if new is None:
+        yield "it can no longer be called"
+        return
+    for position, (name, was) in enumerate(old.parameters.items()):
+        now = new.parameters.get(name)
+        if was.kind in VARIADIC:
+            if all(one.kind != was.kind for one in new.parameters.values()):
+                yield f"{was} is gone"
+        elif now is None or now.kind in VARIADIC:
+            yield f"{name} is gone"
+        elif was.kind in POSITIONAL and (now.kind not in POSITIONAL or list(new.parameters).index(name) != position):
+            yield f"{name} has moved"
+        elif now.kind == Parameter.POSITIONAL_ONLY != was.kind:
+            yield f"{name} is no longer a keyword"
+        elif was.default is not Parameter.empty and now.default is Parameter.empty:
+            yield f"{name} is now required"
+        elif was.default not in (Parameter.empty, ..., now.default):
+            yield f"{name} has another default"
+    for name, now in new.parameters.items():
+        if name not in old.parameters and now.default is Parameter.empty and now.kind not in VARIADIC:
+            yield f"{name} is new and has no default"
+
+
+def parse(line: str) -> Entry:
+    name, parenthesis, rest = line.partition("(")
+    return name, signature_from(parenthesis + rest) if parenthesis else None
+
+
+def signature_from(text: str) -> Signature:
+    return inspect.signature(eval(f"lambda {text[1:-1]}: None"))
+
+
+def public_api() -> Iterator[Entry]:
+    # Only an instance shows the attributes that its constructor sets. A client connects at its first call.
+    with socket.create_server(("127.0.0.1", 0)) as unused:
+        address = f"127.0.0.1:{unused.getsockname()[1]}"
+        clients = [bosingak.Client(address), bosingak.AsyncClient(address)]
+    instances = [*clients, bosingak.BosingakError(""), bosingak.Retry(), bosingak.Snooze(after=1)]
+    for name in bosingak.__all__:
+        value = getattr(bosingak, name)
+        if typing.get_origin(value) is typing.Literal:
+            yield from ((f"{name} includes {one!r}", None) for one in typing.get_args(value))
+        elif typing.is_typeddict(value):
+            yield name, Signature(keys_of(value))
+        elif inspect.isclass(value):
+            yield from describe_class(name, value)
+            yield from members(name, next((one for one in instances if type(one) is value), value))
+        else:
+            yield name, signature_of(value) if callable(value) else None
+
+
+def describe_class(name: str, cls: type) -> Iterator[Entry]:
+    try:
+        yield name, signature_of(cls)
+    except ValueError:
+        # The constructor of a built-in exception has no signature.
+        yield name, signature_from("(*args)")
+    for base in cls.__mro__[1:]:
+        if base.__name__ in bosingak.__all__ or (base.__module__ == "builtins" and base not in (object, BaseException)):
+            yield f"{name} extends {base.__name__}", None
+    if issubclass(cls, tuple):
+        yield f"{name} unpacks to {len(inspect.signature(cls).parameters)} values", None
+
+
+def members(path: str, owner: object) -> Iterator[Entry]:
+    """Yields the public members of a class or an instance, and those of groups of calls such as `Client.series`."""
+    cls = owner if isinstance(owner, type) else type(owner)
+    names = set(dir(owner)) - {name for base in cls.__mro__ if base.__module__ == "builtins" for name in dir(base)}
+    if dataclasses.is_dataclass(cls):
+        names |= {field.name for field in dataclasses.fields(cls)}
+    for name in sorted(name for name in names if not name.startswith("_") or name in PROTOCOLS):
+        value = getattr(owner, name, None)
+        if inspect.iscoroutinefunction(value):
+            yield f"await {path}.{name}", signature_of(value)
+        elif inspect.isasyncgenfunction(value):
+            yield f"async for {path}.{name}", signature_of(value)
+        elif inspect.isroutine(value) and callable(value):
+            yield f"{path}.{name}", signature_of(value)
+        elif type(value).__module__.startswith("bosingak."):
+            yield from members(f"{path}.{name}", value)
+        else:
+            yield f"{path}.{name}", None
+
+
+def signature_of(function: Callable[..., object]) -> Signature:
+    """Returns the public parameters without their types. The keys of an unpacked TypedDict count as parameters."""
+    parameters = []
+    for one in inspect.signature(function, eval_str=True).parameters.values():
+        if one.kind == Parameter.VAR_KEYWORD and typing.get_origin(one.annotation) is typing.Unpack:
+            parameters += keys_of(typing.get_args(one.annotation)[0])
+        elif one.name != "self" and (one.kind in VARIADIC or not one.name.startswith("_")):
+            parameters.append(one.replace(annotation=Parameter.empty))
+    return Signature(parameters)
+
+
+def keys_of(dictionary: typing.Any) -> list[Parameter]:
+    return [
+        Parameter(key, Parameter.KEYWORD_ONLY, default=Parameter.empty if key in dictionary.__required_keys__ else ...)
+        for key in dictionary.__annotations__
+    ]
+
+
+if __name__ == "__main__":
+    for entry, signature in public_api():
+        # Three dots mark an optional parameter whose default is not a constant.
+        print(entry + str(signature or "").replace("=Ellipsis", "=...").replace("=<factory>", "=..."))
