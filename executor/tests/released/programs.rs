@@ -9,6 +9,9 @@ use client::proto::v1::{
     RescheduleRequest, RetryPolicy, RunNowRequest, ScheduleRequest, ScheduleResponse, Trigger, WatchRequest,
 };
 use client::retry::{Backoff, Policy};
+use client::zoned::ZonedDue;
+use client::zoned::chrono::DateTime;
+use client::zoned::chrono_tz::Tz;
 use client::{Access, Client, Reason, Repeat, StreamOptions};
 use executor::business::{MESSAGE_TOPICS, Messengers, PAYMENT_TOPICS, Payments, Services};
 use executor::handlers::{Exec, Http};
@@ -136,7 +139,7 @@ fn from_command_line(options: &RunOptions, client: Client) -> Result<Option<exec
     options.with_handlers(options.builder(client, "default"))
 }
 
-/// Implements only the methods that release 0.2.0 requires: a new method needs a default.
+/// Implements only the methods that the releases require: a new method needs a default.
 struct Provider;
 
 impl PaymentProvider for Provider {
@@ -176,6 +179,13 @@ impl MessageProvider for Provider {
 
     fn query<'a>(&'a self, _: &'a str, _: &'a Address, _: SystemTime) -> BoxFuture<'a, FindOutcome> {
         ready(FindOutcome::NotFound).boxed()
+    }
+}
+
+/// Implements only the method that the releases require.
+impl ZonedDue for Reminder {
+    fn zoned_due(&self) -> Option<DateTime<Tz>> {
+        None
     }
 }
 

@@ -1,7 +1,8 @@
-//! The fields and variants of every exhaustive type that release 0.2.0 exports.
+//! The fields and variants of every exhaustive type that release 0.3.0 exports.
 //!
 //! Callers may construct these structs and match these enums without a wildcard. A new, removed or retyped field or
-//! variant breaks such callers, and it breaks this file too.
+//! variant breaks such callers, and it breaks this file too. The non-exhaustive structs at the end may gain
+//! fields.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +18,7 @@ use executor::engine::{StreamId, WorkId};
 use executor::providers::EndpointConfig;
 use executor::providers::address::Address;
 use executor::providers::message::{Language, Link, Template};
-use executor::providers::payment::{Captured, Mismatch};
+use executor::providers::payment::{CancelOutcome, Captured, Mismatch, QueryOutcome};
 use executor::providers::smtp::Tls;
 use executor::{Outcome, Settled};
 use proto::v1::{Delivery, OutcomeResult, OutcomeVerdict, Receipt, WorkRequest, WorkResponse};
@@ -174,6 +175,25 @@ released!(struct executor::Summary {
     partitions: u64, left: u64,
 });
 released!(struct executor::Trouble { message: String, error: Option<client::Error> });
+
+/// Compiles only if the struct has at least these fields.
+macro_rules! released_fields {
+    ($type:path { $($field:ident: $of:ty),* $(,)? }) => {
+        $(const _: fn($type) -> $of = |value| value.$field;)*
+    };
+}
+
+released_fields!(executor::providers::payment::Balance { outcome: QueryOutcome, tax_free_won: u64 });
+released_fields!(executor::providers::payment::RefundResponse { outcome: CancelOutcome, is_stored: bool });
+released_fields!(executor::providers::solapi::Limits { send_calls_per_5s: u32, read_calls_per_5s: u32 });
+released_fields!(executor::providers::toss::Transaction {
+    transaction_key: String,
+    payment_key: String,
+    order_id: String,
+    status: String,
+    currency: String,
+    amount: f64,
+});
 
 #[test]
 fn new_public_types_are_non_exhaustive() {
