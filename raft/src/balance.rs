@@ -82,7 +82,8 @@ pub(crate) async fn transfer(group: &GroupInner, to: u64) -> Result<(), ChangeEr
         )));
     }
     group.handing_over.fetch_max(raft_metrics.vote.leader_id.term, Ordering::SeqCst);
-    replica.raft.trigger().transfer_leader(target).await.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
+    let begun = replica.gate.call(replica.raft.trigger().transfer_leader(target)).await;
+    begun.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
     let mut leadership = group.leadership.subscribe();
     let limit = group.timing.election_max * 2;
     let led = leadership.wait_for(|l| l.leader.as_ref().is_some_and(|l| l.node == to));
@@ -104,7 +105,7 @@ pub(crate) async fn end_term(group: &GroupInner, term: u64) -> Result<(), Change
     if leads(&raft_metrics) && raft_metrics.vote.leader_id.term == term {
         tracing::warn!(partition = group.partition, term, "restarting the replica to end its term");
         // The supervisor notices that the core ended and reopens the replica.
-        replica.raft.shutdown().await.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
+        replica.stop_core().await;
     }
     Ok(())
 }
@@ -259,7 +260,7 @@ mod tests {
     #[test]
     fn unpinned_partitions_make_room_for_pinned_ones() {
         for (pins, expected) in [
-            // Older releases choose the same, so a mixed cluster agrees.
+            // The previous release chooses the same, so a mixed cluster agrees.
             ([0, 0, 0, 0], [1, 2, 3, 1]),
             ([3, 0, 0, 0], [3, 2, 3, 1]),
             ([0, 3, 0, 0], [1, 3, 3, 2]),

@@ -58,7 +58,7 @@ async fn run(partition: u32, queue: Arc<Mutex<Queue>>, lease: Lease, deadline: D
             }
             std::mem::take(&mut queue.next)
         };
-        let confirmed = tokio::time::timeout(deadline, confirm(&lease));
+        let confirmed = tokio::time::timeout(deadline, lease.gate.call(confirm(&lease)));
         let outcome = match confirmed.await {
             Err(_) => Err(ReadError::NoQuorum),
             Ok(Ok(index)) => Ok(index),

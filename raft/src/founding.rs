@@ -219,9 +219,12 @@ async fn start(node: &Arc<NodeInner>, group: &GroupInner, layout: &Layout) -> Re
     };
     let voters = &layout.voters[group.partition as usize];
     let fatal = |e: &dyn std::fmt::Display| Error::Raft(e.to_string());
+    // openraft logs an error if this call is cancelled.
+    let entered = replica.gate.enter().map_err(|e| fatal(&e))?;
     if replica.raft.is_initialized().await.map_err(|e| fatal(&e))? {
         return Ok(());
     }
+    drop(entered);
     let gathered = Instant::now() + GATHER;
     for member in layout.members.iter().filter(|member| voters.contains(&member.node)) {
         while Instant::now() < gathered {
@@ -237,9 +240,9 @@ async fn start(node: &Arc<NodeInner>, group: &GroupInner, layout: &Layout) -> Re
     if members.len() > voters.len() {
         let voters = voters.iter().copied().map(founding).collect();
         let membership = Membership::new(vec![voters], members).map_err(|e| fatal(&e))?;
-        return start_with_learners(&replica, membership).await.map_err(|e| fatal(&e));
+        return replica.gate.call(start_with_learners(&replica, membership)).await.map_err(|e| fatal(&e));
     }
-    match replica.raft.initialize(members).await {
+    match replica.gate.call(replica.raft.initialize(members)).await {
         Ok(()) => {
             tracing::info!(partition = group.partition, members = voters.len(), "bootstrapped a partition");
             Ok(())

@@ -409,13 +409,9 @@ impl GroupInner {
             }
         }
         let (responder, outcome) = ProgressResponder::complete_only();
-        replica
-            .raft
-            .write(Payload(payload))
-            .with_leader(CommittedLeaderId::new(term))
-            .responder(responder)
-            .await
-            .map_err(|fatal| ProposeError::Unavailable { reason: fatal.to_string() })?;
+        let write = replica.raft.write(Payload(payload)).with_leader(CommittedLeaderId::new(term)).responder(responder);
+        let sent = replica.gate.call(write.into_future()).await;
+        sent.map_err(|fatal| ProposeError::Unavailable { reason: fatal.to_string() })?;
         Ok(outcome)
     }
 
@@ -460,6 +456,7 @@ impl GroupInner {
     pub(crate) fn lease(&self, replica: &Replica) -> Lease {
         Lease {
             raft: replica.raft.clone(),
+            gate: replica.gate.clone(),
             acks: replica.acks.clone(),
             handing_over: self.handing_over.clone(),
             trust: self.timing.trust(),

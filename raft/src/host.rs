@@ -122,6 +122,7 @@ impl NodeInner {
             me,
             acks: Arc::default(),
             silent: Arc::default(),
+            gate: Arc::default(),
         };
         let log = self.log()?;
         let start = Start {

@@ -12,6 +12,7 @@ use openraft_rt::WatchReceiver;
 
 use crate::acks::Acks;
 use crate::adapter::Adapter;
+use crate::gate::Gate;
 use crate::types::TypeConfig;
 
 /// A timestamp, as the time since boot including suspends.
@@ -43,6 +44,7 @@ impl BootTime {
 #[derive(Clone)]
 pub(crate) struct Lease {
     pub(crate) raft: Raft<TypeConfig, Adapter>,
+    pub(crate) gate: Arc<Gate>,
     pub(crate) acks: Arc<Acks>,
     /// The newest term in which the replica started a leadership transfer.
     pub(crate) handing_over: Arc<AtomicU64>,

@@ -52,8 +52,9 @@
 //! 1. The API: [`machine`], [`node`], [`group`], `status`, [`error`](mod@error), [`types`].
 //! 2. Storage: [`log`](mod@log) (the shared log), [`store`] (a group's rows), `identity` (the directory's owner),
 //!    `checksummed` (lines of small files).
-//! 3. One replica: `replica` (start, stop and voting), `adapter` and `apply` (from committed entries to rows),
-//!    `progress` (its checkpoints), `purge` (when to cut the log), `supervisor` (rebuilds and halts).
+//! 3. One replica: `replica` (start, stop and voting), `gate` (calls into its core), `adapter` and `apply` (from
+//!    committed entries to rows), `progress` (its checkpoints), `purge` (when to cut the log), `supervisor` (rebuilds
+//!    and halts).
 //! 4. The node: `running` (start and shutdown), `host` (shared state), `threads` (its runtime), `ticker` (aligned
 //!    timers), [`metrics`](mod@metrics).
 //! 5. Peers: `net` (lanes and snapshot transfer), `wire` (messages), `admin` (requests between nodes), `addresses`
@@ -83,6 +84,7 @@ mod founding;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
+mod gate;
 #[cfg(test)]
 mod golden;
 pub mod group;

@@ -94,7 +94,7 @@ pub(crate) async fn change_keeping(
     let guard = Precondition::LastMembershipLogId { last_membership_log_id: *raft_metrics.membership_config.log_id() };
     let wait = replica.raft.wait(Some(AGREE));
     let change = async {
-        let mut change = std::pin::pin!(replica.raft.change_membership_if(members, keep, [guard]));
+        let mut change = std::pin::pin!(replica.gate.call(replica.raft.change_membership_if(members, keep, [guard])));
         if crash::is_armed("move-joint") {
             // openraft leaves the joint state only when `change` is polled again.
             let joint = wait.metrics(|m| m.membership_config.get_joint_config().len() > 1, "a joint membership");

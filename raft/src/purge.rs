@@ -43,7 +43,7 @@ async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64,
 
     let (bytes, age) = progress.since_checkpoint();
     if (bytes >= limits.log_bytes || (bytes > 0 && age >= limits.age))
-        && replica.raft.trigger().snapshot().await.is_err()
+        && replica.gate.call(replica.raft.trigger().snapshot()).await.is_err()
     {
         return;
     }
@@ -56,8 +56,8 @@ async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64,
     let led_for = led.map(|(_, since)| since.elapsed());
     let upto = floor(&raft_metrics, progress, limits, pinned, led_for);
     if upto > raft_metrics.purged.map_or(0, |id| id.index) {
-        // This fails only if the core has died, which the supervisor handles.
-        let _ = replica.raft.trigger().purge_log(upto).await;
+        // This fails only if the core is stopping or has died, which the supervisor handles.
+        let _ = replica.gate.call(replica.raft.trigger().purge_log(upto)).await;
     }
 }
 

@@ -17,6 +17,7 @@ use crate::barrier::Barrier;
 use crate::contact::Contact;
 use crate::elections::reluctance;
 use crate::error::Error;
+use crate::gate::Gate;
 use crate::log::Log;
 use crate::machine::Halt;
 use crate::net::client::Network;
@@ -35,7 +36,7 @@ pub(crate) const PARTITIONS_MAX: u32 = 1024;
 
 /// Returns a replica's group id in the shared log. Successive replicas of a partition on one node get different ids.
 pub(crate) fn log_group(partition: u32, incarnation: u32) -> u32 {
-    debug_assert!(partition < PARTITIONS_MAX);
+    assert!(partition < PARTITIONS_MAX, "partition {partition} does not fit in a log group id");
     partition | incarnation << 10
 }
 
@@ -62,7 +63,9 @@ pub(crate) struct Start<'a> {
 
 pub(crate) struct Replica {
     pub(crate) id: u64,
+    /// Every call that sends a message to the core must pass `gate`.
     pub(crate) raft: Raft<TypeConfig, Adapter>,
+    pub(crate) gate: Arc<Gate>,
     pub(crate) rows: Arc<Rows>,
     pub(crate) barrier: Barrier,
     pub(crate) acks: Arc<Acks>,
@@ -137,6 +140,7 @@ impl Replica {
         }
         let adapter = Adapter::new(rows.clone(), applier);
         let (acks, silent) = (start.network.acks.clone(), start.network.silent.clone());
+        let gate = start.network.gate.clone();
         let raft =
             Raft::build(current.replica, start.raft_config, start.network, log, adapter).await.map_err(|fatal| {
                 match rows.progress.failure() {
@@ -156,6 +160,7 @@ impl Replica {
         let replica = Replica {
             id: current.replica,
             raft,
+            gate,
             rows,
             barrier: Barrier::default(),
             acks,
@@ -204,10 +209,16 @@ impl Replica {
     /// Stops the core and waits, without a timeout, for the last apply. Two threads writing the same rows would corrupt
     /// them.
     pub(crate) async fn stop(&self) {
+        self.stop_core().await;
+        ended(self.rows.partition, self.applies.clone()).await;
+    }
+
+    /// Ends the calls into the core, and then the core.
+    pub(crate) async fn stop_core(&self) {
+        self.gate.close().await;
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(partition = self.rows.partition, %error, "the Raft core did not shut down cleanly");
         }
-        ended(self.rows.partition, self.applies.clone()).await;
     }
 
     /// Returns a copy of openraft's metrics. Holding a borrow would block the core.
@@ -256,7 +267,7 @@ impl Replica {
     pub(crate) async fn vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
         match self.too_early(&request) {
             Some(refused) => Ok(refused),
-            None => self.raft.vote(request).await.map_err(|e| e.to_string()),
+            None => self.gate.call(self.raft.vote(request)).await.map_err(|e| e.to_string()),
         }
     }
 
@@ -264,7 +275,7 @@ impl Replica {
     pub(crate) async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
         match self.too_early(&request) {
             Some(refused) => Ok(refused),
-            None => self.raft.pre_vote(request).await.map_err(|e| e.to_string()),
+            None => self.gate.call(self.raft.pre_vote(request)).await.map_err(|e| e.to_string()),
         }
     }
 }

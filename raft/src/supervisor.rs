@@ -124,9 +124,7 @@ pub(crate) async fn halt(group: &GroupInner, reason: &str) {
     let (index, reason) = (*group.applied.borrow(), reason.to_owned());
     replica.rows.progress.fail(&Failure::Halt(Halt { index, reason }));
     // The supervisor notices that the core ended and marks the group as halted.
-    if let Err(error) = replica.raft.shutdown().await {
-        tracing::warn!(partition = group.partition, %error, "the Raft core did not shut down cleanly");
-    }
+    replica.stop_core().await;
 }
 
 /// Publishes leadership changes until the core ends.
@@ -235,6 +233,49 @@ mod tests {
         let reason = died.unwrap().unwrap().clone().unwrap();
         assert!(reason.contains("partition 0"), "{reason}");
         assert_eq!(group.status().rebuilds, REBUILDS_MAX as u64 + 1);
+        node.shutdown().await;
+    }
+
+    /// Collects the text of a log.
+    #[derive(Clone, Default)]
+    struct Logged(Arc<std::sync::Mutex<String>>);
+
+    impl std::io::Write for Logged {
+        fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
+            lock(&self.0).push_str(&String::from_utf8_lossy(line));
+            Ok(line.len())
+        }
+
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+
+    /// A request that has found its replica can reach the core after a stop. Fails if openraft then logs an error.
+    #[tokio::test]
+    async fn a_call_that_meets_a_clean_stop_logs_no_error() {
+        let logged = Logged::default();
+        let writer = logged.clone();
+        let errors = tracing_subscriber::fmt().with_max_level(tracing::Level::ERROR);
+        let _logging = tracing::subscriber::set_default(errors.with_writer(move || writer.clone()).finish());
+        let dir = tempfile::tempdir().unwrap();
+        let (node, _) = node(dir.path()).await;
+        let group = node.group(0).unwrap();
+        let term = group.leadership().wait_for(|l| l.we_lead).await.unwrap().term;
+        let replica = group.inner.replica().unwrap();
+        group.inner.set(None, Health::Stopped);
+        replica.stop().await;
+
+        let ballot = || openraft::raft::VoteRequest::new(crate::types::Vote::new(term + 1, 2), None);
+        assert!(replica.vote(ballot()).await.is_err());
+        assert!(replica.pre_vote(ballot()).await.is_err());
+        assert!(replica.barrier.pass(0, &group.inner.lease(&replica), Duration::from_secs(60)).await.is_err());
+        assert_eq!(*lock(&logged.0), "");
+
+        // A call that avoids the gate shows that this test would see the error.
+        assert!(replica.raft.vote(ballot()).await.is_err());
+        assert!(lock(&logged.0).contains("raft stopped"));
+        drop(replica);
         node.shutdown().await;
     }
 

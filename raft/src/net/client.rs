@@ -20,6 +20,7 @@ use super::link::{Link, Links, OnReply, OpenLink, Unreachable};
 use super::{APPEND_DEADLINE, Host, Lane};
 use crate::acks::Acks;
 use crate::adapter::SnapshotData;
+use crate::gate::Gate;
 use crate::lease::BootTime;
 use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
@@ -40,6 +41,7 @@ pub(crate) struct Network {
     pub(crate) acks: Arc<Acks>,
     /// While set, no appends are sent. See [`elections`](crate::elections).
     pub(crate) silent: Arc<AtomicBool>,
+    pub(crate) gate: Arc<Gate>,
 }
 
 impl Network {
@@ -53,6 +55,7 @@ impl Network {
             me: self.me,
             acks: self.acks.clone(),
             silent: self.silent.clone(),
+            gate: self.gate.clone(),
             target,
             appends: self.links.get(node.node, &address, lane),
             control: self.links.get(node.node, &address, Lane::Control),
@@ -89,6 +92,7 @@ pub(crate) struct Client {
     pub(super) me: u64,
     acks: Arc<Acks>,
     silent: Arc<AtomicBool>,
+    gate: Arc<Gate>,
     pub(super) target: u64,
     pub(super) address: String,
     /// The target's addresses in the group's membership.
@@ -235,7 +239,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
                     // Queue the request here, to keep the order. Only waiting for replies is concurrent.
                     let request = self.frame(number, Body::Append(request.into()));
                     let answer = begun.and_then(|c| c.ask_with(Some(acknowledged), request));
-                    let (host, me, target) = (self.host.clone(), self.me, self.target);
+                    let (host, gate, me, target) = (self.host.clone(), self.gate.clone(), self.me, self.target);
                     async move {
                         let answer = answer.map_err(unreachable)?;
                         let frame = tokio::time::timeout(APPEND_DEADLINE, answer.get())
@@ -249,6 +253,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
                                 })
                             })?
                             .map_err(unreachable)?;
+                        // openraft's heartbeat task outlives the core, and would pass the reply to it.
+                        if gate.is_closed() {
+                            return Err(unreachable(Unreachable("this replica is stopping".into())));
+                        }
                         match accept(&*host, frame)? {
                             Body::Appended(answer) => {
                                 let answer: AppendEntriesResponse<TypeConfig> = answer.try_into().map_err(odd)?;
@@ -392,6 +400,7 @@ mod tests {
             me: 1,
             acks: Arc::default(),
             silent: Arc::default(),
+            gate: Arc::default(),
         };
         // Nothing listens on a port that was just released.
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();

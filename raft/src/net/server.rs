@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -215,26 +216,34 @@ fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &Cancellat
     let (frames, mut asked) = mpsc::unbounded_channel::<Frame>();
     let (out, stop) = (out.clone(), stop.clone());
     tokio::spawn(async move {
-        let answers = replica.raft.stream_append(ReceiverStream::new(inbox)).take_until(stop.cancelled_owned());
-        let mut answers = pin!(answers);
-        while let Some(result) = answers.next().await {
-            let Some(frame) = asked.recv().await else { return };
-            let (body, over) = match result {
-                Ok(Ok(matched)) => {
-                    let appended = AppendEntriesResponse::PartialSuccess(matched);
-                    (Body::Appended(appended.into()), false)
+        // Returns whether the session ended with a reply, or with its connection.
+        let serve = async {
+            let requests = replica.gate.feed(ReceiverStream::new(inbox));
+            let answers = replica.raft.stream_append(requests).take_until(stop.cancelled_owned());
+            let mut answers = pin!(answers);
+            while let Some(result) = answers.next().await {
+                let Some(frame) = asked.recv().await else { return Ok(true) };
+                let (body, over) = match result {
+                    Ok(Ok(matched)) => {
+                        let appended = AppendEntriesResponse::PartialSuccess(matched);
+                        (Body::Appended(appended.into()), false)
+                    }
+                    Ok(Err(StreamAppendError::Conflict(_))) => {
+                        (Body::Appended(AppendEntriesResponse::Conflict.into()), true)
+                    }
+                    Ok(Err(StreamAppendError::HigherVote(vote))) => {
+                        (Body::Appended(AppendEntriesResponse::HigherVote(vote).into()), true)
+                    }
+                    Err(fatal) => (refusal(fatal.to_string()), true),
+                };
+                if out.send(Ok(answer(&frame, body))).await.is_err() || over {
+                    return Ok(true);
                 }
-                Ok(Err(StreamAppendError::Conflict(_))) => {
-                    (Body::Appended(AppendEntriesResponse::Conflict.into()), true)
-                }
-                Ok(Err(StreamAppendError::HigherVote(vote))) => {
-                    (Body::Appended(AppendEntriesResponse::HigherVote(vote).into()), true)
-                }
-                Err(fatal) => (refusal(fatal.to_string()), true),
-            };
-            if out.send(Ok(answer(&frame, body))).await.is_err() || over {
-                return;
             }
+            Ok::<_, Fatal<TypeConfig>>(false)
+        };
+        if matches!(replica.gate.call(serve).await, Ok(true)) {
+            return;
         }
         // The core has stopped. Reject the remaining requests now, so that they do not wait for a timeout.
         asked.close();
@@ -281,7 +290,7 @@ async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Bo
             let request: AppendEntriesRequest<TypeConfig> = append.try_into().map_err(odd)?;
             let replica = replica()?;
             replica.contact.note(request.vote.leader_id.term, node);
-            let response = replica.raft.append_entries(request).await;
+            let response = replica.gate.call(replica.raft.append_entries(request)).await;
             let response = response.map_err(|e| e.to_string())?;
             Ok(Body::Appended(Appended::from(response)))
         }
@@ -295,7 +304,8 @@ async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Bo
         }
         Some(Body::Transfer(transfer)) => {
             let request = transfer.try_into().map_err(odd)?;
-            let reply = replica()?.raft.handle_transfer_leader(request).await;
+            let replica = replica()?;
+            let reply = replica.gate.call(replica.raft.handle_transfer_leader(request)).await;
             Ok(Body::TransferReply(reply.map_err(|e| e.to_string())?.into()))
         }
         Some(Body::Call(call)) => {

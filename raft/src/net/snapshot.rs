@@ -315,6 +315,8 @@ async fn take<H: Host>(
         .map_err(|e| format!("check a snapshot: {e}"))?;
     crash::point("snapshot-sealed");
     let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Received { dir } };
+    // Keep the turn until the installation ends, so that no other transfer replaces its files.
+    let _entered = replica.gate.enter().map_err(|e| e.to_string())?;
     let response = replica.raft.install_full_snapshot(vote, snapshot).await;
     Ok(response.map_err(|e| e.to_string())?.vote)
 }
