@@ -6,6 +6,9 @@
 //!
 //! A leader writes at a higher level only after every member has reported that its build supports it. From then on, an
 //! older build halts at startup, at a snapshot or at an entry, instead of applying data that it does not understand.
+//!
+//! Only the previous release can be in one cluster with this one, so a leader never writes below [`LEVEL_PREVIOUS`].
+//! Apply keeps the behaviour of all lower levels, because the logs of older releases are replayed.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,8 +23,17 @@ pub const LEVEL_CORRECTED: u32 = 2;
 /// lets partitions lend each other their shares of a topic's limits.
 pub const LEVEL_CONTROL: u32 = 3;
 
+/// The level of release 0.4.0. It has no changes yet.
+pub const LEVEL_FOURTH: u32 = 4;
+
 /// The highest level of this release. A node uses [`build_level`].
-pub const FEATURE_LEVEL: u32 = LEVEL_CONTROL;
+pub const FEATURE_LEVEL: u32 = LEVEL_FOURTH;
+
+/// The previous release, which is the only one that a rolling upgrade can start from.
+pub const RELEASE_PREVIOUS: &str = "0.3.0";
+
+/// The level of [`RELEASE_PREVIOUS`]. A handler needs no gate for this level or a lower one.
+pub const LEVEL_PREVIOUS: u32 = LEVEL_CONTROL;
 
 static NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 

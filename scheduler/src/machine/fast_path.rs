@@ -166,6 +166,7 @@ mod tests {
     use crate::memory::MemoryStore;
     use crate::overlay::Overlay;
     use crate::store::Write;
+    use crate::upgrade::{FEATURE_LEVEL, LEVEL_FIRST};
 
     const NOW: u64 = 1_800_000_000_000;
 
@@ -276,7 +277,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn both_paths_write_the_same_rows_and_give_the_same_replies(entries in vec(vec(command(), 1..8), 1..4), level in 1..=2u32) {
+        fn both_paths_write_the_same_rows_and_give_the_same_replies(
+            entries in vec(vec(command(), 1..8), 1..4),
+            level in LEVEL_FIRST..=FEATURE_LEVEL,
+        ) {
             // An unknown field 99 forces the general path, where prost skips it.
             let general = applied(&entries, level, &[0x98, 0x06, 0]);
             prop_assert_eq!(applied(&entries, level, &[]), general);

@@ -182,8 +182,8 @@ counters! {
     levels_held_back: "required",
     /// Replicas that switched to a higher feature level.
     levels_raised: "required",
-    /// Replicas that went from level 2 to a higher level.
-    levels_raised_from_second: "required",
+    /// Replicas that went from the level of the previous release to a higher level.
+    levels_raised_from_previous: "required",
     /// Times that all machines were suspended until a gift was due.
     midnights: "required",
     /// Gifts that callers tried to reserve.

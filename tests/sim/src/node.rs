@@ -17,7 +17,7 @@ use scheduler::overlay::Overlay;
 use scheduler::planted::{self, Bug};
 use scheduler::reply::{Effect, Outcome as State, Receipt, Refusal, Reply};
 use scheduler::retention;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_PREVIOUS};
 
 use crate::clock::Clock;
 use crate::digest;
@@ -273,7 +273,7 @@ impl World {
             let level = node.machine.level();
             let applied = node.machine.apply(*index, payload.clone(), &mut overlay).map_err(|halt| halt.to_string())?;
             raised += u64::from(applied.level > level);
-            self.coverage.levels_raised_from_second += u64::from(level == LEVEL_CORRECTED && applied.level > level);
+            self.coverage.levels_raised_from_previous += u64::from(level == LEVEL_PREVIOUS && applied.level > level);
             all.push((*index, payload, applied));
         }
         let writes = overlay.into_writes();

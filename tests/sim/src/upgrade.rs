@@ -10,7 +10,7 @@ use scheduler::domain::{Domain, DomainContext, DomainError};
 use scheduler::keys;
 use scheduler::machine::FEATURE_LEVEL;
 use scheduler::planted::{self, Bug};
-use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST, level_to_write};
+use scheduler::upgrade::{LEVEL_PREVIOUS, level_to_write};
 
 use crate::events::{MS, Micros, SECOND};
 use crate::nemesis::Relief;
@@ -42,9 +42,12 @@ impl Domain for Changed {
 }
 
 /// Returns the feature level at which the nodes of such a seed begin: that of each release in turn.
+///
+/// Real nodes meet only the previous release. The older ones are here because their logs are replayed, and a partition
+/// can rise from any level.
 #[must_use]
 pub fn old(seed: u64) -> u32 {
-    if seed % 16 == 1 { LEVEL_CORRECTED } else { LEVEL_FIRST }
+    LEVEL_PREVIOUS - ((seed / 8 + 1) % u64::from(LEVEL_PREVIOUS)) as u32
 }
 
 /// Returns the time of each node's upgrade (`None` for never), or `None` if the seed has no upgrade.

@@ -10,9 +10,6 @@ use proto::admin::v1 as admin;
 
 /// The program built for the next feature level.
 const NEXT: &str = "bosingakd-next";
-/// The feature levels of the current build and of the next one.
-const LEVEL: u32 = 3;
-const LEVEL_NEXT: u32 = LEVEL + 1;
 /// The number of triggers scheduled in each round.
 const EACH: usize = 50;
 
@@ -21,6 +18,12 @@ async fn levels(scene: &Scene, node: u64) -> Result<(Vec<u32>, Vec<u32>), String
     let status = scene.cluster.status(node).await.map_err(|status| status.to_string())?;
     let in_force = status.partitions.iter().map(|partition| partition.feature_level).collect();
     Ok((in_force, status.nodes.iter().map(|node| node.feature_level).collect()))
+}
+
+/// Returns the feature levels of the current build, which node 1 must run, and of the next one.
+async fn build_levels(scene: &Scene) -> (u32, u32) {
+    let level = levels(scene, 1).await.unwrap().1[0];
+    (level, level + 1)
 }
 
 async fn until_levels(scene: &Scene, in_force: u32, builds: [u32; 3]) {
@@ -72,6 +75,7 @@ async fn asked_twice(scene: &Scene, rounds: &mut usize) {
 async fn a_newer_node_joins_and_waits_for_the_others() {
     let mut scene = Scene::three().await.unwrap();
     let _worker = scene.worker("e1", "upgrade", |_| Act::Succeed).await.unwrap();
+    let (level, next) = build_levels(&scene).await;
     let joiner = scene.cluster.start_joiner_build(NEXT).await.unwrap();
     let node = scene.cluster.node(joiner);
     let add = admin::AddNodeRequest {
@@ -92,7 +96,7 @@ async fn a_newer_node_joins_and_waits_for_the_others() {
     asked_twice(&scene, &mut rounds).await;
     for node in 1..=joiner {
         let (in_force, builds) = levels(&scene, node).await.unwrap();
-        assert_eq!((in_force, builds), (vec![LEVEL; 4], vec![LEVEL, LEVEL, LEVEL, LEVEL_NEXT]), "node {node}");
+        assert_eq!((in_force, builds), (vec![level; 4], vec![level, level, level, next]), "node {node}");
         let status = scene.cluster.status(node).await.unwrap();
         assert!(!status.alarms.iter().any(|alarm| alarm.contains("halted")), "{:?}", status.alarms);
     }
@@ -108,20 +112,21 @@ async fn a_newer_node_joins_and_waits_for_the_others() {
 async fn a_cluster_goes_over_to_a_new_level_when_its_last_node_has() {
     let mut scene = Scene::three().await.unwrap();
     let _worker = scene.worker("e1", "upgrade", |_| Act::Succeed).await.unwrap();
-    until_levels(&scene, LEVEL, [LEVEL; 3]).await;
+    let (level, next) = build_levels(&scene).await;
+    until_levels(&scene, level, [level; 3]).await;
     let mut rounds = 0;
-    let mut builds = [LEVEL; 3];
+    let mut builds = [level; 3];
     for node in 1..=3 {
         schedule(&scene, &mut rounds, in_ms(1_500)).await;
         scene.cluster.terminate(node).unwrap();
         scene.cluster.spawn_build(node, NEXT).unwrap();
         scene.cluster.ready().await.unwrap();
-        builds[node as usize - 1] = LEVEL_NEXT;
-        let in_force = if builds == [LEVEL_NEXT; 3] { LEVEL_NEXT } else { LEVEL };
+        builds[node as usize - 1] = next;
+        let in_force = if builds == [next; 3] { next } else { level };
         // Let the upgraded node lead, because it is the one that could raise the level too early.
         lead(&scene, node).await;
         schedule(&scene, &mut rounds, in_ms(500)).await;
-        if in_force == LEVEL {
+        if in_force == level {
             asked_twice(&scene, &mut rounds).await;
         }
         until_levels(&scene, in_force, builds).await;
@@ -136,13 +141,13 @@ async fn a_cluster_goes_over_to_a_new_level_when_its_last_node_has() {
         if halted.len() == 4 { Ok(halted) } else { Err(format!("{halted:?}")) }
     });
     for alarm in alarm.await.unwrap() {
-        assert!(alarm.contains(&format!("feature level {LEVEL_NEXT}, this build has {LEVEL}")), "{alarm}");
+        assert!(alarm.contains(&format!("feature level {next}, this build has {level}")), "{alarm}");
     }
     schedule(&scene, &mut rounds, in_ms(200)).await;
     scene.cluster.terminate(3).unwrap();
     scene.cluster.spawn_build(3, NEXT).unwrap();
     scene.cluster.ready().await.unwrap();
-    until_levels(&scene, LEVEL_NEXT, [LEVEL_NEXT; 3]).await;
+    until_levels(&scene, next, [next; 3]).await;
     scene.finished().await.unwrap();
     let verdict = scene.verdict(&Allowed::default()).await;
     // A verdict that is lost with its leader is not counted as a completion, so count the triggers instead.
