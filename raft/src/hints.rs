@@ -157,7 +157,7 @@ fn send(node: &NodeInner, led: Vec<(&GroupInner, View)>) {
     let body = Body::Order(Order::Hints(hints).into());
     for (_, member) in members.nodes().filter(|(_, member)| member.node != node.me()) {
         let link = node.links.get(member.node, &node.current_address(member).peer_endpoint, Lane::Control);
-        // The hints are repeated, so neither a failure nor the reply matters. A node of an older release rejects them.
+        // The hints are repeated, so neither a failure nor the reply matters.
         let _ = link.open().and_then(|link| link.ask(Frame { body: Some(body.clone()), ..Frame::default() }));
     }
     // They also tell this node the members while its replica restarts.

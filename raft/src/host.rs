@@ -359,6 +359,10 @@ impl Host for NodeInner {
         &self.config.cluster
     }
 
+    fn admit(&self, node: u64) -> Result<(), String> {
+        self.config.admission.as_ref().map_or(Ok(()), |admission| admission.check_sender(node))
+    }
+
     fn replica(&self, partition: u32, to: u64) -> Result<Arc<Replica>, String> {
         let group =
             self.groups.get(partition as usize).ok_or_else(|| format!("there is no partition {partition} here"))?;

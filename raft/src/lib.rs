@@ -122,6 +122,7 @@ pub use error::{CallError, ChangeError, Error, ProposeError, ReadError, StoreErr
 pub use group::{Group, Leader, Leadership, Pending, Proposed};
 pub use log::LogConfig;
 pub use machine::{Committed, CompactionFilter, Halt, StateMachine};
+pub use net::admission::Admission;
 pub use net::transport::{Accepted, Connection, Plain, Transport};
 pub use node::{CallHandler, Checkpoints, Config, Node, Timing};
 pub use placement::Placement;

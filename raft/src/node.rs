@@ -18,6 +18,7 @@ use crate::group::Group;
 use crate::host::NodeInner;
 use crate::log::LogConfig;
 use crate::machine::StateMachine;
+use crate::net::admission::Admission;
 use crate::net::transport::{Plain, Transport};
 use crate::placement::Placement;
 use crate::replica::PARTITIONS_MAX;
@@ -58,6 +59,8 @@ pub struct Config {
     pub snapshot_bytes_per_second: u64,
     /// The transport for peer connections. Default: plain TCP.
     pub transport: Arc<dyn Transport>,
+    /// The check of peers. Default: none, so every node of the cluster is accepted.
+    pub admission: Option<Arc<dyn Admission>>,
 }
 
 impl Config {
@@ -77,6 +80,7 @@ impl Config {
             balance: true,
             snapshot_bytes_per_second: 0,
             transport: Arc::new(Plain),
+            admission: None,
         }
     }
 
@@ -299,8 +303,6 @@ impl<M: StateMachine> Node<M> {
 
     /// Sends a request to [`CallHandler::query`] of another node, over a connection that heartbeats do not use. The
     /// request and the response may have almost 64 MiB each. There is no timeout: drop the future to cancel.
-    ///
-    /// Fails with [`CallError::Refused`] only if the node runs a release without queries.
     pub async fn query(&self, node: u64, request: Bytes) -> Result<Bytes, CallError> {
         let member = self.members().into_iter().find(|member| member.node == node);
         let member = member.ok_or(CallError::UnknownNode(node))?;
@@ -320,6 +322,11 @@ impl<M: StateMachine> Node<M> {
     /// Watches for a reason why the process must exit: the log failed, or a group cannot be kept running.
     pub fn fatal(&self) -> watch::Receiver<Option<String>> {
         self.inner.fatal.subscribe()
+    }
+
+    /// Reports a reason of the application why the process must exit, through [`fatal`](Self::fatal).
+    pub fn fail(&self, reason: String) {
+        self.inner.die(reason);
     }
 
     /// Moves leadership of every group away from this node, and keeps it away until the drain ends. Waits up to 30 s

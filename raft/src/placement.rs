@@ -138,18 +138,10 @@ impl NodeInner {
     }
 
     async fn placement_of(self: &Arc<Self>, group: &GroupInner) -> Result<Placement, ChangeError> {
-        match self.ask_leader(group.partition, Order::Describe(true)).await {
-            Ok(reply) => {
-                let view = reply.group.ok_or(Malformed("order_reply.group")).and_then(View::try_from);
-                let view = view.map_err(|error| ChangeError::Refused(error.to_string()))?;
-                Ok(Placement::new(group.partition, Some(view.leader), &view.membership))
-            }
-            // A leader of an older release does not know the request. Every node then has every partition.
-            Err(error @ ChangeError::Unavailable(_)) if group.is_local() && group.is_led() => {
-                group.placement().ok_or(error)
-            }
-            Err(error) => Err(error),
-        }
+        let reply = self.ask_leader(group.partition, Order::Describe(true)).await?;
+        let view = reply.group.ok_or(Malformed("order_reply.group")).and_then(View::try_from);
+        let view = view.map_err(|error| ChangeError::Refused(error.to_string()))?;
+        Ok(Placement::new(group.partition, Some(view.leader), &view.membership))
     }
 }
 

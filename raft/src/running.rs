@@ -72,7 +72,8 @@ impl NodeInner {
             let (identity, log, shared) = opening.await.map_err(|e| Error::Raft(e.to_string()))??;
 
             let stop = CancellationToken::new();
-            let dialer = Dialer::new(&config.cluster, config.member.node, config.transport.clone());
+            let dialer = Dialer::new(&config.cluster, config.member.node, config.transport.clone())
+                .with_admission(config.admission.clone());
             let entry_bytes_max = config.log.entry_bytes_max().min(crate::net::MESSAGE_BYTES_MAX / 4);
             let groups = (0..config.partitions)
                 .map(|p| Arc::new(GroupInner::new(p, config.timing.clone(), entry_bytes_max)))
@@ -269,9 +270,8 @@ impl NodeInner {
         let patience = timing.election_max * 4;
         // A new replica may need a full snapshot. The leader's own timeouts are shorter than this one.
         let limit = if matches!(order, Order::Describe(_)) { patience } else { Duration::from_secs(630) };
-        // These requests outlast a leader that fails. A leader of an older release always rejects them.
-        let persists = matches!(order, Order::Place(_) | Order::Join(_))
-            || (matches!(order, Order::Describe(_)) && self.is_placed());
+        // These requests outlast a leader that fails.
+        let persists = matches!(order, Order::Place(_) | Order::Join(_) | Order::Describe(_));
         let mut failing_since: Option<Instant> = None;
         let mut hint: Option<Leader> = None;
         loop {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// Returns whether, of any two partitions, one has all voters of the other.
 ///
 /// That holds while every node has every partition, also in the middle of adding or removing a node. Leaders then use
-/// the rule of older releases, so that a mixed cluster agrees.
+/// a simpler rule, which must stay that of the previous release, so that a mixed cluster agrees.
 pub(crate) fn is_nested(voters: &[Vec<u64>]) -> bool {
     let mut by_size: Vec<&Vec<u64>> = voters.iter().collect();
     by_size.sort_by_key(|voters| voters.len());

@@ -362,6 +362,10 @@ mod tests {
             "test"
         }
 
+        fn admit(&self, _: u64) -> Result<(), String> {
+            Ok(())
+        }
+
         fn replica(&self, _: u32, _: u64) -> Result<Arc<Replica>, String> {
             Err("nobody".into())
         }

@@ -15,14 +15,15 @@ use tonic::Request;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 
+use super::admission::Admission;
 use super::throttle::Throttle;
 use super::transport::{Connection, Transport};
 use super::{Lane, MESSAGE_BYTES_MAX};
 use crate::addresses::Addresses;
 use crate::progress::lock;
-use crate::wire::Frame;
 use crate::wire::frame::Body;
 use crate::wire::peer_client::PeerClient;
+use crate::wire::{Call, CallReply, Frame, call_reply};
 
 /// Metadata keys sent at the start of every stream.
 pub(super) const CLUSTER: &str = "bosingak-cluster-bin";
@@ -39,12 +40,32 @@ pub(crate) struct Dialer {
     pub(crate) cluster: String,
     pub(crate) node: u64,
     transport: Arc<dyn Transport>,
+    admission: Option<Arc<dyn Admission>>,
     refusals: Arc<Throttle>,
 }
 
 impl Dialer {
     pub(crate) fn new(cluster: &str, node: u64, transport: Arc<dyn Transport>) -> Self {
-        Dialer { cluster: cluster.into(), node, transport, refusals: Arc::default() }
+        Dialer { cluster: cluster.into(), node, transport, admission: None, refusals: Arc::default() }
+    }
+
+    pub(crate) fn with_admission(self, admission: Option<Arc<dyn Admission>>) -> Self {
+        Dialer { admission, ..self }
+    }
+
+    /// Makes the first call on a new connection, and checks the reply. See [`Admission`].
+    async fn admit(&self, peer: u64, client: &mut PeerClient<Channel>) -> Result<(), String> {
+        let Some(admission) = &self.admission else { return Ok(()) };
+        let call = Frame { seq: 1, body: Some(Body::Call(Call { request: admission.request() })), ..Frame::default() };
+        let failed = |status: tonic::Status| status.message().to_owned();
+        let mut replies = client.control(self.request(tokio_stream::once(call))).await.map_err(failed)?.into_inner();
+        match replies.message().await.map_err(failed)?.and_then(|frame| frame.body) {
+            Some(Body::CallReply(CallReply { outcome: Some(outcome) })) => match outcome {
+                call_reply::Outcome::Reply(reply) => admission.check_reply(peer, &reply),
+                call_reply::Outcome::Refused(reason) => Err(reason),
+            },
+            _ => Err("the peer did not reply to the first call".into()),
+        }
     }
 
     async fn dial(self, peer: u64, address: String) -> io::Result<TokioIo<Box<dyn Connection>>> {
@@ -291,12 +312,23 @@ impl Link {
     }
 }
 
-/// Connects to a peer.
+/// Connects to a peer, and checks its admission.
 pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result<PeerClient<Channel>, String> {
-    let (dialer, to) = (dialer.clone(), address.to_owned());
-    let connector = tower::service_fn(move |_| dialer.clone().dial(node, to.clone()));
+    // The channel must not reconnect by itself: it could reach a process that was never checked.
+    let mut first = Some((dialer.clone(), address.to_owned()));
+    let connector = tower::service_fn(move |_| {
+        let first = first.take();
+        async move {
+            match first {
+                Some((dialer, to)) => dialer.dial(node, to).await,
+                None => Err(io::Error::from(io::ErrorKind::NotConnected)),
+            }
+        }
+    });
     let channel = endpoint(address)?.connect_with_connector(connector).await;
-    channel.map(client).map_err(|e| format!("connect to {address}: {}", chain(&e)))
+    let mut client = channel.map(client).map_err(|e| format!("connect to {address}: {}", chain(&e)))?;
+    dialer.admit(node, &mut client).await?;
+    Ok(client)
 }
 
 fn endpoint(address: &str) -> Result<Endpoint, String> {

@@ -2,6 +2,7 @@
 //!
 //! Each lane has its own connections, so that heartbeats and votes never wait behind bulk data.
 
+pub(crate) mod admission;
 pub(crate) mod client;
 #[cfg(test)]
 mod commits_tests;
@@ -43,6 +44,9 @@ pub(crate) enum Lane {
 pub(crate) trait Host: Send + Sync + 'static {
     /// Returns the cluster name.
     fn cluster(&self) -> &str;
+
+    /// Accepts the messages of `node`, or returns the reason for closing its connections.
+    fn admit(&self, node: u64) -> Result<(), String>;
 
     /// Returns the local replica of a partition if its id is `to`, or the reason why it is unavailable.
     fn replica(&self, partition: u32, to: u64) -> Result<Arc<Replica>, String>;

@@ -16,9 +16,6 @@ pub(crate) fn send(links: &Links, to: Member, body: Bytes) -> BoxFuture<'_, Resu
         let mut client = links.query_client(to.node, &to.peer_endpoint).map_err(CallError::Unreachable)?;
         match client.query(links.dialer().request(QueryBody { body })).await {
             Ok(response) => Ok(response.into_inner().body),
-            Err(status) if status.code() == tonic::Code::Unimplemented => {
-                Err(CallError::Refused("its release has no queries".into()))
-            }
             Err(status) => Err(CallError::Unreachable(status.message().to_owned())),
         }
     }

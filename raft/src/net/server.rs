@@ -44,8 +44,8 @@ impl<H: Host> Server<H> {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Returns the caller's node id. Rejects a caller from another cluster, or one whose certificate names another
-    /// node.
+    /// Returns the caller's node id. Rejects a caller from another cluster, one whose certificate names another node,
+    /// and one that the host does not admit.
     fn admit<T>(&self, request: &Request<T>) -> Result<u64, Status> {
         let cluster = request.metadata().get_bin(link::CLUSTER).and_then(|v| v.to_bytes().ok()).unwrap_or_default();
         if cluster != self.host.cluster().as_bytes() {
@@ -68,7 +68,7 @@ impl<H: Host> Server<H> {
                 }
                 Err(Status::permission_denied(reason))
             }
-            _ => Ok(node),
+            _ => self.host.admit(node).map(|()| node).map_err(Status::failed_precondition),
         }
     }
 
@@ -151,7 +151,9 @@ struct Session {
 /// Serves the log lane. The requests of a session reach the core in order, and sessions do not block each other.
 async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out: Outgoing, stop: CancellationToken) {
     let mut sessions: HashMap<(u32, u64, u64), Session> = HashMap::new();
-    while let Some(Ok(mut frame)) = frames.next().await {
+    while let Some(Ok(mut frame)) = frames.next().await
+        && host.admit(node).is_ok()
+    {
         if let Err(reason) = check_sender(node, frame.from) {
             let _ = out.send(Ok(answer(&frame, refusal(reason)))).await;
             continue;
@@ -259,7 +261,9 @@ fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &Cancellat
 /// Serves the control lane, with one task per request.
 async fn control<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out: Outgoing) {
     let room = Arc::new(Semaphore::new(CONTROL_CONCURRENCY));
-    while let Some(Ok(mut frame)) = frames.next().await {
+    while let Some(Ok(mut frame)) = frames.next().await
+        && host.admit(node).is_ok()
+    {
         let Ok(permit) = room.clone().acquire_owned().await else {
             return;
         };
