@@ -14,8 +14,3 @@ pub fn is_valid(id: &str) -> bool {
 pub fn is_plain(id: &str) -> bool {
     is_valid(id) && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
-
-/// Returns whether an id is valid only from feature level 3 on.
-pub fn needs_control_level(id: &str) -> bool {
-    is_valid(id) && !is_plain(id)
-}

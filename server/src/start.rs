@@ -73,8 +73,8 @@ impl Server {
     /// Opens the data directory and starts serving. Returns when the ports accept calls. Use [`Node::is_ready`] to
     /// learn whether every partition has a leader.
     ///
-    /// Fails if the data directory is damaged or belongs to another node, if a port does not work, or if the initial
-    /// members are unreachable.
+    /// Fails if the data directory is damaged or belongs to another node, if a port does not work, or if an initial
+    /// member rejects this node or runs an outdated release.
     pub async fn start(config: Config, listeners: Listeners, clock: Clock) -> anyhow::Result<Server> {
         let metrics = node::metrics::install(&config.cluster, config.node).map_err(anyhow::Error::msg)?;
         let addresses = listeners.addresses()?;
@@ -99,7 +99,14 @@ impl Server {
 
         let server = Server { node: node.clone(), commerce, addresses, serving, working };
         if !node.config().join {
-            bootstrap::run(&node, me).await?;
+            let fatal = tokio::select! {
+                bootstrapped = bootstrap::run(&node, me) => bootstrapped.map(|()| None)?,
+                reason = server.fatal() => Some(reason),
+            };
+            if let Some(reason) = fatal {
+                server.stop().await;
+                anyhow::bail!(reason);
+            }
         }
         Ok(server)
     }

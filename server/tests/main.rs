@@ -2,8 +2,8 @@
 //!
 //! Most tests start servers in the test's process, on free loopback ports. Start with the support modules:
 //!
-//! - `support`: a single node, executor streams, and waits with a timeout.
-//! - `world`: a node on a virtual clock, with scripted executors for gifts and payments.
+//! - `support`: the default cluster of two nodes, executor streams, and waits with a timeout.
+//! - `world`: that cluster on a virtual clock, with scripted executors for gifts and payments.
 //!
 //! The tests:
 //!
@@ -14,6 +14,7 @@
 //! - `access`, `secure`, `namespaces`: API keys and users, TLS, quotas and encrypted payloads.
 //! - `placement`: replica counts and rebalancing.
 //! - `placed`: the businesses and backups on nodes that have only some partitions.
+//! - `upgrade`: nodes of a release that is too old for a rolling upgrade.
 //! - `golden`, `retention_on_disk`, `verify`: stored data.
 
 mod access;
@@ -31,6 +32,7 @@ mod sale;
 mod secure;
 mod series;
 mod support;
+mod upgrade;
 mod verify;
 mod world;
 mod zone_moves;

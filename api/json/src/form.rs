@@ -69,18 +69,6 @@ pub fn called(message: &MessageDescriptor, given: &str) -> Option<FieldDescripto
     message.get_field_by_json_name(given).or_else(|| message.get_field_by_name(given)).or_else(by_form)
 }
 
-/// Replaces "none" with "not set", for nodes of the first release, which reject [`proto::NONE`].
-pub fn unset_nones(message: &mut DynamicMessage) {
-    for (field, value) in message.fields_mut() {
-        match value {
-            Field::Message(inner) => unset_nones(inner),
-            Field::U32(number @ proto::NONE) if form(&field).none => *number = 0,
-            Field::List(items) if form(&field).none => items.retain(|item| item.as_u32() != Some(proto::NONE)),
-            _ => {}
-        }
-    }
-}
-
 /// Converts the ProtoJSON of a message into the JSON of the HTTP API.
 pub(crate) fn shape(message: &DynamicMessage, json: &mut Value) {
     let Value::Object(object) = json else { return };
@@ -134,20 +122,6 @@ mod tests {
         let product = proto::product::v1::Product { version: 3, price_won: 4_500, ..Default::default() };
         let product = crate::answer(&product).expect("written");
         assert_eq!((&product["version"], &product["priceWon"]), (&json!("3"), &json!(4_500)));
-    }
-
-    #[test]
-    fn none_can_be_taken_back_for_nodes_of_the_first_release() {
-        for (name, none, unset) in [
-            ("bosingak.v1.ScheduleRequest", r#"{"retry": {"jitterPercent": 0}}"#, r#"{"retry": {}}"#),
-            ("bosingak.product.v1.Product", r#"{"remindDays": []}"#, "{}"),
-        ] {
-            let read = |text| crate::read(crate::describe(name)?, crate::object(text)?);
-            let (mut none, unset) = (read(none).expect("read"), crate::written(&read(unset).expect("read")));
-            assert_ne!(crate::written(&none), unset);
-            unset_nones(&mut none);
-            assert_eq!(crate::written(&none), unset);
-        }
     }
 
     #[test]

@@ -31,7 +31,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, Serialize
 use serde_json::{Map, Value};
 
 pub use fast::Encoded;
-pub use form::{Form, called, form, name, unset_nones};
+pub use form::{Form, called, form, name};
 pub use prost_reflect;
 pub use reader::{read, scalar};
 pub use syntax::object;

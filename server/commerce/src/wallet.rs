@@ -7,14 +7,12 @@ use node::Node;
 use node::error::{Error, invalid};
 use node::metrics::gauges::Page;
 use node::partition::Replica;
-use node::partition::commands::require_level;
 use node::validate::Violations;
 use node::wire::moment;
 use proto::wallet::v1;
 use rpc::calls::{At, Lead};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
 
 /// The handler of the calls about wallets.
 #[derive(Clone)]
@@ -50,7 +48,6 @@ impl Lead<v1::GetWalletRequest> for WalletHandler {
 impl Lead<v1::DebitWalletRequest> for WalletHandler {
     async fn lead(&self, at: At<'_>, message: v1::DebitWalletRequest) -> Result<v1::DebitWalletResponse, Error> {
         require_wallets(&self.node)?;
-        require_level(at.partition, LEVEL_CONTROL)?;
         let mut v = Violations::new();
         // Only the audit log stores the reason and the operator.
         v.name("reason", &message.reason, 1..=200);

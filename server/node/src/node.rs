@@ -97,7 +97,8 @@ impl Node {
         let (quotas, keyring) = (Quotas::default(), Keyring::of(config.payload_key_directory.as_deref())?);
         let recounter = Recounter::start()?;
         let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
-        let raft = raft::Node::open(raft_config(&config, me.clone(), transport), listener, {
+        let levels = Levels::default();
+        let raft = raft::Node::open(raft_config(&config, me.clone(), transport, levels.clone()), listener, {
             let feeds = feeds.clone();
             move |partition| Adapter::new(feeds[partition as usize].clone())
         })
@@ -149,7 +150,7 @@ impl Node {
             partitions,
             disk,
             late,
-            levels: Levels::default(),
+            levels,
             gift_vault,
         })))
     }
@@ -451,9 +452,10 @@ fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
 /// The shortest and the longest interval between checks for a due checkpoint.
 const CHECKPOINTS_LOOKED_AT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 
-fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport) -> raft::Config {
+fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport, levels: Levels) -> raft::Config {
     raft::Config {
         transport: Arc::new(transport),
+        admission: Some(Arc::new(levels)),
         announce: knows_its_addresses(config, &member),
         partitions: config.partitions,
         timing: raft::Timing {

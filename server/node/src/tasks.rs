@@ -43,11 +43,12 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     node.partitions().iter().for_each(|partition| crate::metrics::targets(partition.number(), (0, 0)));
     let mut tasks: Vec<_> = node.partitions().iter().map(|partition| partition.clone().run().boxed()).collect();
     tasks.extend(node.partitions().iter().map(|partition| partition.clone().forget_removed().boxed()));
+    let initial = node.config().members.clone();
     tasks.extend([
         peers::ask(node.clone()).boxed(),
         node.pins().clone().run(node.raft().clone()).boxed(),
         node.layout().clone().run(node.raft().clone()).boxed(),
-        feature_levels::ask(node.raft().clone(), node.levels().clone(), node.partitions().to_vec()).boxed(),
+        feature_levels::ask(node.raft().clone(), node.levels().clone(), node.partitions().to_vec(), initial).boxed(),
         warnings::exchange(node.clone()).boxed(),
         quota::report(node.quotas().clone(), node.raft().clone()).boxed(),
         peers::shares::run(node.clone()).boxed(),

@@ -15,7 +15,6 @@ use node::validate::RESERVED;
 use scheduler::command::{Kind, LocalTime, Reschedule, When};
 use scheduler::read::{self, LocalTrigger};
 use scheduler::reply::Reply;
-use scheduler::upgrade::LEVEL_CORRECTED;
 
 /// The number of rows in one read, which is also the maximum number of commands in flight.
 const PAGE_ROWS: usize = 1_000;
@@ -49,15 +48,8 @@ async fn until_passed(node: &Node, partition: &Partition) {
     let Some(partition) = &partition.local() else { return std::future::pending().await };
     let number = partition.number();
     let mut pass = Pass { node, partition, zones: node.zones(), moved: 0, unresolved: 0 };
-    loop {
-        if partition.writes_at() >= LEVEL_CORRECTED {
-            match pass.all().await {
-                Ok(()) => break,
-                Err(error) => {
-                    tracing::debug!(partition = number, %error, "cannot move local times to the new zone data; retrying")
-                }
-            }
-        }
+    while let Err(error) = pass.all().await {
+        tracing::debug!(partition = number, %error, "cannot move local times to the new zone data; retrying");
         tokio::time::sleep(RETRY_AFTER).await;
     }
     let Pass { zones, moved, unresolved, .. } = pass;

@@ -55,7 +55,6 @@ const REPORTED_FIELDS: &[&str] = &["lag", "clock_hold"];
 #[tonic::async_trait]
 impl ClusterService for AdminHandler {
     async fn add_node(&self, request: Request<v1::AddNodeRequest>) -> Result<Response<v1::AddNodeResponse>, Status> {
-        let call = Call::of_item(request.metadata(), CHANGE_TIMEOUT);
         let message = request.into_inner();
         let mut v = Violations::new();
         v.require((1..=u64::from(u32::MAX >> 1)).contains(&message.node), "node", || {
@@ -70,7 +69,7 @@ impl ClusterService for AdminHandler {
         v.finish(())?;
         let member =
             raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
-        self.check_member_has_data(&member, call).await?;
+        self.check_member_has_data(&member).await?;
         if self.node.layout().replicas().is_some() {
             self.members_changed(move |node| async move { node.raft().join(member).await }).await?;
             self.node.layout().publish(self.node.raft()).await;
@@ -101,7 +100,7 @@ impl ClusterService for AdminHandler {
             .into());
         }
         if is_placed {
-            let survey = report::survey(&self.node, Call::within(report::PATIENT), report::PATIENT).await;
+            let survey = report::survey(&self.node, report::PATIENT).await;
             if !has_lost_data(&survey, node) {
                 self.move_all(v1::RebalanceRequest { without: node, ..Default::default() }).await?;
             }
@@ -201,7 +200,7 @@ impl AdminHandler {
     async fn complete_status(&self, call: Call) -> (Vec<v1::PartitionStatus>, Vec<v1::ExecutorStatus>, Survey) {
         let (own, survey, remote) = tokio::join!(
             self.local_status(),
-            report::survey(&self.node, call, report::QUICK),
+            report::survey(&self.node, report::QUICK),
             remote_status::fetch(&self.node, call)
         );
         let (mut partitions, executors) = own;
@@ -240,12 +239,12 @@ impl AdminHandler {
     }
 
     /// Rejects a node that is a member already but lacks its replicas: adding it would succeed and repair nothing.
-    async fn check_member_has_data(&self, member: &raft::Member, call: Call) -> Result<(), Error> {
+    async fn check_member_has_data(&self, member: &raft::Member) -> Result<(), Error> {
         let node = member.node;
         if !self.known(node).is_ok_and(|known| known.peer_endpoint == member.peer_endpoint) {
             return Ok(());
         }
-        let survey = report::survey(&self.node, call, report::PATIENT).await;
+        let survey = report::survey(&self.node, report::PATIENT).await;
         let reason = match survey.get(&node) {
             Some(Ok(report)) if self.node.layout().replicas().is_some() && !report.is_empty() => return Ok(()),
             Some(Ok(report)) => {
@@ -254,7 +253,7 @@ impl AdminHandler {
                     lost => format!("has no data of {}. Run", partition_list(lost)),
                 }
             }
-            Some(Err(report::Missing::OlderBuild)) | None => return Ok(()),
+            None => return Ok(()),
             Some(Err(_)) => {
                 "does not answer. Start it. If its data is lost, start it with cluster.join = true and run".to_owned()
             }

@@ -5,11 +5,9 @@ use node::cluster::wrong_state;
 use node::error::Error;
 use node::health::drain;
 use node::health::report::{self, Missing, Survey};
-use node::partition::Partition;
 use proto::admin::v1;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use rpc::calls::Anywhere;
-use scheduler::upgrade::LEVEL_CONTROL;
 use tonic::Status;
 
 use super::AdminHandler;
@@ -26,7 +24,7 @@ impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
         if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
-        let survey = report::survey(&self.node, call, report::QUICK).await;
+        let survey = report::survey(&self.node, report::QUICK).await;
         let status = partition.group().status();
         let target = target(&status, self.node.raft().id(), message.to, &survey)?;
         // A leader that starts a transfer to a dead node accepts no writes until the next election.
@@ -36,12 +34,9 @@ impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
         // Transfer even if this node is the target: that confirms that it still leads.
         partition.group().transfer(target).await.map_err(|error| change_error(partition.number(), error))?;
         let leadership = partition.group().leadership().borrow().clone();
-        let pinned = self.all_keep_pins(partition, &survey);
-        if pinned {
-            self.node.pins().change(self.node.raft(), partition.number(), status.leadership.term, Some(target)).await;
-        }
+        self.node.pins().change(self.node.raft(), partition.number(), status.leadership.term, Some(target)).await;
         let leader = leadership.leader.map_or(0, |leader| leader.node);
-        Ok(v1::TransferLeaderResponse { leader, term: leadership.term, pinned })
+        Ok(v1::TransferLeaderResponse { leader, term: leadership.term, pinned: true })
     }
 }
 
@@ -75,7 +70,7 @@ impl AdminHandler {
         let member = self.known(message.node)?;
         self.check_reachable(0, message.node, if message.undo { "be undrained" } else { "be drained" }).await?;
         if !message.undo && !message.force {
-            self.check_drain(message.node, call).await?;
+            self.check_drain(message.node).await?;
         }
         if message.node != self.node.raft().id() {
             let error = Error::NotLeader { partition: 0, leader: Some(member.endpoint.clone()) };
@@ -120,8 +115,8 @@ impl AdminHandler {
         Err(wrong_state(partition, reason))
     }
 
-    async fn check_drain(&self, node: u64, call: Call) -> Result<(), Error> {
-        let survey = report::survey(&self.node, call, report::PATIENT).await;
+    async fn check_drain(&self, node: u64) -> Result<(), Error> {
+        let survey = report::survey(&self.node, report::PATIENT).await;
         let voters = |group: raft::GroupStatus| {
             let voters: Vec<u64> = match group.replicas.is_empty() {
                 // No replica that responds knows the voters. Any member may be one.
@@ -135,16 +130,6 @@ impl AdminHandler {
             Some(reason) => Err(wrong_state(0, format!("{reason}. Use --force to drain it anyway"))),
             None => Ok(()),
         }
-    }
-
-    /// Returns whether every member respects pins. An older balancer would move the leader back again and again.
-    fn all_keep_pins(&self, partition: &Partition, survey: &Survey) -> bool {
-        let in_force = partition.level_here();
-        survey.iter().all(|(node, report)| match report {
-            Ok(report) => !report.older_build,
-            Err(Missing::OlderBuild) => false,
-            Err(_) => self.node.levels().of(*node).unwrap_or(0).max(in_force) >= LEVEL_CONTROL,
-        })
     }
 }
 

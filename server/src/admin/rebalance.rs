@@ -12,11 +12,10 @@ use node::call::Call;
 use node::cluster::{partition_list, wrong_state};
 use node::config::REPLICAS_MAX;
 use node::error::Error;
-use node::health::report::{self, Missing};
+use node::health::report;
 use proto::admin::v1;
 use proto::calls::Request;
 use rpc::calls::{Anywhere, At, Lead, Served};
-use scheduler::upgrade::LEVEL_CONTROL;
 use tokio::sync::Mutex;
 
 use super::cluster::{CHANGE_TIMEOUT, change_error, has_lost_data};
@@ -73,10 +72,6 @@ impl Anywhere<v1::PlanRebalanceRequest> for AdminHandler {
 }
 
 impl Lead<v1::RebalanceRequest> for AdminHandler {
-    fn level_needed(_: &v1::RebalanceRequest) -> u32 {
-        LEVEL_CONTROL
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::RebalanceRequest) -> Result<v1::RebalanceResponse, Error> {
         let v1::RebalanceRequest { replicas, without, repair_only, force } = message;
         let mut state = self.mover.state.lock().await;
@@ -175,23 +170,17 @@ impl AdminHandler {
         }
         let goal = if repair_only || without != 0 { Goal::Repair } else { Goal::Balance };
         // The survey also updates this node's replica count.
-        let survey = report::survey(&self.node, call, report::PATIENT.min(call.left() / 2)).await;
+        let survey = report::survey(&self.node, report::PATIENT.min(call.left() / 2)).await;
         let in_force = self.node.layout().replicas();
         let replicas = Some(replicas).filter(|count| *count > 0).or(in_force).or(self.node.config().replicas);
         let replicas = replicas.ok_or_else(|| {
             Error::invalid("replicas", "expected a number such as 3, because this cluster has no replica count yet")
         })?;
-        // The first rebalance has to know that every member supports it.
+        // The first rebalance needs the zone of every member.
         let needs_all = goal == Goal::Balance || in_force.is_none();
         let mut hosts = Vec::new();
         for (node, report) in survey.iter().filter(|(node, _)| **node != without) {
-            let available = match report {
-                Ok(report) if !report.older_build => !report.is_empty(),
-                Ok(_) | Err(Missing::OlderBuild) => {
-                    return Err(wrong_state(0, format!("node {node} runs an older release: upgrade all nodes first")));
-                }
-                Err(_) => false,
-            };
+            let available = report.as_ref().is_ok_and(|report| !report.is_empty());
             if needs_all && !available {
                 let remedy = format!("Start it, or run `bosingak cluster replace-node {node}`");
                 return Err(wrong_state(0, format!("node {node} does not respond, or has lost its data. {remedy}")));

@@ -5,7 +5,6 @@ use std::time::Duration;
 use node::Node;
 use node::error::Error;
 use node::partition::Partition;
-use scheduler::upgrade::LEVEL_CONTROL;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::PATIENCE;
@@ -32,9 +31,7 @@ struct Address {
 impl Checkpoint {
     /// Takes a checkpoint that contains the entry `index`: on this node if it has a replica, and else on the leader.
     pub async fn take(node: &Node, partition: &Partition, index: u64) -> Result<Checkpoint, Error> {
-        // Older releases keep no checkpoints for other nodes, but with them every node gets every partition.
-        let is_here =
-            partition.local().is_some_and(|it| it.is_complete() || node.levels().has_build_below(LEVEL_CONTROL));
+        let is_here = partition.complete().is_some();
         let leader = partition.group().leadership().borrow().leader.as_ref().map(|leader| leader.node);
         let keeper = if is_here { Some(node.raft().id()) } else { leader }.ok_or_else(|| Error::NoQuorum {
             partition: partition.number(),

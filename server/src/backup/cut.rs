@@ -34,9 +34,6 @@ pub(super) async fn take(handler: &AdminHandler) -> Result<Vec<Checkpoint>, Erro
 }
 
 async fn attempt(handler: &AdminHandler) -> Result<Vec<Checkpoint>, Error> {
-    if handler.node.levels().has_first_release() {
-        return Err(Error::UpgradeUnfinished { partition: 0 });
-    }
     let hold = rand::random();
     let checkpoints = while_held(handler, hold).await;
     let partitions = handler.node.partitions().iter();

@@ -13,13 +13,12 @@ mod stream;
 
 use std::time::Duration;
 
-use domain::Business;
 use domain::recovery::{self, Command, Recovery};
 use node::Node;
 use node::error::Error;
 use node::metrics::gauges::Page;
 use node::partition::Partition;
-use node::partition::commands::{require_level, wrapped};
+use node::partition::commands::wrapped;
 use node::validate::{DEFAULT_NAMESPACE, Violations};
 use node::wire::moment_of;
 use proto::admin::v1::{RecordBackupRequest, RecordBackupResponse};
@@ -51,7 +50,6 @@ impl Lead<RecordBackupRequest> for AdminHandler {
 
 /// Commits a command, also while the disk is low.
 async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
-    require_level(partition, Recovery::LEVEL)?;
     let awaited = partition.proposer().propose_internal(wrapped::<Recovery>(DEFAULT_NAMESPACE, &command))?;
     awaited.answer().await?.accepted(partition.number()).map(drop)
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use node::cluster::layout::Founder;
-use node::cluster::protocol::{ASK_FOUNDER, UNKNOWN_QUESTION};
+use node::cluster::protocol::ASK_FOUNDER;
 use node::{Node, config};
 use prost::Message;
 use serde::{Deserialize, Serialize};
@@ -60,7 +60,7 @@ async fn calculate(node: &Node, members: &[raft::Member], replicas: u32) -> Resu
     let ours = node.layout().founder(node.config());
     let mut hosts = Vec::new();
     for member in members {
-        let theirs = if member.node == node.raft().id() { ours.clone() } else { ask(node, member).await? };
+        let theirs = if member.node == node.raft().id() { ours.clone() } else { ask(node, member).await };
         let differences = [
             ("cluster.replicas", ours.replicas.to_string(), theirs.replicas.to_string()),
             ("cluster.partitions", ours.partitions.to_string(), theirs.partitions.to_string()),
@@ -81,18 +81,14 @@ async fn calculate(node: &Node, members: &[raft::Member], replicas: u32) -> Resu
 }
 
 /// Asks an initial member for its options until it responds.
-async fn ask(node: &Node, member: &raft::Member) -> Result<Founder, config::Error> {
+async fn ask(node: &Node, member: &raft::Member) -> Founder {
     let mut is_first = true;
     loop {
         let error = match node.raft().call_at(member, Bytes::from_static(&[ASK_FOUNDER]), ANSWER_WITHIN).await {
             Ok(answer) => match Founder::decode(answer) {
-                Ok(founder) => return Ok(founder),
+                Ok(founder) => return founder,
                 Err(error) => error.to_string(),
             },
-            Err(raft::CallError::Refused(reason)) if reason.starts_with(UNKNOWN_QUESTION) => {
-                let reason = format!("cluster.replicas is set, but node {} runs a release without it", member.node);
-                return Err(config::Error::Unusable(reason));
-            }
             Err(error) => error.to_string(),
         };
         if std::mem::take(&mut is_first) {

@@ -6,7 +6,6 @@ use domain::gift::{self, Backfill};
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::validate::DEFAULT_NAMESPACE;
-use scheduler::upgrade::LEVEL_CONTROL;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The pause after each command, which leaves the partition to other work.
@@ -16,9 +15,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(crate) async fn run(partition: Partition) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let Some(replica) = partition.led_here().filter(|replica| replica.level_here() >= LEVEL_CONTROL) else {
-            continue;
-        };
+        let Some(replica) = partition.led_here() else { continue };
         if let Err(error) = complete(&replica).await {
             tracing::debug!(partition = partition.number(), %error, "indexing gifts failed, and will be retried");
         }

@@ -4,13 +4,11 @@
 use domain::gift::{self, ERASE_GIFTS_MAX, Erase, Gift, GiftVersion, Privacy, PrivacyCommand, PrivacyKind};
 use node::call::Call;
 use node::error::Error;
-use node::partition::commands::require_level;
 use node::validate::Violations;
 use proto::gift::v1;
 use rpc::calls::Anywhere;
 use rpc::pagination::{Page, next_page};
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::GiftHandler;
 use super::person::Person;
@@ -65,7 +63,6 @@ impl Anywhere<v1::EraseGiftDataStepRequest> for GiftHandler {
             return Ok(answer);
         }
         let person = Person::read(&message.request.unwrap_or_default(), &self.directory)?;
-        require_level(partition, LEVEL_CONTROL)?;
         let (gifts, next) = partition.read(|rows| search(rows, namespace, &person, &message.after)).await?;
         let erased = gifts.iter().filter(|gift| gift.has_ended()).count() as u32;
         let pending = gifts.len() as u32 - erased;

@@ -11,7 +11,6 @@ use node::partition::{Partition, Replica};
 use node::security::vault::Vault;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::restored::first_draw;
 
@@ -30,7 +29,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     let mut progress = Progress::new();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let replica = partition.led_here().filter(|replica| least > 0 && replica.level_here() >= LEVEL_CONTROL);
+        let replica = partition.led_here().filter(|_| least > 0);
         let (Some(replica), Ok(vault)) = (replica, node.gift_vault()) else { continue };
         let now = replica.present();
         progress.retain(|(_, minute), _| *minute > now);

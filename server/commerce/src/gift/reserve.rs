@@ -42,8 +42,6 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
             found.filter(|gift| gift.fingerprint == fingerprint(&message)).ok_or(error)?;
         }
         let product = self.products.product_for_gift(namespace, &message.product_id, call).await?;
-        // The partition of the product may have reached the feature level before that of the gift.
-        crate::product::require_topic_level(partition, &product)?;
         let payment = payment::Ask {
             provider: PROVIDER.to_owned(),
             order_id: if asked.order_id.is_empty() { message.gift_id.clone() } else { asked.order_id },

@@ -13,7 +13,6 @@ use rpc::calls::{Anywhere, At, Lead};
 use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::manage::check_id;
 use super::person::phone_to_search;
@@ -65,10 +64,6 @@ impl List for OfPhone {
 }
 
 impl Lead<v1::ResendGiftRequest> for GiftHandler {
-    fn level_needed(_: &v1::ResendGiftRequest) -> u32 {
-        LEVEL_CONTROL
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::ResendGiftRequest) -> Result<v1::ResendGiftResponse, Error> {
         let command = command(SupportKind::Resend(()), message.gift_id, &message.request_id)?;
         let (gift, receipt, replayed) = commit(at, command).await?;
@@ -77,10 +72,6 @@ impl Lead<v1::ResendGiftRequest> for GiftHandler {
 }
 
 impl Lead<v1::RefundGiftRequest> for GiftHandler {
-    fn level_needed(_: &v1::RefundGiftRequest) -> u32 {
-        LEVEL_CONTROL
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::RefundGiftRequest) -> Result<v1::RefundGiftResponse, Error> {
         let command = command(SupportKind::Refund(()), message.gift_id, &message.request_id)?;
         let command = SupportCommand { expected_version: message.expected_version, ..command };

@@ -7,7 +7,6 @@ use proto::payment::v1;
 use rpc::calls::Anywhere;
 use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::StoreError;
-use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::{PaymentHandler, shown};
 
@@ -49,10 +48,8 @@ impl List for Payments {
 
     fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Payment>, StoreError> {
         let sale = Some(self.sale.as_str()).filter(|sale| !sale.is_empty());
-        // Gifts have no index before feature level 3.
-        let is_indexed = sale.is_some() || from.replica.writes_at() >= LEVEL_CONTROL;
         let list = match v1::PaymentState::try_from(self.state) {
-            Ok(v1::PaymentState::Unknown) if is_indexed => payment::list_possibly_unknown,
+            Ok(v1::PaymentState::Unknown) => payment::list_possibly_unknown,
             _ => payment::list,
         };
         let matches = |payment: &v1::Payment| self.state == 0 || payment.state == self.state;

@@ -6,14 +6,11 @@ use domain::{Kind, product};
 use node::Node;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
-use node::partition::Partition;
-use node::partition::commands::require_level;
 use node::validate::Violations;
 use proto::product::v1;
 use rpc::calls::{Anywhere, At, Lead};
 use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::StoreError;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 pub(crate) use convert::shown;
 
@@ -26,11 +23,6 @@ pub(crate) struct ProductHandler {
 rpc::handler!(ProductHandler: ProductService);
 
 impl Lead<v1::PutProductRequest> for ProductHandler {
-    fn level_needed(message: &v1::PutProductRequest) -> u32 {
-        let has_topic = message.product.as_ref().is_some_and(|product| !product.topic.is_empty());
-        if has_topic { LEVEL_CONTROL } else { LEVEL_FIRST }
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::PutProductRequest) -> Result<v1::PutProductResponse, Error> {
         let mut product = convert::stored(message.product.unwrap_or_default());
         let mut v = Violations::new();
@@ -44,16 +36,10 @@ impl Lead<v1::PutProductRequest> for ProductHandler {
             pages::check_image(&product.image_url)
                 .map_err(|error| Error::invalid("product.image_url", format!("expected {}", error.expected)))?;
         }
-        require_topic_level(at.partition, &product)?;
         let command = product::PutProduct { product: Some(product), expected_version: message.expected_version };
         let reply = at.partition.commit(at.namespace, Kind::PutProduct(command)).await?;
         Ok(v1::PutProductResponse { product: reply.product.map(shown) })
     }
-}
-
-/// Rejects a product with a topic while apply in this partition would drop the topic.
-pub(crate) fn require_topic_level(partition: &Partition, product: &product::Product) -> Result<(), Error> {
-    if product.topic.is_empty() { Ok(()) } else { require_level(partition, LEVEL_CONTROL) }
 }
 
 impl Lead<v1::GetProductRequest> for ProductHandler {

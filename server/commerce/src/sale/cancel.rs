@@ -2,20 +2,14 @@
 
 use domain::sale::{self, CancelOrder, Kind};
 use node::error::{Error, invalid, not_found};
-use node::partition::commands::require_level;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{At, Lead};
 
-use super::{SaleHandler, convert, level_of};
+use super::{SaleHandler, convert};
 
 impl Lead<v1::CancelOrderRequest> for SaleHandler {
-    fn level_needed(message: &v1::CancelOrderRequest) -> u32 {
-        level_of(message.expected_refund_won.is_some())
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::CancelOrderRequest) -> Result<v1::CancelOrderResponse, Error> {
-        require_level(at.partition, <Self as Lead<v1::CancelOrderRequest>>::level_needed(&message))?;
         let mut v = Violations::new();
         v.require(message.units == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when units is set, so that a retry does not cancel more units".into()

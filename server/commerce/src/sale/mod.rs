@@ -30,14 +30,12 @@ use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
 use node::Node;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
-use node::partition::commands::require_level;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{Anywhere, At, Lead};
 use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 pub use convert::names_of_code;
 pub use figures::{attention, figures, payments};
@@ -87,18 +85,8 @@ impl SaleHandler {
     }
 }
 
-/// Returns the feature level of a request that may use fields of level 3.
-fn level_of(has_new_fields: bool) -> u32 {
-    if has_new_fields { LEVEL_CONTROL } else { LEVEL_FIRST }
-}
-
 impl Lead<v1::PutSaleRequest> for SaleHandler {
-    fn level_needed(message: &v1::PutSaleRequest) -> u32 {
-        level_of(message.create_only || message.sale.as_ref().is_some_and(settings::has_new_fields))
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::PutSaleRequest) -> Result<v1::PutSaleResponse, Error> {
-        require_level(at.partition, <Self as Lead<v1::PutSaleRequest>>::level_needed(&message))?;
         let (sale, items) =
             Violations::check(|v| settings::stored(v, message.sale.unwrap_or_default(), self.node.zones()))?;
         sale::check_sale(&sale, &items).map_err(invalid)?;

@@ -31,19 +31,6 @@ const CARD: CardTerms = CardTerms { full_within_days: 7, spent_percent: 60, expi
 /// The default number of seats in a block without a section or rows.
 const SEATS: u32 = 50;
 
-/// Returns whether a sale has settings that need feature level 3.
-pub(super) fn has_new_fields(sale: &v1::Sale) -> bool {
-    let has_any = |item: &v1::Item| {
-        !item.show.is_empty()
-            || !item.providers.is_empty()
-            || !item.approval_topic.is_empty()
-            || item.approve_within.is_some()
-            || item.cancel_terms.is_some()
-            || item.seats.iter().any(|block| section(&block.section).contains([' ', '-']))
-    };
-    !sale.title.is_empty() || sale.items.iter().any(has_any)
-}
-
 /// Returns the stored form of a sale and its items, with defaults filled in.
 pub(super) fn stored(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sale, Vec<Item>) {
     let opens = (given.opens_at, given.opens_at_local);

@@ -1,17 +1,15 @@
 //! Reads, uses and returns vouchers by their codes.
 
-use domain::sale::{self, Answer, Kind, ReturnVoucher, ShopKey, UseVoucher};
+use domain::sale::{self, Answer, Kind, ReturnVoucher, UseVoucher};
 use domain::{Answered, Detail, Refusal};
 use node::error::{Error, not_found};
-use node::partition::commands::require_level;
 use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{At, Lead};
-use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::codes::hash;
-use super::{SaleHandler, convert, level_of};
+use super::{SaleHandler, convert};
 
 impl SaleHandler {
     /// Parses a code as a user typed it, and returns its keyed hash.
@@ -52,15 +50,6 @@ impl SaleHandler {
     }
 }
 
-/// Returns the caller's key id and shop key for a command. Nodes below feature level 3 know neither.
-fn key_fields(at: At<'_>, shop_key: Option<ShopKey>) -> (String, Option<ShopKey>) {
-    if at.partition.writes_at() < LEVEL_CONTROL {
-        (String::new(), None)
-    } else {
-        (at.call.key_id().to_owned(), shop_key)
-    }
-}
-
 impl Lead<v1::GetVoucherRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetVoucherRequest) -> Result<v1::GetVoucherResponse, Error> {
         let code = self.voucher_hash(at.namespace, &message.code)?;
@@ -76,12 +65,7 @@ impl Lead<v1::GetVoucherRequest> for SaleHandler {
 }
 
 impl Lead<v1::UseVoucherRequest> for SaleHandler {
-    fn level_needed(message: &v1::UseVoucherRequest) -> u32 {
-        level_of([&message.sale_id, &message.item_id, &message.show].iter().any(|expected| !expected.is_empty()))
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::UseVoucherRequest) -> Result<v1::UseVoucherResponse, Error> {
-        require_level(at.partition, <Self as Lead<v1::UseVoucherRequest>>::level_needed(&message))?;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
         v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
@@ -98,7 +82,7 @@ impl Lead<v1::UseVoucherRequest> for SaleHandler {
         });
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
-        let (key_id, shop_key) = key_fields(at, shop_key);
+        let key_id = at.call.key_id().to_owned();
         let command =
             Kind::UseVoucher(UseVoucher { code, request, shop, amount_won, key_id, shop_key, sale, item, show });
         let (shown, receipt, replayed) = self.change_voucher(at, command).await?;
@@ -108,14 +92,9 @@ impl Lead<v1::UseVoucherRequest> for SaleHandler {
 }
 
 impl Lead<v1::ReturnVoucherRequest> for SaleHandler {
-    fn level_needed(message: &v1::ReturnVoucherRequest) -> u32 {
-        level_of(message.use_number != 0)
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::ReturnVoucherRequest) -> Result<v1::ReturnVoucherResponse, Error> {
-        require_level(at.partition, <Self as Lead<v1::ReturnVoucherRequest>>::level_needed(&message))?;
         let mut v = Violations::new();
-        let (_, shop_key) = key_fields(at, self.node.keys().shop_key(at.call.key_id())?);
+        let shop_key = self.node.keys().shop_key(at.call.key_id())?;
         let number = message.use_number;
         v.require(number == 0 || message.use_id.is_empty(), "use_number", || {
             "expected no value when use_id is set".into()

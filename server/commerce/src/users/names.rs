@@ -57,25 +57,16 @@ impl UserHandler {
         v.require(slot_of_id(&login).is_none(), field, || "expected a login, got a user id".into());
         v.finish(())?;
         let hash = self.node.gift_vault()?.hash(&["login", namespace], &login);
-        let partition = self.partition_of_users(slot_of_login(&hash))?;
+        let partition = self.node.partition_of_slot(slot_of_login(&hash));
         Ok((hash, partition))
     }
 
     /// Parses a user id or a login, and returns it with its partition.
     pub(super) fn user_name(&self, namespace: &str, given: &str) -> Result<(Name, &Partition), Error> {
         match slot_of_id(given.trim()) {
-            Some(slot) => Ok((Name::Id(given.trim().to_ascii_lowercase()), self.partition_of_users(slot)?)),
+            Some(slot) => Ok((Name::Id(given.trim().to_ascii_lowercase()), self.node.partition_of_slot(slot))),
             None => self.login(namespace, "user", given).map(|(hash, partition)| (Name::Login(hash), partition)),
         }
-    }
-
-    fn partition_of_users(&self, slot: u16) -> Result<&Partition, Error> {
-        let partition = self.node.partition_of_slot(slot);
-        // A leader that runs the first release would reject the call as an unknown method.
-        if self.node.levels().has_first_release() {
-            return Err(Error::UpgradeUnfinished { partition: partition.number() });
-        }
-        Ok(partition)
     }
 }
 

@@ -145,7 +145,7 @@ impl Queries {
 
     /// Runs a query on a replica of the partition. Waits for another node for at most `within`.
     pub async fn at<Q: Query>(&self, partition: &Partition, query: &Q, within: Duration) -> Result<Q::Response, Error> {
-        debug_assert!(lock(&self.served).contains_key(Q::NAME), "Node::serve was not called for {}", Q::NAME);
+        assert!(lock(&self.served).contains_key(Q::NAME), "Node::serve was not called for {}", Q::NAME);
         let (deadline, mut give_up) = (Instant::now() + within, None);
         loop {
             let here = if Q::LEADER_ONLY { partition.led_here() } else { partition.complete() };
@@ -154,11 +154,6 @@ impl Queries {
                 Some(replica) => query.run(&replica).await,
                 None => match self.ask_leader(partition, Q::NAME, query.encode_to_vec().into(), deadline).await {
                     Ok(body) => Q::Response::decode(body).map_err(|error| undecodable(Q::NAME, error)),
-                    // Older releases give every node every partition, and read from a replica that is catching up.
-                    Err(error @ Error::UpgradeUnfinished { .. }) if !Q::LEADER_ONLY => match partition.local() {
-                        Some(replica) => query.run(&replica).await,
-                        None => Err(error),
-                    },
                     Err(error) => Err(error),
                 },
             };
@@ -199,10 +194,8 @@ impl Queries {
                     return Err(failed(format!("its leader, node {leader}, did not respond in time")));
                 }
             };
-            let answer = answer.map_err(|error| match error {
-                raft::CallError::Refused(_) => Error::UpgradeUnfinished { partition: number },
-                error => failed(format!("its leader, node {leader}, cannot be reached: {error}")),
-            })?;
+            let answer =
+                answer.map_err(|error| failed(format!("its leader, node {leader}, cannot be reached: {error}")))?;
             body_of(name, answer)
         }
         .boxed()

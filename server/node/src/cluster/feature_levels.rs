@@ -1,12 +1,17 @@
 //! Tracks the feature level that each node's build supports. A leader writes at a higher level only when all members
 //! support it (see `scheduler::upgrade`).
+//!
+//! A peer is **outdated** if its build is older than the previous release. It would halt at the entries of this build,
+//! so Raft treats it as unreachable ([`raft::Admission`]).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use scheduler::upgrade::{LEVEL_FIRST, build_level, level_to_write};
+use raft::Admission;
+use scheduler::upgrade::{LEVEL_PREVIOUS, RELEASE_PREVIOUS, build_level, level_to_write};
+use tokio::time::Instant;
 
 use super::protocol;
 use crate::partition::Partition;
@@ -15,60 +20,122 @@ use crate::sync::lock;
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
 const ANSWER_WITHIN: Duration = Duration::from_millis(400);
+/// How long a peer counts as outdated after its last report. It may return upgraded, and at another address.
+const OUTDATED_FOR: Duration = Duration::from_secs(6);
 
 /// The feature levels that the other nodes have reported. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Levels(Arc<Mutex<BTreeMap<u64, u32>>>);
+pub struct Levels(Arc<Mutex<BTreeMap<u64, Reported>>>);
+
+#[derive(Clone, Copy, Debug)]
+struct Reported {
+    level: u32,
+    at: Instant,
+}
 
 impl Levels {
-    /// Returns the level that another node has reported. This node's level is [`build_level`].
+    /// Returns the level that another node has reported last. This node's level is [`build_level`].
     pub fn of(&self, node: u64) -> Option<u32> {
-        lock(&self.0).get(&node).copied()
+        lock(&self.0).get(&node).map(|reported| reported.level)
     }
 
-    /// Returns whether another node is known to run the first release.
-    pub fn has_first_release(&self) -> bool {
-        self.has_build_below(LEVEL_FIRST + 1)
-    }
-
-    /// Returns whether another node is known to run a build that does not have this feature level.
+    /// Returns whether a node that can lead is known to run a build without this feature level.
     pub fn has_build_below(&self, level: u32) -> bool {
-        lock(&self.0).values().any(|known| *known < level)
+        lock(&self.0).values().any(|reported| (LEVEL_PREVIOUS..level).contains(&reported.level))
     }
 
-    /// Returns the highest level that this node and all of `others` support.
+    /// Returns the alarm for a node that is running an outdated build.
+    pub fn alarm(&self, node: u64) -> Option<String> {
+        self.outdated(node).map(|problem| format!("{problem}. Stop node {node}, and start it with this release"))
+    }
+
+    /// Describes the problem of a node that is running an outdated build.
+    fn outdated(&self, node: u64) -> Option<String> {
+        let Reported { level, at } = *lock(&self.0).get(&node)?;
+        (level < LEVEL_PREVIOUS && at.elapsed() < OUTDATED_FOR).then(|| {
+            format!(
+                "node {node} runs a release older than {RELEASE_PREVIOUS} (feature level {level}), which cannot be in \
+                 one cluster with this release"
+            )
+        })
+    }
+
+    /// Returns the reason why this node must stop: it has met an outdated member, and the cluster has not moved on to a
+    /// newer release. `others` are the other members, and `in_force` is the highest level in this node's replicas.
+    ///
+    /// A majority of upgraded nodes is about to move on, or has done so while this node was down.
+    fn reason_to_stop(&self, others: &[u64], in_force: u32) -> Option<String> {
+        let problem = others.iter().find_map(|node| self.outdated(*node))?;
+        let upgraded = 1 + others.iter().filter(|node| self.of(**node) > Some(LEVEL_PREVIOUS)).count();
+        let has_moved_on = in_force >= LEVEL_PREVIOUS || upgraded * 2 > others.len() + 1;
+        (!has_moved_on).then(|| {
+            format!(
+                "{problem}. Either start this node with its former release again, and upgrade the cluster in steps \
+                 through {RELEASE_PREVIOUS}, or stop all nodes and start them with this release"
+            )
+        })
+    }
+
+    /// Returns the highest level that this node and all of `others` support, and at least that of the previous release.
     fn common(&self, others: impl Iterator<Item = u64>) -> u32 {
-        let told = lock(&self.0);
-        level_to_write(LEVEL_FIRST, build_level(), others.map(|node| told.get(&node).copied()))
+        level_to_write(LEVEL_PREVIOUS, build_level(), others.map(|node| self.of(node)))
+    }
+
+    /// Records a node's response to `ASK_LEVEL`, and returns the level.
+    fn record(&self, node: u64, reply: &[u8]) -> Result<u32, String> {
+        let level = reply.try_into().map(u32::from_be_bytes);
+        let level = level.map_err(|_| format!("node {node} reported a feature level of {} bytes", reply.len()))?;
+        lock(&self.0).insert(node, Reported { level, at: Instant::now() });
+        Ok(level)
     }
 }
 
-/// Polls the other nodes until dropped, and sets the common level of each partition that this node leads.
-pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Partition>) {
+impl Admission for Levels {
+    fn request(&self) -> Bytes {
+        Bytes::from_static(&[protocol::ASK_LEVEL])
+    }
+
+    fn check_reply(&self, node: u64, reply: &[u8]) -> Result<(), String> {
+        if self.record(node, reply)? >= LEVEL_PREVIOUS { Ok(()) } else { Err(self.alarm(node).unwrap_or_default()) }
+    }
+
+    fn check_sender(&self, node: u64) -> Result<(), String> {
+        self.alarm(node).map_or(Ok(()), Err)
+    }
+}
+
+/// Polls the other nodes until dropped, and sets the common level of each partition that this node leads. Stops the
+/// node if it was started in a cluster of outdated nodes. `initial` are the members until Raft knows them.
+pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Partition>, initial: Vec<raft::Member>) {
     let me = node.id();
+    let mut logged = Vec::new();
     loop {
         let mut leaderships: Vec<_> = partitions.iter().map(|partition| partition.group().leadership()).collect();
         leaderships.iter_mut().for_each(|leadership| leadership.mark_unchanged());
-        let members: Vec<u64> = node.members().into_iter().map(|member| member.node).filter(|it| *it != me).collect();
+        let known = node.members();
+        let members = if known.is_empty() { &initial } else { &known };
+        let members: Vec<u64> = members.iter().map(|member| member.node).filter(|it| *it != me).collect();
         // A removed member may return with a different build.
         lock(&levels.0).retain(|known, _| members.contains(known));
         let asked = members.iter().copied().map(|member| {
             let (node, levels) = (&node, &levels);
             async move {
-                let answer = node.call(member, Bytes::from_static(&[protocol::ASK_LEVEL]), ANSWER_WITHIN).await;
-                let level = match answer {
-                    Ok(answer) => answer.as_ref().try_into().ok().map(u32::from_be_bytes),
-                    // The first release does not know this request.
-                    Err(raft::CallError::Refused(_)) => Some(LEVEL_FIRST),
-                    // The node may be down for an upgrade. Its last reported level stays valid.
-                    Err(_) => None,
-                };
-                if let Some(level) = level {
-                    lock(&levels.0).insert(member, level);
+                // A node that does not respond may be down for an upgrade. Its last reported level stays valid.
+                if let Ok(reply) = node.call(member, levels.request(), ANSWER_WITHIN).await {
+                    let _ = levels.record(member, &reply);
                 }
             }
         });
         futures::future::join_all(asked).await;
+        let in_force = partitions.iter().map(Partition::level_here).max().unwrap_or(0);
+        if let Some(reason) = levels.reason_to_stop(&members, in_force) {
+            return node.fail(reason);
+        }
+        let alarms: Vec<String> = members.iter().filter_map(|member| levels.alarm(*member)).collect();
+        for alarm in alarms.iter().filter(|alarm| !logged.contains(*alarm)) {
+            tracing::error!("{alarm}");
+        }
+        logged = alarms;
         for partition in &partitions {
             let status = partition.group().status();
             let replicas: Vec<u64> = status.replicas.iter().map(|replica| replica.node).collect();
@@ -79,7 +146,7 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
                 partition.set_common_level(status.leadership.term, levels.common(others));
             }
         }
-        // A new leader polls at once, so that a new cluster does not start at the lowest level.
+        // A new leader polls at once, so that a new cluster does not start at the level of the previous release.
         let changes = leaderships.iter_mut().map(|leadership| Box::pin(leadership.changed()));
         tokio::select! {
         (Ok(()), ..) = futures::future::select_all(changes) => {}
@@ -90,14 +157,60 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
 
 #[cfg(test)]
 mod tests {
+    use scheduler::upgrade::FEATURE_LEVEL;
+
     use super::*;
 
-    /// Fails if a member that has reported no level is assumed to support this build's level.
+    const OUTDATED: u32 = LEVEL_PREVIOUS - 1;
+
+    /// Returns the levels of the nodes 2, 3 and so on. 0 stands for a node that has not reported.
+    fn reported(all: &[u32]) -> Levels {
+        let levels = Levels::default();
+        for (node, level) in (2..).zip(all).filter(|(_, level)| **level > 0) {
+            assert_eq!(levels.check_reply(node, &level.to_be_bytes()).is_ok(), *level >= LEVEL_PREVIOUS, "{level}");
+        }
+        levels
+    }
+
+    /// Fails if a member that has reported no level is assumed to support this build's level, or if a leader would
+    /// write below the level of the previous release.
     #[test]
     fn a_member_that_was_not_heard_may_be_older() {
-        let levels = Levels::default();
-        assert_eq!(levels.common([2].into_iter()), LEVEL_FIRST);
-        lock(&levels.0).insert(2, build_level());
-        assert_eq!((levels.common([2].into_iter()), levels.of(2)), (build_level(), Some(build_level())));
+        for (other, common) in [(0, LEVEL_PREVIOUS), (OUTDATED, LEVEL_PREVIOUS), (FEATURE_LEVEL, FEATURE_LEVEL)] {
+            assert_eq!(reported(&[other]).common([2].into_iter()), common, "{other}");
+        }
+    }
+
+    #[test]
+    fn an_outdated_node_blocks_no_call() {
+        assert!(reported(&[LEVEL_PREVIOUS]).has_build_below(FEATURE_LEVEL));
+        assert!(!reported(&[OUTDATED, FEATURE_LEVEL]).has_build_below(FEATURE_LEVEL));
+    }
+
+    #[test]
+    fn a_node_stops_only_in_a_cluster_that_has_not_moved_on() {
+        for (others, in_force, stops) in [
+            (&[OUTDATED, OUTDATED][..], OUTDATED, true),
+            (&[OUTDATED, 0], OUTDATED, true),
+            (&[OUTDATED, LEVEL_PREVIOUS], OUTDATED, true),
+            (&[OUTDATED], 0, true),
+            (&[OUTDATED, FEATURE_LEVEL], OUTDATED, false),
+            (&[OUTDATED, OUTDATED], LEVEL_PREVIOUS, false),
+            (&[LEVEL_PREVIOUS, 0], OUTDATED, false),
+        ] {
+            let ids: Vec<u64> = (2..).take(others.len()).collect();
+            let reason = reported(others).reason_to_stop(&ids, in_force);
+            assert_eq!(reason.is_some(), stops, "{others:?} at level {in_force}");
+        }
+    }
+
+    #[test]
+    fn a_sender_is_rejected_until_it_is_upgraded_or_silent() {
+        let levels = reported(&[OUTDATED, OUTDATED]);
+        assert!(levels.check_sender(2).is_err() && levels.check_sender(3).is_err());
+        assert_eq!(levels.check_reply(2, &FEATURE_LEVEL.to_be_bytes()), Ok(()));
+        lock(&levels.0).get_mut(&3).unwrap().at -= OUTDATED_FOR;
+        assert_eq!([2, 3, 4].map(|node| levels.check_sender(node)), [Ok(()), Ok(()), Ok(())]);
+        assert!(levels.check_reply(4, b"odd").is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! Divides the limits of a topic among the partitions: evenly below feature level 3, and from then on by demand.
+//! Divides the limits of a topic among the partitions: evenly at first, and then by demand.
 
 use std::sync::Mutex;
 
@@ -52,10 +52,4 @@ pub fn share_of(settings: &TopicSettings, partition: u32, partitions: u32) -> To
         concurrency_max: u32::try_from(share(u64::from(settings.concurrency_total))).unwrap_or(u32::MAX),
         ..settings.clone()
     }
-}
-
-/// Returns the number of concurrent deliveries that the even shares together allow. 0 means no limit.
-pub fn concurrency_in_force(settings: &TopicSettings, partitions: u32) -> u32 {
-    let shares = (0..partitions).map(|partition| share_of(settings, partition, partitions).concurrency_max);
-    shares.fold(0, u32::saturating_add)
 }

@@ -28,7 +28,8 @@ pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
     if !is_placed {
         alarms.extend(vacant(&groups));
     }
-    alarms.extend(unreachable.iter().map(|node| format!("node {node} is unreachable")));
+    let absent = |id: &u64| node.levels().alarm(*id).unwrap_or_else(|| format!("node {id} is unreachable"));
+    alarms.extend(unreachable.iter().map(absent));
     for member in &members {
         let report = survey.get(&member.node).and_then(|report| report.as_ref().ok());
         alarms.extend(cannot_vote(&groups, member, report, is_placed));
@@ -37,7 +38,7 @@ pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
         match report {
             Ok(report) => alarms.extend(reported(&groups, &unreachable, *id, report)),
             Err(Missing::NoAnswer(reason)) => alarms.push(format!("node {id} did not report its health: {reason}")),
-            Err(Missing::Unreachable | Missing::OlderBuild) => {}
+            Err(Missing::Unreachable) => {}
         }
     }
     alarms.extend(node.clock_verdict().alarms);

@@ -1,14 +1,12 @@
 //! The check that a node can be stopped.
 
-use super::report::{Missing, Survey};
+use super::report::Survey;
 use crate::cluster::partition_list;
 
 /// Returns the reason why `node` must not be drained and stopped now. `voters` has the voters of each partition.
 pub fn objection(node: u64, voters: &[(u32, Vec<u64>)], survey: &Survey) -> Option<String> {
     let can_vote = |voter: u64, partition: u32| match survey.get(&voter) {
         Some(Ok(report)) => report.replica(partition).is_some_and(|replica| replica.votes),
-        // The node responds to its peers, and an upgrade must be able to continue.
-        Some(Err(Missing::OlderBuild)) => true,
         _ => false,
     };
     let (mut lost, mut absent) = (Vec::new(), Vec::new());
@@ -37,7 +35,7 @@ pub fn objection(node: u64, voters: &[(u32, Vec<u64>)], survey: &Survey) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::report::{Replica, Report};
+    use crate::health::report::{Missing, Replica, Report};
 
     fn report(votes: bool, drained: bool) -> Report {
         Report { replicas: vec![Replica { votes, ..Replica::default() }], drained, ..Report::default() }
@@ -50,7 +48,6 @@ mod tests {
             objection(1, &[(0, vec![1, 2, 3])], &survey)
         };
         assert_eq!(objection_with(Ok(report(true, false))), None);
-        assert_eq!(objection_with(Err(Missing::OlderBuild)), None);
         for third in [Ok(report(false, false)), Err(Missing::Unreachable), Err(Missing::NoAnswer("slow".into()))] {
             let expected =
                 "stopping node 1 would lose the majority of partition 0: node 3 cannot vote; repair it first";

@@ -5,13 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
-use proto::admin::v1;
-use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 
 use super::alarms;
-use crate::call::Call;
 use crate::cluster::layout::ReplicaCount;
-use crate::cluster::protocol::{ASK_HEALTH, ASK_LEVEL, UNKNOWN_QUESTION};
+use crate::cluster::protocol::{ASK_HEALTH, ASK_LEVEL};
 use crate::node::Node;
 
 /// How long a survey for a status waits for a node.
@@ -32,8 +29,6 @@ pub enum Missing {
     Unreachable,
     /// It answered, but not with a report.
     NoAnswer(String),
-    /// It answers its peers, but its build has no reports, and its client port gave no status.
-    OlderBuild,
 }
 
 /// The facts that only a node itself knows.
@@ -56,10 +51,8 @@ pub struct Report {
     /// Its alarms about gift keys that differ.
     #[prost(string, repeated, tag = "6")]
     pub gift_key_alarms: Vec<String>,
-    /// The report was derived from the status of a build that has no reports.
-    #[prost(bool, tag = "7")]
-    pub older_build: bool,
-    /// Its id, which shows whether another node has taken over a member's address. 0 from an older build.
+    // Tag 7 was in use, and is reserved.
+    /// Its id, which shows whether another node has taken over a member's address.
     #[prost(uint64, tag = "8")]
     pub node: u64,
     #[prost(string, tag = "9")]
@@ -124,42 +117,9 @@ impl Report {
             drained,
             unfit: reasons.into_iter().find(|(applies, _)| *applies).map_or("", |(_, reason)| reason).to_owned(),
             gift_key_alarms: super::warnings::gift_key_alarms(node),
-            older_build: false,
             node: me,
             zone: node.config().zone.clone(),
             replica_count: node.layout().count(),
-        }
-    }
-
-    /// Derives a report from the status of release 0.1.0 or 0.2.0, whose texts are known.
-    fn of_older_build(status: v1::StatusResponse) -> Report {
-        let node = status.node;
-        let own_alarm = |text: String| {
-            let marks = [" on this node", "writes are refused", "clock of partition"];
-            match marks.iter().any(|mark| text.contains(mark)) {
-                true => Some(format!("node {node}: {text}")),
-                false => text.contains(" is silent for ").then_some(text),
-            }
-        };
-        let replica = |partition: v1::PartitionStatus| Replica {
-            vacant: partition.health() == v1::ReplicaHealth::Vacant,
-            votes: partition.health() == v1::ReplicaHealth::Running && partition.voters.contains(&node),
-            led: partition.leader != 0,
-            lag: partition.lag,
-            clock_hold: partition.clock_hold,
-            term: partition.term,
-            voters: partition.voters,
-            learners: partition.learners,
-        };
-        let drained = status.nodes.iter().any(|it| it.node == node && it.draining);
-        Report {
-            alarms: status.alarms.into_iter().filter_map(own_alarm).take(ALARMS_MAX).collect(),
-            replicas: status.partitions.into_iter().map(replica).collect(),
-            unreachable: status.nodes.iter().filter(|it| !it.reachable).map(|it| it.node).collect(),
-            drained,
-            unfit: if drained { "it is drained".to_owned() } else { String::new() },
-            older_build: true,
-            ..Report::default()
         }
     }
 
@@ -210,12 +170,12 @@ pub fn lag(group: &raft::GroupStatus) -> BTreeMap<u64, u64> {
 }
 
 /// Asks all reachable members at the same time, and waits at most `within`. This node's report is always included.
-pub async fn survey(node: &Node, call: Call, within: Duration) -> Survey {
+pub async fn survey(node: &Node, within: Duration) -> Survey {
     let (me, members, unreachable) = (node.raft().id(), node.raft().members(), &node.unreachable());
     let asked = members.iter().filter(|member| member.node != me).map(|member| async move {
         match unreachable.contains(&member.node) {
             true => (member.node, Err(Missing::Unreachable)),
-            false => (member.node, ask(node, member, call, within).await),
+            false => (member.node, ask(node, member, within).await),
         }
     });
     let mut survey: Survey = futures::future::join_all(asked).await.into_iter().collect();
@@ -228,17 +188,12 @@ pub async fn survey(node: &Node, call: Call, within: Duration) -> Survey {
     survey
 }
 
-async fn ask(node: &Node, member: &raft::Member, call: Call, within: Duration) -> Result<Report, Missing> {
-    let deadline = tokio::time::Instant::now() + within;
+async fn ask(node: &Node, member: &raft::Member, within: Duration) -> Result<Report, Missing> {
     match node.raft().call(member.node, Bytes::from_static(&[ASK_HEALTH]), within).await {
         Ok(answer) => match Report::decode(answer) {
             Ok(report) if report.node != member.node => Err(Missing::Unreachable),
             decoded => decoded.map_err(|error| Missing::NoAnswer(error.to_string())),
         },
-        Err(raft::CallError::Refused(reason)) if reason.starts_with(UNKNOWN_QUESTION) => {
-            let status = tokio::time::timeout_at(deadline, Box::pin(older_status(node, member, call))).await;
-            status.ok().flatten().map(Report::of_older_build).ok_or(Missing::OlderBuild)
-        }
         Err(raft::CallError::Unreachable(_)) => Err(Missing::Unreachable),
         Err(error) => Err(Missing::NoAnswer(error.to_string())),
     }
@@ -261,33 +216,9 @@ pub async fn answers(node: &Node, member: u64) -> bool {
     tokio::time::timeout(PATIENT, answered).await.is_ok()
 }
 
-async fn older_status(node: &Node, member: &raft::Member, call: Call) -> Option<v1::StatusResponse> {
-    let mut client = ClusterServiceClient::new(node.forwarder().channel(&member.endpoint).ok()?);
-    let status = client.status(call.passed_on(v1::StatusRequest {})).await.ok()?.into_inner();
-    (status.node == member.node).then_some(status)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_status_of_an_older_build_yields_its_own_alarms() {
-        let alarms = ["node 1 is unreachable", "partition 0 halted on this node: odd", "writes are refused: full"];
-        let partition = |health: v1::ReplicaHealth| v1::PartitionStatus {
-            health: health.into(),
-            voters: vec![1, 2, 3],
-            ..Default::default()
-        };
-        let report = Report::of_older_build(v1::StatusResponse {
-            node: 3,
-            alarms: alarms.map(String::from).into(),
-            partitions: [v1::ReplicaHealth::Halted, v1::ReplicaHealth::Running].map(partition).into(),
-            ..Default::default()
-        });
-        assert_eq!(report.alarms, ["node 3: partition 0 halted on this node: odd", "node 3: writes are refused: full"]);
-        assert_eq!(report.replicas.iter().map(|it| it.votes).collect::<Vec<_>>(), [false, true]);
-    }
 
     /// Nodes of different builds exchange these bytes, so they must not change.
     #[test]
@@ -309,7 +240,6 @@ mod tests {
             drained: true,
             unfit: "u".into(),
             gift_key_alarms: vec!["g".into()],
-            older_build: false,
             node: 4,
             zone: "z".into(),
             replica_count: Some(ReplicaCount { term: 1, sequence: 2, replicas: 3 }),

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
-use super::report::{Missing, Survey};
+use super::report::Survey;
 use crate::cluster::protocol::ASK_REPORT;
 use crate::cluster::reports::{Difference, Other, Report};
 use crate::config::Config;
@@ -35,18 +35,12 @@ pub fn of(node: &Node, of_series: Vec<String>) -> Vec<String> {
     all
 }
 
-/// Returns the warnings about nodes that are drained, or too old to report their health.
+/// Returns the warnings about nodes that are drained.
 pub fn of_survey(survey: &Survey) -> Vec<String> {
-    let warning = |id: u64| match &survey[&id] {
-        Ok(report) if report.drained => {
-            Some(format!("node {id} is drained; run `bosingak cluster undrain {id}` to return it to service"))
-        }
-        Err(Missing::OlderBuild) => {
-            Some(format!("node {id} runs an older build, and its alarms are unknown; ask it with --address"))
-        }
-        _ => None,
-    };
-    survey.keys().copied().filter_map(warning).collect()
+    let drained = survey.iter().filter(|(_, report)| report.as_ref().is_ok_and(|report| report.drained));
+    drained
+        .map(|(id, _)| format!("node {id} is drained; run `bosingak cluster undrain {id}` to return it to service"))
+        .collect()
 }
 
 /// Returns the nodes that have each version of the time zone data, as far as this node knows.
@@ -104,7 +98,6 @@ pub async fn exchange(node: Node) {
             node.raft().members().iter().map(|it| it.node).filter(|id| *id != node.raft().id()).collect();
         let asked = others.iter().map(|id| node.raft().call(*id, Bytes::from_static(&[ASK_REPORT]), ASK_EVERY));
         for (id, answer) in others.iter().zip(futures::future::join_all(asked).await) {
-            // An older build rejects the request.
             if let Some(theirs) = answer.ok().and_then(|answer| Report::decode(answer).ok()) {
                 node.reports().note(*id, theirs, &ours, node.clock().mono());
             }

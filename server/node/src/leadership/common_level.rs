@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use scheduler::upgrade::LEVEL_FIRST;
+use scheduler::upgrade::LEVEL_PREVIOUS;
 
 use crate::sync::lock;
 
@@ -16,11 +16,11 @@ impl CommonLevel {
         *lock(&self.0) = (term, level);
     }
 
-    /// Returns the level at which the leader of `term` may write. It is the first level until the leader has polled the
-    /// members.
+    /// Returns the level at which the leader of `term` may write. It is that of the previous release until the leader
+    /// has polled the members.
     pub fn in_term(&self, term: u64) -> u32 {
         let (of, level) = *lock(&self.0);
-        if of == term { level.max(LEVEL_FIRST) } else { LEVEL_FIRST }
+        if of == term { level.max(LEVEL_PREVIOUS) } else { LEVEL_PREVIOUS }
     }
 }
 
@@ -31,8 +31,8 @@ mod tests {
     #[test]
     fn a_level_counts_in_the_term_it_was_found_in() {
         let common = CommonLevel::default();
-        assert_eq!(common.in_term(3), LEVEL_FIRST);
-        common.set(3, 2);
-        assert_eq!((common.in_term(3), common.in_term(4)), (2, LEVEL_FIRST));
+        assert_eq!(common.in_term(3), LEVEL_PREVIOUS);
+        common.set(3, LEVEL_PREVIOUS + 1);
+        assert_eq!((common.in_term(3), common.in_term(4)), (LEVEL_PREVIOUS + 1, LEVEL_PREVIOUS));
     }
 }

@@ -311,7 +311,7 @@ impl Partition {
         self.0.common_level.set(term, level);
     }
 
-    /// Returns the feature level of an entry that is proposed now. Without a replica here, it is the first level.
+    /// Returns the feature level of an entry that is proposed now. It is at least that of the previous release.
     pub fn writes_at(&self) -> u32 {
         let term = self.0.group.leadership().borrow().term;
         self.0.common_level.in_term(term).max(self.0.feed.progress().borrow().level)

@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::cluster::protocol::{
     ASK_APPLIED, ASK_CLOCK, ASK_FOUNDER, ASK_HEALTH, ASK_LEVEL, ASK_REPORT, ASK_SET_NAMESPACE, ASK_SET_TOPIC, DRAINED,
-    TELL_PINS, TELL_REPLICAS, TELL_SCHEDULED, TELL_SHARE_ORDERS, TELL_SHARE_REPORTS, UNKNOWN_QUESTION,
+    TELL_PINS, TELL_REPLICAS, TELL_SCHEDULED, TELL_SHARE_ORDERS, TELL_SHARE_REPORTS,
 };
 use crate::health::report::Report;
 use crate::node::{Node, WeakNode};
@@ -53,7 +53,7 @@ impl raft::CallHandler for Responder {
             Some((&TELL_PINS, rest)) => node.pins().receive(node.raft(), rest).map(|()| Bytes::new()),
             Some((&TELL_REPLICAS, rest)) => node.layout().receive(rest).map(|()| Bytes::new()),
             Some((&ASK_FOUNDER, _)) => Ok(node.layout().founder(node.config()).encode_to_vec().into()),
-            _ => Err(format!("{UNKNOWN_QUESTION} of {} bytes", request.len())),
+            _ => Err(format!("unknown question of {} bytes", request.len())),
         }
     }
 

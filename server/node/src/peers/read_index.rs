@@ -21,8 +21,8 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Waits until this node's replicas have every change that was acknowledged before the call.
 ///
-/// If a leader does not respond in time or runs the first release, its partitions are read in their local state. So
-/// lists work without a majority.
+/// If a leader does not respond in time, its partitions are read in their local state. So lists work without a
+/// majority.
 pub async fn catch_up(node: &Node, call: Call) {
     let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete).collect();
     let leader_of = |replica: &Replica| replica.group().leadership().borrow().leader.as_ref().map(|leader| leader.node);

@@ -6,7 +6,6 @@ use std::time::Duration;
 use scheduler::command::{Kind, SetNamespace, SetTopic};
 use scheduler::read;
 use scheduler::record::Namespace;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use crate::call::Call;
 use crate::cluster::at::Query;
@@ -14,7 +13,6 @@ use crate::cluster::protocol;
 use crate::error::Error;
 use crate::leadership::proposer::Awaited;
 use crate::node::Node;
-use crate::partition::commands::require_level;
 use crate::partition::{Partition, Replica};
 
 /// How often a change is offered again to a partition that has not applied it.
@@ -42,19 +40,10 @@ impl Change {
     /// Proposes the change in a partition that this node leads. It is accepted even if the disk is low, because
     /// operators must be able to pause then.
     pub fn propose(self, partition: &Partition) -> Result<Awaited, Error> {
-        let (level, kind) = match self {
-            Change::Topic(command) => {
-                let level = match &command.settings {
-                    Some(settings) if settings.max_run_ms > 0 => LEVEL_CONTROL,
-                    Some(settings) if settings.target_ms > 0 => LEVEL_CORRECTED,
-                    _ => 0,
-                };
-                (level, Kind::SetTopic(command))
-            }
-            Change::Namespace(command) => (LEVEL_CORRECTED, Kind::SetNamespace(command)),
-        };
-        require_level(partition, level)?;
-        partition.proposer().propose_internal(kind)
+        partition.proposer().propose_internal(match self {
+            Change::Topic(command) => Kind::SetTopic(command),
+            Change::Namespace(command) => Kind::SetNamespace(command),
+        })
     }
 
     /// Waits until every partition has applied the change, offering it to each.

@@ -10,7 +10,6 @@ use prost::Message;
 use scheduler::record::Topic;
 use scheduler::shares::{Order, Report};
 use scheduler::time::{Timestamp, Uptime};
-use scheduler::upgrade::LEVEL_CONTROL;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -81,18 +80,13 @@ async fn report(node: &Node, partition: &Partition, dispatcher: &Handle) {
         let raft::Leadership { term, leader, .. } = coordinator.borrow().clone();
         all = match leader {
             _ if reports.is_empty() => false,
-            Some(leader) if lends(partition) => !send_reports(node, leader.node, term, reports).await,
-            _ => true,
+            Some(leader) => !send_reports(node, leader.node, term, reports).await,
+            None => true,
         };
         if all {
             let _ = tokio::time::timeout(REPEAT_AFTER, coordinator.changed()).await;
         }
     }
-}
-
-/// Returns whether every member of a partition supports shares that move.
-fn lends(partition: &Partition) -> bool {
-    partition.writes_at() >= LEVEL_CONTROL
 }
 
 /// Returns `all` reports of a dispatcher, or else waits for changed ones. Returns `None` if its term has ended.
@@ -204,7 +198,7 @@ pub(super) fn receive_orders(node: &Node, request: &[u8]) -> Result<Bytes, Strin
 fn accept_orders(node: &Node, mut orders: Vec<Order>) {
     orders.sort_by_key(|order| order.partition);
     for orders in orders.chunk_by(|one, next| one.partition == next.partition) {
-        let partition = node.partitions().get(orders[0].partition as usize).filter(|partition| lends(partition));
+        let partition = node.partitions().get(orders[0].partition as usize);
         if let Some(dispatcher) = partition.and_then(Partition::dispatcher) {
             dispatcher.offer(Event::ShareOrders(orders.to_vec()));
         }
@@ -227,10 +221,6 @@ pub async fn settle(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> 
         return Some(Vec::new());
     }
     let coordinator = node.companions().into_iter().find(|node| node.partitions()[0].leads())?;
-    // The nodes of one process have the same build, so the level is about to rise.
-    if !leaders.iter().all(|leader| lends(leader)) {
-        return None;
-    }
     accept_reports(&coordinator, reports).ok()?;
     wakes.extend(plan(&coordinator, false).filter(|plan| !plan.is_unconfirmed)?.wake);
     let (wall, now) = (node.clock().wall(), uptime(node));

@@ -38,9 +38,10 @@ pub trait Lead<R: Request>: Handler {
     /// Handles the request on the leader.
     fn lead(&self, at: At<'_>, message: R) -> impl Future<Output = Result<R::Response, Error>> + Send;
 
-    /// Returns the feature level that the request's fields need. An older leader would ignore them.
+    /// Returns the feature level that the request's fields need. A leader of the previous release would ignore
+    /// new ones. `lead` must also call `require_level`.
     fn level_needed(_message: &R) -> u32 {
-        scheduler::upgrade::LEVEL_FIRST
+        scheduler::upgrade::LEVEL_PREVIOUS
     }
 
     /// Makes the call: locally if this node leads the partition, and otherwise by forwarding it to the leader.
@@ -62,7 +63,7 @@ pub trait Lead<R: Request>: Handler {
                 Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", R::CALL.path))),
             };
             let level = Self::level_needed(&message);
-            if level > scheduler::upgrade::LEVEL_FIRST && self.node().levels().has_build_below(level) {
+            if level > scheduler::upgrade::LEVEL_PREVIOUS && self.node().levels().has_build_below(level) {
                 return Err(Error::UpgradeUnfinished { partition: partition.number() });
             }
             match self.node().forward_to_leader(partition, &message, call).await? {

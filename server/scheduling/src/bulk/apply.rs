@@ -6,13 +6,11 @@ use node::call::Call;
 use node::error::Error;
 use node::leadership::dispatch::Event;
 use node::partition::Replica;
-use node::partition::commands::require_level;
 use proto::v1;
 use rpc::calls::Anywhere;
 use scheduler::dispatcher::Cause;
 use scheduler::read::{self, Cursor, TriggerView};
 use scheduler::reply::Refusal;
-use scheduler::upgrade::LEVEL_CORRECTED;
 use tokio::sync::oneshot;
 
 use super::BulkHandler;
@@ -122,7 +120,6 @@ impl BulkHandler {
             let held = self.held_when_stopped(partition, plan, &views).await?;
             answer.outstanding = held.iter().filter(|held| **held).count() as u64;
             views = views.into_iter().zip(held).filter_map(|(view, held)| (!held).then_some(view)).collect();
-            require_level(partition, LEVEL_CORRECTED)?;
         }
         // Queue all commands before awaiting any, so that they share log entries and keep their order.
         let proposed: Result<Vec<_>, _> =

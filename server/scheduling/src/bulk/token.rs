@@ -17,7 +17,7 @@ pub(super) struct Mark {
     /// The watermark, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub time: u64,
-    /// The triggers that the preview counted in this partition. Unset after a node of 0.2.0 has written the token.
+    /// The triggers that the preview counted in this partition. Unset in a token that release 0.2.0 returned.
     #[prost(uint64, optional, tag = "3")]
     pub counted: Option<u64>,
 }
@@ -37,7 +37,7 @@ pub(super) struct Token {
     /// The cursor in that partition; empty at its beginning.
     #[prost(bytes = "bytes", tag = "4")]
     pub after: Bytes,
-    /// The counts of the earlier pages of a change. Unset after a node of 0.2.0 has written the token.
+    /// The counts of the earlier pages of a change. Unset in a token that release 0.2.0 returned.
     #[prost(message, optional, tag = "5")]
     pub tally: Option<Tally>,
 }

@@ -280,7 +280,7 @@ pub(crate) fn retry_of(v: &mut Violations, field: &str, given: &v1::RetryPolicy)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::cluster::shares::{concurrency_in_force, share_of};
+    use node::cluster::shares::share_of;
 
     fn request() -> v1::ScheduleRequest {
         v1::ScheduleRequest {
@@ -378,11 +378,8 @@ mod tests {
         let shares: Vec<TopicSettings> = (0..4).map(|partition| share_of(&settings, partition, 4)).collect();
         assert_eq!(shares.iter().map(|share| share.rate_milli_per_second).sum::<u64>(), 10_000);
         assert_eq!(shares.iter().map(|share| share.concurrency_max).sum::<u32>(), 9);
-        assert_eq!(concurrency_in_force(&settings, 4), 9);
         let few = TopicSettings { concurrency_total: 1, ..Default::default() };
         assert!((0..4).all(|partition| share_of(&few, partition, 4).concurrency_max == 1));
-        assert_eq!(concurrency_in_force(&few, 4), 4, "what holds is said");
-        assert_eq!(concurrency_in_force(&TopicSettings::default(), 4), 0);
         assert_eq!(share_of(&TopicSettings::default(), 0, 4).concurrency_max, 0, "unlimited stays unlimited");
     }
 }

@@ -6,7 +6,7 @@ use scheduler::command::TopicSettings;
 use scheduler::time::Delay;
 
 /// Returns the message for a topic, without its counts. `partitions` is the number of partitions in the cluster.
-pub fn topic(namespace: String, name: String, settings: &TopicSettings, version: u64, partitions: u32) -> v1::Topic {
+pub fn topic(namespace: String, name: String, settings: &TopicSettings, version: u64) -> v1::Topic {
     let ms = |ms: u64| Some(delay(Delay::from_millis(ms)));
     v1::Topic {
         namespace,
@@ -30,6 +30,6 @@ pub fn topic(namespace: String, name: String, settings: &TopicSettings, version:
         counts: None,
         pause: None,
         target: None,
-        max_concurrency_in_force: node::cluster::shares::concurrency_in_force(settings, partitions),
+        max_concurrency_in_force: settings.concurrency_total,
     }
 }

@@ -7,7 +7,6 @@ use futures::StreamExt;
 use node::leadership::dispatch::{self, Event, Handle, Outbound, Unread};
 use proto::v1;
 use scheduler::dispatcher::{Hello, SessionId};
-use scheduler::upgrade::LEVEL_CORRECTED;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -35,12 +34,8 @@ pub(super) struct Poller {
 /// The location of a partition's dispatcher.
 enum Location {
     Local(Handle),
-    Remote {
-        endpoint: String,
-        /// Whether that node is known to limit the bytes of a poll. The first release limits only the number of
-        /// deliveries.
-        bounds_bytes: bool,
-    },
+    /// The endpoint of another node.
+    Remote(String),
 }
 
 impl Poller {
@@ -70,9 +65,8 @@ impl Poller {
                 };
                 tokio::spawn(Local::begin(number, handle, hello))
             }
-            Location::Remote { endpoint, bounds_bytes } => {
-                let fit = (bytes_max / DELIVERY_BYTES_MAX + 1) as u32;
-                let hello = self.remote_hello(number, if bounds_bytes { max } else { max.min(fit) }, bytes_max);
+            Location::Remote(endpoint) => {
+                let hello = self.remote_hello(number, max, bytes_max);
                 tokio::spawn(Remote::begin(self.handler.clone(), endpoint, hello))
             }
         };
@@ -87,12 +81,10 @@ impl Poller {
         }
         let leader = partition.group().leadership().borrow().leader.clone();
         let leader = leader.filter(|leader| !self.is_forwarded && leader.node != node.raft().id())?;
-        let bounds_bytes = node.levels().of(leader.node).is_some_and(|level| level >= LEVEL_CORRECTED);
-        Some(Location::Remote { endpoint: leader.endpoint, bounds_bytes })
+        Some(Location::Remote(leader.endpoint))
     }
 
-    /// Returns the hello for another node. Each poll gets its own executor name: the first release does not know polls
-    /// over streams, and would revoke the leases of an earlier stream with the same name.
+    /// Returns the hello for another node.
     fn remote_hello(&self, partition: u32, in_flight_max: u32, bytes_max: usize) -> v1::Hello {
         let polled = v1::Polled {
             executor: self.executor.to_string(),
@@ -100,7 +92,7 @@ impl Poller {
             lost_poll_ids: self.lost_polls.clone(),
         };
         v1::Hello {
-            executor: format!("poll-{}", uuid::Uuid::now_v7().simple()),
+            executor: self.executor.to_string(),
             namespace: self.namespace.to_string(),
             topics: self.topics.iter().map(|topic| topic.to_string()).collect(),
             partition,

@@ -10,7 +10,7 @@ const UNKNOWN: Readiness = Readiness::Ready(1);
 /// The last readiness that a partition's leader has reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Hint {
-    /// `None` before the first report, without a leader, and if the leader runs an earlier release.
+    /// `None` before the first report, and without a leader.
     pub readiness: Option<Readiness>,
     /// Grows with every change.
     version: u64,

@@ -12,7 +12,6 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use node::Node;
 use node::call::Call;
 use node::partition::Partition;
-use node::wire::status::Reason;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -170,9 +169,7 @@ impl Watch {
             query.known = readiness::encode(readiness);
             self.hints.send_if_modified(|hints| hints[place].update(readiness));
             if readiness.is_none() {
-                // A leader of an earlier release does not know the query.
-                let is_old = answer.is_err_and(|error| Reason::UpgradeUnfinished.is_of(&error));
-                tokio::time::sleep(if is_old { REPORT_EVERY } else { RETRY_AFTER }).await;
+                tokio::time::sleep(RETRY_AFTER).await;
                 report_at = now;
             }
         }

@@ -11,7 +11,6 @@ use futures::future::try_join_all;
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::timers::recalculate;
 
@@ -40,12 +39,10 @@ async fn follow(node: &Node, partition: &Partition) {
     let mut watcher = node.partitions()[0].records().wait_for(WATCHED.0, WATCHED.1);
     let mut done = None;
     loop {
-        if partition.writes_at() >= LEVEL_CONTROL {
-            match pass(node, partition, done.as_ref()).await {
-                Ok(changes) => done = Some(changes),
-                Err(error) => {
-                    tracing::debug!(partition = partition.number(), %error, "cannot follow the calendars; retrying");
-                }
+        match pass(node, partition, done.as_ref()).await {
+            Ok(changes) => done = Some(changes),
+            Err(error) => {
+                tracing::debug!(partition = partition.number(), %error, "cannot follow the calendars; retrying");
             }
         }
         let _ = tokio::time::timeout(LOOK_EVERY, watcher.changed()).await;

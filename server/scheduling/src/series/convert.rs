@@ -18,7 +18,6 @@ use scheduler::time::Delay;
 use super::calendar::{Calendar, dialect};
 use super::cron::{self, Cron};
 use super::days_off::{self, Snapshot};
-use super::rrule::Rrule;
 use super::status::status;
 use super::times;
 use crate::convert::{class_of, retry_of};
@@ -107,22 +106,6 @@ pub(super) fn rule(given: &v1::Series, zones: &Zones) -> Result<Rule, Error> {
         rule.start = times::name(times::start(&given.start)?, false);
     }
     Ok(rule)
-}
-
-/// Returns whether a leader of release 0.2.0 would reject this series, or calculate other dates for it. An invalid rule
-/// needs no level, so that the caller learns what is wrong with it.
-pub(super) fn needs_control_level(given: &v1::Series) -> bool {
-    let text = |given: &str| rule_text(&mut Violations::new(), "", given);
-    let is_new_rule = match &given.rule {
-        Some(RuleKind::Cron(rule)) => {
-            Cron::parse(&text(rule), dialect(given.cron_dialect)).is_ok_and(|cron| !cron.is_released())
-                || matches!(given.cron_dialect(), CronDialect::Spring | CronDialect::Quartz)
-        }
-        Some(RuleKind::Rrule(rule)) => times::start(&given.start)
-            .is_ok_and(|start| Rrule::parse(&text(rule), start).is_ok_and(|rrule| !rrule.is_released())),
-        Some(RuleKind::Every(_)) | None => false,
-    };
-    is_new_rule || days_off::is_given(given) || domain::tag::needs_control_level(&given.id)
 }
 
 fn is_released_cron(text: &str, number: i32) -> bool {
@@ -225,33 +208,5 @@ fn shown_template(template: Template, partition: &Partition, namespace: &str) ->
         labels: template.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         priority: priority(Class::first_attempt(template.priority).unwrap_or(Class::Normal)).into(),
         retry,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_the_last_release_cannot_calculate_needs_the_control_level() {
-        let with =
-            |rule| v1::Series { id: "a".into(), rule: Some(rule), start: "2027-01-01".into(), ..Default::default() };
-        let cron = |text: &str| with(RuleKind::Cron(text.into()));
-        let rrule = |text: &str| with(RuleKind::Rrule(text.into()));
-        let daily = || cron("0  9 * * *");
-        for (series, expected) in [
-            (daily(), false),
-            (v1::Series { cron_dialect: CronDialect::Unix.into(), ..daily() }, false),
-            (cron("invalid"), false),
-            (rrule("FREQ=DAILY"), false),
-            (cron("0 0 9 * * *"), true),
-            (v1::Series { cron_dialect: CronDialect::Spring.into(), ..daily() }, true),
-            (rrule("FREQ=MONTHLY;BYDAY=MO,FR;BYSETPOS=1"), true),
-            (v1::Series { weekend: "SUN".into(), ..daily() }, true),
-            (v1::Series { calendars: vec!["office".into()], ..daily() }, true),
-            (v1::Series { id: "a:b".into(), ..daily() }, true),
-        ] {
-            assert_eq!(needs_control_level(&series), expected, "{series:?}");
-        }
     }
 }

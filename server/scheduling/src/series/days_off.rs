@@ -137,7 +137,7 @@ impl DaysOff {
 }
 
 /// Returns whether a series has any field about days off.
-pub(super) fn is_given(given: &v1::Series) -> bool {
+fn is_given(given: &v1::Series) -> bool {
     !given.calendars.is_empty() || !given.weekend.is_empty() || given.day_off != 0
 }
 

@@ -3,10 +3,8 @@
 use domain::series::{Date, Exclude, Kind, Series};
 use jiff::civil;
 use node::error::Error;
-use node::partition::commands::require_level;
 use proto::series::v1;
 use rpc::calls::{At, Lead};
-use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::calendar::Calendar;
 use super::times::{self, Given, SECOND_PASS};
@@ -22,7 +20,6 @@ impl Lead<v1::ExcludeOccurrenceRequest> for SeriesHandler {
         let calendar = self.calendar(at.partition, at.namespace, &series.settings.rule)?;
         let date = match times::day(&message.local_time) {
             Some(day) if !means_midnight(&series, &calendar, day, message.undo) => {
-                require_level(at.partition, LEVEL_CONTROL)?;
                 whole_day(&series, &calendar, day, message.undo)?
             }
             _ => named(&series, &calendar, &message.local_time)?,

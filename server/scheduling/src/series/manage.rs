@@ -1,17 +1,14 @@
 //! The calls that put, read, pause, resume and delete a series.
 
-use domain::Business;
 use domain::series::{self, Command, Kind, Recurring, Resume, Rule, Series};
 use node::admission::Intake;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
 use node::partition::Replica;
-use node::partition::commands::require_level;
 use proto::series::v1;
 use rpc::calls::{Anywhere, At, Lead};
 use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::StoreError;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 use super::calendar::Calendar;
 use super::days_off::Snapshot;
@@ -21,13 +18,9 @@ impl Lead<v1::PutSeriesRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, mut message: v1::PutSeriesRequest) -> Result<v1::PutSeriesResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         let traceparent = node::wire::trace::checked(&message.traceparent)?;
-        let needs_control_level = message.series.as_ref().is_some_and(convert::needs_control_level);
         let given = message.series.unwrap_or_default();
         let id = given.id.clone();
         let mut settings = convert::settings(given, self.node.zones())?;
-        if needs_control_level {
-            require_level(at.partition, LEVEL_CONTROL)?;
-        }
         if !settings.rule.calendars().is_empty() {
             at.partition.barrier().await?;
         }
@@ -43,10 +36,6 @@ impl Lead<v1::PutSeriesRequest> for SeriesHandler {
         put.traceparent = traceparent;
         let (series, replayed) = self.change_series(at, id, Kind::Put(Box::new(put))).await?;
         Ok(v1::PutSeriesResponse { series, replayed })
-    }
-
-    fn level_needed(message: &v1::PutSeriesRequest) -> u32 {
-        if message.series.as_ref().is_some_and(convert::needs_control_level) { LEVEL_CONTROL } else { LEVEL_FIRST }
     }
 }
 
@@ -98,17 +87,10 @@ impl List for SeriesList {
 
 impl Lead<v1::DeleteSeriesRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, message: v1::DeleteSeriesRequest) -> Result<v1::DeleteSeriesResponse, Error> {
-        if message.abort_pending && at.partition.writes_at() < LEVEL_CONTROL {
-            return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
-        }
         let (_, replayed) = self.change_series(at, message.id.clone(), Kind::Delete(())).await?;
         // Do this even if the series is already deleted, so that a retry finishes an interrupted call.
         let aborted = if message.abort_pending { Some(work::abort_pending(at, &message.id).await?) } else { None };
         Ok(v1::DeleteSeriesResponse { deleted: !replayed, aborted })
-    }
-
-    fn level_needed(message: &v1::DeleteSeriesRequest) -> u32 {
-        if message.abort_pending { LEVEL_CONTROL } else { LEVEL_FIRST }
     }
 }
 
@@ -156,10 +138,6 @@ impl SeriesHandler {
 /// Returns a series, with a linearizable read.
 pub(super) async fn stored(at: At<'_>, id: &str) -> Result<Series, Error> {
     series::check_id("id", id).map_err(invalid)?;
-    let partition = at.partition.number();
-    match at.partition.find(|rows| series::get(rows, at.namespace, id)).await? {
-        Some(series) => Ok(series),
-        None if at.partition.writes_at() < Recurring::LEVEL => Err(Error::UpgradeUnfinished { partition }),
-        None => Err(not_found(partition, "series")),
-    }
+    let found = at.partition.find(|rows| series::get(rows, at.namespace, id)).await?;
+    found.ok_or_else(|| not_found(at.partition.number(), "series"))
 }

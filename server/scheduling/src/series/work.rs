@@ -3,14 +3,12 @@
 use domain::series::{self, Command, Kind, Recurring, RunNow, RunResult};
 use node::admission::Intake;
 use node::error::{Error, invalid};
-use node::partition::commands::require_level;
 use node::validate::Violations;
 use proto::series::v1;
 use rpc::calls::{At, Lead};
 use scheduler::command::Abort;
 use scheduler::read;
 use scheduler::reply::Refusal;
-use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::SeriesHandler;
 use crate::triggers::fired;
@@ -22,7 +20,6 @@ impl Lead<v1::RunSeriesNowRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, message: v1::RunSeriesNowRequest) -> Result<v1::RunSeriesNowResponse, Error> {
         series::check_id("id", &message.id).map_err(invalid)?;
         let request = Violations::check(|v| v.request_id("request_id", &message.request_id))?;
-        require_level(at.partition, LEVEL_CONTROL)?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let is_new = |series: &series::Series| series.manual_runs.iter().all(|run| run.request != request);
         let found = at.partition.find_local(|rows| series::get(rows, at.namespace, &message.id))?;

@@ -48,7 +48,7 @@ impl Lead<v1::UpdateNamespaceRequest> for TopicHandler {
         };
         let change = self.change_namespace(at, update).await?;
         let confirm = |partition| self.bring_to_leader(partition, at.namespace, &change);
-        futures::future::try_join_all(self.node.partitions().iter().map(confirm)).await?;
+        futures::future::join_all(self.node.partitions().iter().map(confirm)).await;
         Ok(v1::UpdateNamespaceResponse { namespace: Some(self.namespace(at).await?) })
     }
 }
@@ -180,14 +180,9 @@ impl TopicHandler {
 
     /// Waits until the leader of a partition has applied a change. The leader may apply it later than this node's
     /// replica, so this makes a call that the leader answers after a read barrier.
-    async fn bring_to_leader(&self, partition: &Partition, namespace: &str, change: &Change) -> Result<(), Error> {
+    async fn bring_to_leader(&self, partition: &Partition, namespace: &str, change: &Change) {
         change.bring(&self.node, partition).await;
-        loop {
-            match self.backlog_at_leader(partition, namespace, "").await {
-                Ok(_) => return Ok(()),
-                Err(error @ Error::UpgradeUnfinished { .. }) => return Err(error),
-                Err(_) => {}
-            }
+        while self.backlog_at_leader(partition, namespace, "").await.is_err() {
             tokio::time::sleep(ASK_EVERY).await;
         }
     }

@@ -65,25 +65,22 @@ impl TopicHandler {
         let within = CONFIRM_WITHIN.min(at.call.left() * 2 / 3);
         let confirm = |partition| tokio::time::timeout(within, self.stopped(partition, at.namespace, topic, change));
         let answers = futures::future::join_all(self.node.partitions().iter().map(confirm)).await;
-        let answers: Vec<Option<u64>> = answers.into_iter().map(|answer| answer.ok().flatten()).collect();
+        let answers: Vec<Option<u64>> = answers.into_iter().map(Result::ok).collect();
         let unconfirmed = (0..).zip(&answers).filter(|(_, answer)| answer.is_none()).map(|(number, _)| number);
         (answers.iter().flatten().sum(), unconfirmed.collect())
     }
 
-    /// Waits until the leader has stopped, and returns the number of triggers that executors hold. Returns `None` if
-    /// the leader runs the first release, which keeps delivering triggers that have fired.
-    async fn stopped(&self, partition: &Partition, namespace: &str, topic: &str, change: &Change) -> Option<u64> {
+    /// Waits until the leader has stopped, and returns the number of triggers that executors hold.
+    async fn stopped(&self, partition: &Partition, namespace: &str, topic: &str, change: &Change) -> u64 {
         change.bring(&self.node, partition).await;
         loop {
-            match self.backlog_at_leader(partition, namespace, topic).await {
-                Ok(mut answer) if answer.unconfirmed.is_empty() => {
-                    answer.topics.retain(|one| one.topic == topic || pauses_with_namespace(&one.topic));
-                    if answer.topics.iter().all(|one| one.stopped) {
-                        return Some(answer.topics.iter().map(|one| one.outstanding).sum());
-                    }
+            if let Ok(mut answer) = self.backlog_at_leader(partition, namespace, topic).await
+                && answer.unconfirmed.is_empty()
+            {
+                answer.topics.retain(|one| one.topic == topic || pauses_with_namespace(&one.topic));
+                if answer.topics.iter().all(|one| one.stopped) {
+                    return answer.topics.iter().map(|one| one.outstanding).sum();
                 }
-                Err(Error::UpgradeUnfinished { .. }) => return None,
-                Ok(_) | Err(_) => {}
             }
             tokio::time::sleep(ASK_EVERY).await;
         }

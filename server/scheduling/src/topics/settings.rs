@@ -18,7 +18,6 @@ use scheduler::command::{SetTopic, TopicSettings};
 use scheduler::read;
 use scheduler::record::{self, Topic};
 use scheduler::reply::{Refusal, Reply};
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 
 use super::{TopicHandler, pause};
 use crate::convert;
@@ -61,10 +60,6 @@ impl Lead<v1::UpdateTopicRequest> for TopicHandler {
         let change = |before: &TopicSettings| convert::topic_settings(before, &limits);
         let topic = self.change(at, &message.name, message.expected_version, change).await?;
         Ok(v1::UpdateTopicResponse { topic: Some(topic) })
-    }
-
-    fn level_needed(message: &v1::UpdateTopicRequest) -> u32 {
-        if message.limits.is_some_and(|limits| limits.max_run_time.is_some()) { LEVEL_CONTROL } else { LEVEL_FIRST }
     }
 }
 
@@ -119,11 +114,9 @@ impl TopicHandler {
 
     /// Pauses a topic in partition 0.
     async fn pause(&self, at: At<'_>, message: &v1::PauseDeliveryRequest) -> Result<Change, Error> {
-        // While an upgrade is unfinished, apply would drop the reason.
-        let is_kept = at.partition.writes_at() >= LEVEL_CORRECTED;
         let pause = |before: &TopicSettings| {
             let pause = pause::noted(at, &message.reason, before.pause.clone())?;
-            Ok(TopicSettings { paused: true, pause: is_kept.then_some(pause), ..before.clone() })
+            Ok(TopicSettings { paused: true, pause: Some(pause), ..before.clone() })
         };
         self.decide_change(at, &message.name, 0, pause).await
     }
@@ -221,11 +214,7 @@ impl TopicHandler {
         }
         let (settings, version) =
             stored.map_or_else(|| (record::default_settings(), 0), |topic| (topic.settings, topic.version));
-        let partitions = self.node.config().partitions;
-        let mut topic = convert::topic(namespace.into(), name.into(), &settings, version, partitions);
-        if at.partition.writes_at() >= LEVEL_CONTROL {
-            topic.max_concurrency_in_force = settings.concurrency_total;
-        }
+        let mut topic = convert::topic(namespace.into(), name.into(), &settings, version);
         topic.counts = Some(counts.unwrap_or_default());
         topic.pause = at.partition.read_local(|rows| pause::of_topic(rows, namespace, name, &settings))?;
         topic.target = Some(wire::delay(targets::of(name, &settings, self.node.config().late_bound)));

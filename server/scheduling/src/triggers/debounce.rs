@@ -3,12 +3,10 @@
 use domain::debounce::{self, Command, Debounces, Kind};
 use node::admission::Intake;
 use node::error::Error;
-use node::partition::commands::require_level;
 use node::wire;
 use proto::v1;
 use rpc::calls::{At, Lead};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 use super::TriggerHandler;
 use crate::convert;
@@ -16,9 +14,6 @@ use crate::convert;
 impl Lead<v1::DebounceRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, mut message: v1::DebounceRequest) -> Result<v1::DebounceResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
-        if domain::tag::needs_control_level(&message.id) {
-            require_level(at.partition, LEVEL_CONTROL)?;
-        }
         let id = message.id.clone();
         let mut call = convert::debounce(message, self.node.zones())?;
         at.partition.proposer().check_clock()?;
@@ -43,9 +38,5 @@ impl Lead<v1::DebounceRequest> for TriggerHandler {
             calls: round.calls,
             waits_for: if round.waits_for == 0 { String::new() } else { debounce::trigger_id(&id, round.waits_for) },
         })
-    }
-
-    fn level_needed(message: &v1::DebounceRequest) -> u32 {
-        if domain::tag::needs_control_level(&message.id) { LEVEL_CONTROL } else { LEVEL_FIRST }
     }
 }

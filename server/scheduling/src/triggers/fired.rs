@@ -4,7 +4,6 @@ use bytes::Bytes;
 use node::error::{Error, unexpected};
 use node::leadership::dispatch::Event;
 use node::partition::Partition;
-use node::partition::commands::require_level;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -14,7 +13,6 @@ use scheduler::dispatcher::Verdict;
 use scheduler::lane::Generation;
 use scheduler::read;
 use scheduler::reply::{Receipt, Refusal, Reply};
-use scheduler::upgrade::LEVEL_CONTROL;
 use tokio::sync::oneshot;
 
 use super::TriggerHandler;
@@ -54,7 +52,6 @@ pub(crate) async fn abort(
 ) -> Result<(Receipt, bool), Error> {
     let number = partition.number();
     let dispatcher = partition.ready().await?;
-    require_level(partition, LEVEL_CONTROL)?;
     let (reply, results) = oneshot::channel();
     dispatcher.tell(number, Event::Abort { command, generation, reply }).await?;
     let result = results.await.ok().and_then(|mut results| results.pop());
@@ -81,7 +78,5 @@ fn check(at: At<'_>, id: &str, request_id: &str) -> Result<Bytes, Error> {
         v.callers_id("id", id);
     }
     let request = v.request_id("request_id", request_id);
-    let request = v.finish(request)?;
-    require_level(at.partition, LEVEL_CONTROL)?;
-    Ok(request)
+    v.finish(request)
 }

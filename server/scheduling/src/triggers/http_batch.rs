@@ -53,13 +53,8 @@ async fn schedule(
 ) -> Result<Answer, Problem> {
     use v1::batch_schedule_result::Result as Item;
     let given = read_items(&body, &uri, |batch: v1::BatchScheduleRequest| batch.items)?;
-    let (mut items, problems) = check_items(given, &caller, namespace, |item| &mut item.namespace)?;
+    let (items, problems) = check_items(given, &caller, namespace, |item| &mut item.namespace)?;
     items.iter().try_for_each(|item| caller.check_schedule(item))?;
-    if api.gateway.node.levels().has_first_release() {
-        // As `protojson::unset_nones` does for a single call.
-        let policies = items.iter_mut().filter_map(|item| item.retry.as_mut());
-        policies.filter(|retry| retry.jitter_percent == proto::NONE).for_each(|retry| retry.jitter_percent = 0);
-    }
     let mut results = Vec::new();
     if !items.is_empty() {
         let (key_id, trace) = (caller.key_id(), TraceParent::of(&headers));

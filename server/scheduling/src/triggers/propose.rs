@@ -6,10 +6,9 @@ use node::leadership::proposer::AwaitedAll;
 use node::partition::Replica;
 use node::wire;
 use proto::v1;
-use scheduler::command::{Command, IfExists, Kind};
+use scheduler::command::{Command, Kind};
 use scheduler::read;
 use scheduler::reply::{Refusal, Reply};
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use crate::convert::{Scheduled, Sent};
 
@@ -18,22 +17,10 @@ pub(super) type Answered = Result<v1::ScheduleResponse, Error>;
 
 /// Proposes one request, and waits for its result.
 pub(super) async fn one(partition: &Replica, scheduled: Scheduled) -> Answered {
-    if needs_upgrade(partition, &scheduled) {
-        return Err(Error::UpgradeUnfinished { partition: partition.number() });
-    }
     let Scheduled { command, sent } = scheduled;
     let pending = Pending { sent, namespace: command.namespace.clone(), id: command.id.clone() };
     let awaited = partition.proposer().propose(Kind::Schedule(command))?;
     pending.answer(partition, awaited.answer().await?.reply)
-}
-
-/// Returns whether the request has a condition that apply would ignore at the current feature level.
-pub(super) fn needs_upgrade(partition: &Replica, scheduled: &Scheduled) -> bool {
-    match scheduled.command.if_exists() {
-        IfExists::Same => false,
-        IfExists::Keep | IfExists::Replace => partition.writes_at() < LEVEL_CORRECTED,
-        IfExists::Restart => partition.writes_at() < LEVEL_CONTROL,
-    }
 }
 
 /// Returns the response to a Schedule that was not rejected, with the present state of the trigger.
@@ -97,7 +84,7 @@ impl<T> Bulk<T> {
     }
 
     /// Adds a request for a partition that this node leads, in a namespace that needs no
-    /// [`Intake`](node::admission::Intake). The caller has ruled out [`needs_upgrade`].
+    /// [`Intake`](node::admission::Intake).
     pub(super) fn add(&mut self, partition: &Replica, Scheduled { command, sent }: Scheduled, tag: T) {
         let (command, bytes_max) =
             (Command { kind: Some(Kind::Schedule(command)) }, partition.proposer().bulk_bytes_max());

@@ -9,7 +9,6 @@ use node::wire::status;
 use proto::v1;
 use rpc::auth::caller::Caller;
 use rpc::calls::{Answers, Lead};
-use scheduler::upgrade::LEVEL_FIRST;
 use tokio::sync::mpsc::{self, OwnedPermit};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -17,7 +16,7 @@ use tonic::{Request, Status, Streaming};
 
 use super::TriggerHandler;
 use super::propose::{Answered, Bulk};
-use super::service::{level_needed, missing_answer, with_id};
+use super::service::{missing_answer, with_id};
 use crate::convert::{self, within};
 
 /// The maximum number of items in flight on one stream.
@@ -108,11 +107,8 @@ impl TriggerHandler {
             return slot.send(Err(error));
         }
         let (namespace, partition) = self.place_of(&message);
-        let level = level_needed(&message);
-        let needs_upgrade = level > LEVEL_FIRST && partition.writes_at() < level;
         if let Some(partition) = &partition.led_here()
             && Intake::is_needless(&self.node, partition, namespace, &message.topic)
-            && !needs_upgrade
         {
             return match convert::schedule(message, self.node.zones(), "") {
                 Ok(scheduled) => bulk.add(partition, scheduled, slot),

@@ -17,7 +17,6 @@ use rpc::calls::{self, Answers, At, Lead};
 use scheduler::command::Kind;
 use scheduler::read;
 use scheduler::reply::{Outcome, Reply};
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::TriggerHandler;
@@ -109,14 +108,9 @@ impl TriggerHandler {
                 }));
             } else if let Some(partition) = &led {
                 match convert::schedule(item, self.node.zones(), "") {
-                    Ok(scheduled) if propose::needs_upgrade(partition, &scheduled) => {
-                        results[place] = batch_item(Err(Error::UpgradeUnfinished { partition: partition.number() }));
-                    }
                     Ok(scheduled) => bulk.add(partition, scheduled, place),
                     Err(error) => results[place] = batch_item(Err(within(&format!("items[{place}]."), error))),
                 }
-            } else if self.node.levels().has_build_below(level_needed(&item)) {
-                results[place] = batch_item(Err(Error::UpgradeUnfinished { partition: partition.number() }));
             } else {
                 let error = partition.not_leader();
                 match call.pass_on_to(&error) {
@@ -194,10 +188,6 @@ impl Lead<v1::ScheduleRequest> for TriggerHandler {
         at.call.fill_traceparent(&mut message.traceparent);
         self.schedule_one(at.partition, message, "").await
     }
-
-    fn level_needed(message: &v1::ScheduleRequest) -> u32 {
-        level_needed(message)
-    }
 }
 
 impl Lead<v1::CancelRequest> for TriggerHandler {
@@ -256,15 +246,6 @@ impl Lead<v1::GetRequest> for TriggerHandler {
 /// Converts the result of one item of a batch.
 fn batch_item(answer: Answered) -> Option<BatchItem> {
     Some(answer.map_or_else(|error| BatchItem::Error(status::rpc_status(error)), BatchItem::Ok))
-}
-
-/// Returns the feature level that the request's `if_exists` needs.
-pub(super) fn level_needed(message: &v1::ScheduleRequest) -> u32 {
-    match message.if_exists() {
-        v1::IfExists::Unspecified | v1::IfExists::Same => LEVEL_FIRST,
-        v1::IfExists::Keep | v1::IfExists::Replace => LEVEL_CORRECTED,
-        v1::IfExists::Restart => LEVEL_CONTROL,
-    }
 }
 
 pub(super) fn with_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {

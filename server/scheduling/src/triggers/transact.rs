@@ -2,25 +2,20 @@
 
 use node::admission::Intake;
 use node::error::{Error, unexpected};
-use node::partition::commands::require_level;
 use node::wire;
 use proto::v1;
 use proto::v1::operation_result::Result as Answer;
 use rpc::calls::{At, Lead};
 use scheduler::command::{Change, Kind, LocalTime, Operation};
 use scheduler::reply::Reply;
-use scheduler::upgrade::LEVEL_CORRECTED;
 
-use super::service::level_needed;
 use super::{TriggerHandler, propose};
 use crate::convert;
 
 impl Lead<v1::TransactRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, mut message: v1::TransactRequest) -> Result<v1::TransactResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
-        let level = <Self as Lead<v1::TransactRequest>>::level_needed(&message);
         let mut command = convert::transact(message, self.node.zones())?;
-        require_level(at.partition, level)?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {
@@ -39,14 +34,6 @@ impl Lead<v1::TransactRequest> for TriggerHandler {
             }
             other => Err(unexpected("Transact", other)),
         }
-    }
-
-    fn level_needed(message: &v1::TransactRequest) -> u32 {
-        let schedules = message.operations.iter().filter_map(|operation| match &operation.operation {
-            Some(v1::operation::Operation::Schedule(request)) => Some(level_needed(request)),
-            _ => None,
-        });
-        schedules.fold(LEVEL_CORRECTED, u32::max)
     }
 }
 

@@ -246,10 +246,7 @@ async fn show(State(pages): State<Pages>, visit: Visit) -> Response {
 
 async fn show_with(pages: &Pages, visit: &Visit, notice: Option<pages::Notice>) -> Response {
     match pages.open(visit).await {
-        Ok(opened) => {
-            let now = pages.gifts.node.clock().wall();
-            visit.answer(pages::gift(&view::gift(visit, opened, now, notice)))
-        }
+        Ok(opened) => visit.answer(pages::gift(&view::gift(visit, opened, notice))),
         Err(problem) => visit.problem(&problem),
     }
 }

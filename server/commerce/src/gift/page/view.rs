@@ -5,7 +5,6 @@ use pages::{CodeView, GiftState, GiftView, Notice, ProductView};
 use prost_types::Timestamp as Moment;
 use proto::gift::v1;
 use proto::product::v1::CodeForm;
-use scheduler::time::Timestamp;
 
 use super::Visit;
 
@@ -14,9 +13,8 @@ const ZONE: &str = "Asia/Seoul";
 /// The placeholder for pages without a form, because every view must have a nonce.
 const NO_NONCE: &str = "-";
 
-/// Returns the recipient's view of a gift. `now` is this node's time, which is used if the response comes from an older
-/// node and lacks the cluster's time.
-pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, now: Timestamp, notice: Option<Notice>) -> GiftView {
+/// Returns the recipient's view of a gift.
+pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, notice: Option<Notice>) -> GiftView {
     let state = state(&opened);
     let nonce = if opened.nonce.is_empty() { NO_NONCE.to_owned() } else { opened.nonce };
     let gift = opened.gift.unwrap_or_default();
@@ -26,7 +24,7 @@ pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, now: Timestamp, 
         base: visit.base.clone(),
         language: visit.language,
         zone: zone.filter(|zone| !zone.is_empty()).unwrap_or_else(|| ZONE.to_owned()),
-        now: opened.now.as_ref().map_or_else(|| i64::try_from(now.as_millis()).unwrap_or(i64::MAX), millis),
+        now: opened.now.as_ref().map_or(0, millis),
         product: product(Some(&gift)),
         sender_name: gift.sender.map(|sender| input::text::line(&sender.name)).unwrap_or_default(),
         // The given name cannot be separated from a full name reliably, and a whole chat room sees the preview.
@@ -94,7 +92,7 @@ mod tests {
     fn shown(opened: v1::OpenGiftResponse) -> GiftView {
         let visit =
             Visit { link: "AAAAAAAAAAAAAAAAAAAAAAAA".into(), base: "./".into(), language: pages::Language::English };
-        gift(&visit, opened, Timestamp::from_millis(99), None)
+        gift(&visit, opened, None)
     }
 
     /// Every state must have a page, even if optional fields are missing.
@@ -113,12 +111,6 @@ mod tests {
         let passed_on = v1::OpenGiftResponse { passed_on: true, ..opened(v1::GiftState::Accepted) };
         assert!(matches!(shown(passed_on).state, GiftState::Transferred));
         assert!(matches!(shown(opened(v1::GiftState::Used)).state, GiftState::Used { at: 20_007 }));
-    }
-
-    #[test]
-    fn an_answer_of_an_older_node_is_shown_by_this_nodes_time() {
-        let older = v1::OpenGiftResponse { now: None, ..opened(v1::GiftState::Sent) };
-        assert_eq!(shown(older).now, 99);
     }
 
     #[test]

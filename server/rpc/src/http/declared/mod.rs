@@ -134,17 +134,10 @@ async fn answer(
     let call = served.call;
     let token = head.token.0.filter(|_| call.line_token);
     query.retain(|(name, _)| token.is_none() || name != "token");
-    let has_first_release = api.gateway.node.levels().has_first_release();
-    let fast = if query.is_empty() && !has_first_release { fast_request(call, &names, &body) } else { None };
+    let fast = if query.is_empty() { fast_request(call, &names, &body) } else { None };
     let mut request = match fast {
         Some(request) => request,
-        None => {
-            let mut request = request(call, &names, query, protojson::object(&body)?)?;
-            if has_first_release {
-                protojson::unset_nones(&mut request);
-            }
-            Encoded::new(call.request, request.encode_to_vec())?
-        }
+        None => Encoded::new(call.request, request(call, &names, query, protojson::object(&body)?)?.encode_to_vec())?,
     };
     if let Some(token) = token {
         // Set it last, so that no other part of the request can replace the token that passed authentication.

@@ -120,7 +120,8 @@ impl Cron {
         warnings
     }
 
-    /// Returns whether release 0.2.0, which has no dialects, gives the same text the same dates.
+    /// Returns whether release 0.2.0, which has no dialects, gives the same text the same dates. Such a rule is
+    /// stored without a dialect, so that putting a series of that release again changes nothing.
     pub fn is_released(&self) -> bool {
         // Apart from UNIX rules, that release accepts only macros, and they mean the same in SPRING.
         self.is_bare && unix::is_released(&self.rule)

@@ -34,6 +34,7 @@ pub(super) struct Rrule {
     scale: Scale,
     skip: Skip,
     end: End,
+    /// Whether the rule has only the parts that release 0.2.0 accepts. Its description then stays as it was.
     is_released: bool,
     /// The period that was listed last, and its dates. Callers test consecutive days.
     cache: Mutex<Option<(Days, BTreeSet<Date>)>>,
@@ -64,11 +65,6 @@ enum Skip {
 }
 
 impl Rrule {
-    /// Returns whether release 0.2.0 accepts the rule.
-    pub fn is_released(&self) -> bool {
-        self.is_released
-    }
-
     /// Returns whether the rule matches this day, which must not be before the start. Ignores the end of the rule.
     pub fn matches(&self, day: Date) -> bool {
         if self.positions.is_empty() && self.skip == Skip::Omit {

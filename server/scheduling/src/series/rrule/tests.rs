@@ -86,18 +86,6 @@ fn rejects_invalid_rules() {
 }
 
 #[test]
-fn only_rules_without_new_parts_are_released() {
-    for (text, is_released) in [
-        ("FREQ=YEARLY;BYMONTH=5;BYDAY=-1FR;COUNT=3", true),
-        ("FREQ=MONTHLY;BYDAY=MO;BYSETPOS=1", false),
-        ("rscale=gregorian;freq=daily", false),
-        ("RSCALE=DANGI;FREQ=YEARLY", false),
-    ] {
-        assert_eq!(parse(text, "2027-01-01").unwrap().is_released(), is_released, "{text}");
-    }
-}
-
-#[test]
 fn describes_rules() {
     for (text, description) in [
         ("RSCALE=DANGI;FREQ=YEARLY", "Every lunar year at 09:00, on the 15th day, in the 8th lunar month."),

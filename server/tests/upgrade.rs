@@ -1,0 +1,219 @@
+//! Clusters with nodes of a release that is too old for a rolling upgrade.
+//!
+//! An old node is a Raft node with today's state machine. It reports an old feature level and writes at that level, and
+//! like the old releases it talks to every peer. A real one would halt at an entry of a higher level.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use node::config::Config;
+use node::replica::feed::Feed;
+use node::replica::machine::Adapter;
+use node::replica::recount::Recounter;
+use node::time::clock::Clock;
+use prost::Message;
+use proto::admin::v1::cluster_service_client::ClusterServiceClient;
+use proto::admin::v1::{StatusRequest, StatusResponse};
+use proto::v1;
+use proto::v1::scheduler_service_client::SchedulerServiceClient;
+use scheduler::command::{Command, Entry, Kind, Schedule, When};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_PREVIOUS, RELEASE_PREVIOUS};
+use server::start::{Listeners, Server};
+use tokio::net::TcpListener;
+
+use crate::support::{channel, until, within};
+
+const OLD_LEVEL: u32 = LEVEL_PREVIOUS - 1;
+const SEGMENT_BYTES: u64 = 8 << 20;
+
+/// The ports and data directories of three nodes with one partition. The ports stay bound between starts.
+struct Site {
+    dir: tempfile::TempDir,
+    /// The client port and the peer port of each node.
+    ports: [[std::net::TcpListener; 2]; 3],
+}
+
+impl Site {
+    fn new() -> Site {
+        let bind = |()| {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            listener.set_nonblocking(true).unwrap();
+            listener
+        };
+        Site { dir: tempfile::tempdir().unwrap(), ports: [(); 3].map(|()| [(); 2].map(bind)) }
+    }
+
+    fn listeners(&self, node: u64) -> [TcpListener; 2] {
+        self.ports[node as usize - 1].each_ref().map(|port| TcpListener::from_std(port.try_clone().unwrap()).unwrap())
+    }
+
+    fn member(&self, node: u64) -> raft::Member {
+        let ports = self.ports[node as usize - 1].each_ref();
+        let [endpoint, peer_endpoint] = ports.map(|port| port.local_addr().unwrap().to_string());
+        raft::Member { node, endpoint, peer_endpoint }
+    }
+
+    fn config(&self, node: u64) -> Config {
+        Config {
+            node,
+            partitions: 1,
+            members: (1..=3).map(|node| self.member(node)).collect(),
+            log_segment_bytes: SEGMENT_BYTES,
+            ..Config::for_tests(self.dir.path().join(node.to_string()))
+        }
+    }
+
+    async fn start(&self, config: Config) -> anyhow::Result<Server> {
+        let [client, peers] = self.listeners(config.node);
+        let admin = TcpListener::bind("127.0.0.1:0").await?;
+        within(Server::start(config, Listeners { client, peers, admin }, Clock::real())).await
+    }
+
+    async fn start_old(&self, node: u64) -> Old {
+        let (Config { cluster, data, .. }, [_, peers]) = (self.config(node), self.listeners(node));
+        let config = raft::Config {
+            partitions: 1,
+            log: raft::LogConfig { segment_bytes: SEGMENT_BYTES, ..Default::default() },
+            ..raft::Config::new(cluster, self.member(node), data)
+        };
+        let feed = Feed::new(0, Recounter::start().unwrap());
+        let fed = feed.clone();
+        let raft = raft::Node::open(config, peers, move |_| Adapter::new(fed.clone())).await.unwrap();
+        raft.set_call_handler(Arc::new(OldResponder));
+        Old { raft, feed }
+    }
+
+    /// Starts a cluster of old nodes that have the trigger `first`.
+    async fn start_old_cluster(&self) -> [Old; 3] {
+        let nodes = [self.start_old(1).await, self.start_old(2).await, self.start_old(3).await];
+        let members = self.config(1).members;
+        within(join_all(nodes.iter().map(async |old| old.raft.init(&members).await.unwrap()))).await;
+        schedule(&nodes.each_ref(), "first").await;
+        nodes
+    }
+}
+
+struct Old {
+    raft: raft::Node<Adapter>,
+    feed: Arc<Feed>,
+}
+
+impl Old {
+    /// Stops the node, and releases its data directory.
+    async fn stop(self) {
+        self.raft.shutdown().await;
+    }
+}
+
+struct OldResponder;
+
+impl raft::CallHandler for OldResponder {
+    fn call(&self, _: u64, request: Bytes) -> Result<Bytes, String> {
+        if &request[..] == b"l" { Ok(OLD_LEVEL.to_be_bytes().to_vec().into()) } else { Err("unknown question".into()) }
+    }
+}
+
+/// Schedules a trigger through the leader among `nodes`, and checks that all of them apply it at the old level.
+async fn schedule(nodes: &[&Old], id: &str) {
+    let (namespace, topic) = ("default".into(), "t".into());
+    let schedule = Schedule { namespace, id: id.into(), topic, when: Some(When::After(1_000)), ..Schedule::default() };
+    let commands = vec![Command { kind: Some(Kind::Schedule(schedule)) }];
+    let index = until(async || {
+        let leader = nodes.iter().find(|old| old.raft.status()[0].leadership.we_lead)?;
+        let group = &leader.raft.groups()[0];
+        let entry = Entry { time: Clock::real().wall().as_millis(), commands: commands.clone(), level: OLD_LEVEL };
+        group.propose(group.status().leadership.term, entry.encode_to_vec().into()).await.ok().map(|it| it.index)
+    })
+    .await;
+    for old in nodes {
+        let level = within(old.feed.progress().wait_for(|progress| progress.index >= index)).await.unwrap().level;
+        assert_eq!(level, OLD_LEVEL, "node {}", old.raft.id());
+    }
+}
+
+fn problem(node: u64) -> String {
+    format!("node {node} runs a release older than {RELEASE_PREVIOUS} (feature level {OLD_LEVEL})")
+}
+
+fn assert_advises_a_path(reason: &str) {
+    assert!([2, 3].iter().any(|node| reason.starts_with(&problem(*node))), "{reason}");
+    assert!(reason.contains(&format!("in steps through {RELEASE_PREVIOUS}, or stop all nodes")), "{reason}");
+}
+
+async fn until_status(server: &Server, is_expected: impl Fn(&StatusResponse) -> bool) {
+    let mut client = ClusterServiceClient::new(channel(&server.addresses().client.to_string()));
+    until(async || is_expected(client.status(StatusRequest {}).await.ok()?.get_ref()).then_some(())).await;
+}
+
+/// Fails if the new node can be elected, because the old nodes would then halt at its entries.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_among_old_ones_stops_and_can_be_rolled_back() {
+    let site = Site::new();
+    let [first, second, third] = site.start_old_cluster().await;
+    first.stop().await;
+    // With `join`, the start does not wait for a bootstrap, so the error always arrives after it.
+    let server = site.start(Config { join: true, ..site.config(1) }).await.unwrap();
+    assert_advises_a_path(&within(server.fatal()).await);
+
+    // A real process has exited by now. This one must be harmless even so.
+    schedule(&[&second, &third], "second").await;
+    assert!(within(second.raft.transfer(0, 1)).await.is_err(), "the new node was elected");
+    server.stop().await;
+
+    let first = site.start_old(1).await;
+    schedule(&[&first, &second, &third], "third").await;
+    join_all([first, second, third].map(Old::stop)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bootstrap_with_an_old_node_fails() {
+    join_all([None, Some(3)].map(async |replicas| {
+        let site = Site::new();
+        let old = site.start_old(2).await;
+        let Err(error) = site.start(Config { replicas, ..site.config(1) }).await else { panic!("it started") };
+        assert_advises_a_path(&error.to_string());
+        old.stop().await;
+    }))
+    .await;
+}
+
+/// Fails if a stopped cluster needs all members to start with this release, or if an old member that returns stops an
+/// upgraded node or receives its entries.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_majority_starts_from_old_data_and_reports_a_member_that_returns_old() {
+    let site = Site::new();
+    for old in site.start_old_cluster().await {
+        old.stop().await;
+    }
+    let (first, second) = (site.start(site.config(1)).await.unwrap(), site.start(site.config(2)).await.unwrap());
+    let mut client = SchedulerServiceClient::new(channel(&first.addresses().client.to_string()));
+    let get = v1::GetRequest { id: "first".into(), ..Default::default() };
+    until(async || {
+        (client.get(get.clone()).await.ok()?.into_inner().trigger?.state() == v1::TriggerState::Fired).then_some(())
+    })
+    .await;
+    until_status(&first, |status| status.partitions[0].feature_level == LEVEL_PREVIOUS).await;
+
+    let old = site.start_old(3).await;
+    let has_alarm = |status: &StatusResponse| {
+        let is_alarm = |alarm: &String| alarm.starts_with(&problem(3)) && alarm.ends_with("start it with this release");
+        status.alarms.iter().any(is_alarm) && status.nodes[2].feature_level == OLD_LEVEL
+    };
+    until_status(&first, has_alarm).await;
+    second.stop().await;
+    let second = site.start(site.config(2)).await.unwrap();
+    until_status(&second, has_alarm).await;
+    let request = crate::support::after("second", "t", std::time::Duration::ZERO);
+    until(async || client.schedule(request.clone()).await.ok()).await;
+    assert!(old.feed.progress().borrow().level <= OLD_LEVEL);
+    old.stop().await;
+
+    let third = site.start(site.config(3)).await.unwrap();
+    until_status(&third, |status| status.partitions[0].feature_level == FEATURE_LEVEL).await;
+    until_status(&first, |status| status.alarms.is_empty()).await;
+    for server in [first, second, third] {
+        assert_eq!(*server.node().raft().fatal().borrow(), None);
+        server.stop().await;
+    }
+}
