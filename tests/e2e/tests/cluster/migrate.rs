@@ -1,7 +1,7 @@
 //! Turns on TLS and API keys in a cluster under load, as docs/operations/tls.md describes.
 //!
-//! `./dev upgrade-test` sets `BOSINGAK_RELEASED` to a folder with the programs of a release. The cluster then starts
-//! with those and is upgraded first, while the release's executor keeps working.
+//! `./dev upgrade-test` sets `BOSINGAK_RELEASED` to a folder with the programs of the previous release. The cluster
+//! then starts with those and is upgraded first, while the release's executor keeps working.
 
 use std::fs;
 use std::path::PathBuf;
@@ -106,8 +106,10 @@ fn first_program(name: &str) -> PathBuf {
     harness::binary::released(name).unwrap()
 }
 
-async fn start() -> Cluster {
-    let mut cluster = Cluster::prepare(Options::default()).unwrap();
+/// Starts a placed cluster, as `bosingak setup` does. An upgrade gets a fourth node, so that each lacks a partition.
+async fn start(is_upgrade: bool) -> Cluster {
+    let options = Options { nodes: if is_upgrade { 4 } else { 3 }, ..Options::default() };
+    let mut cluster = Cluster::prepare(options.with("cluster.replicas", "3")).unwrap();
     for id in cluster.ids() {
         cluster.spawn_build(id, first_program("bosingakd").to_str().unwrap()).unwrap();
     }
@@ -123,9 +125,29 @@ async fn upgraded_nodes(cluster: &Cluster) -> usize {
     count
 }
 
+/// Restarts a node with a build, and waits until the cluster works with it as a leader. No node may have an alarm then.
+async fn restart(cluster: &mut Cluster, load: &mut Load, id: u64, server: &str) {
+    cluster.terminate(id).unwrap();
+    cluster.spawn_build(id, server).unwrap();
+    let leads = || async {
+        let partitions = cluster.status(id).await.map_err(|status| status.to_string())?.partitions;
+        partitions.iter().any(|partition| partition.leader == id).then_some(()).ok_or(format!("{partitions:?}"))
+    };
+    until("leadership of the restarted node", PATIENCE, leads).await.unwrap();
+    for node in cluster.nodes() {
+        Shell(cluster.root()).until(&format!("bosingak --address {} cluster status", node.client), &[]).await;
+    }
+    load.goes_on().await;
+}
+
+/// Upgrades all nodes but the last, rolls one back, and then finishes the upgrade.
 async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
     assert_eq!(upgraded_nodes(cluster).await, 0, "{RELEASED} must hold an older version");
-    roll(cluster, load, "", &[]).await;
+    let released = first_program("bosingakd");
+    let (old, new) = (released.to_str().unwrap(), "bosingakd");
+    for (id, server) in [(1, new), (2, new), (3, new), (1, old), (4, new), (1, new)] {
+        restart(cluster, load, id, server).await;
+    }
     assert_eq!(upgraded_nodes(cluster).await, cluster.ids().len());
     let is_at_new_level = || async {
         let status = cluster.status(1).await.map_err(|status| status.to_string())?;
@@ -140,13 +162,14 @@ async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_cluster_gets_tls_keys_and_new_certificates_without_a_failed_call() {
-    let mut cluster = start().await;
+    let is_upgrade = std::env::var_os(RELEASED).is_some();
+    let mut cluster = start(is_upgrade).await;
     let root = cluster.root().to_owned();
     let shell = Shell(&root);
     let mut executor =
         shell.executor_from(first_program("bosingak-executor"), "--address", &cluster.endpoints().join(","));
     let mut plain = Load::start(Client::builder().endpoints(cluster.endpoints())).await;
-    if std::env::var_os(RELEASED).is_some() {
+    if is_upgrade {
         upgrade(&mut cluster, &mut plain).await;
     }
 

@@ -1,6 +1,7 @@
 //! Gifts that were reserved before a rolling upgrade are prepared and sent after it.
 //!
-//! `./dev upgrade-test` starts the nodes and the first executor from a release. Otherwise they are today's programs.
+//! `./dev upgrade-test` starts the nodes and the first executor from the previous release. Otherwise they are today's
+//! programs.
 
 use std::time::Duration;
 
@@ -15,18 +16,14 @@ const GIFTS: usize = 60;
 const CANCELLED: usize = 5;
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// Starts the release's executor, without the settings that only later versions know.
 fn start_released_executor(cluster: &Cluster, world: &World) -> Result<Process> {
-    let settings = std::fs::read_to_string(world.gift_file())?;
-    let known: Vec<&str> = settings.lines().filter(|line| !line.contains("_calls_per_5s")).collect();
-    let file = world.gift_file().with_file_name("released.toml");
-    std::fs::write(&file, known.join("\n"))?;
+    let file = world.gift_file().to_owned();
     Ok(Process::start(Program {
         name: "released".into(),
         binary: binary::released("bosingak-executor")?,
         arguments: vec!["--address".into(), cluster.endpoints().join(",").into(), "--gift".into(), file.clone().into()],
         environment: Vec::new(),
-        log: file.with_extension("log"),
+        log: file.with_file_name("released.log"),
         piped: false,
     })?)
 }
