@@ -89,8 +89,8 @@ pub fn enable() {
 /// Kills or stops the process if the file names this point.
 #[inline]
 pub(crate) fn point(name: &'static str) {
-    debug_assert!(POINTS.contains(&name) || MOVE_STEPS.contains(&name));
     let Some(order) = order() else { return };
+    assert!(POINTS.contains(&name) || MOVE_STEPS.contains(&name), "the crash point {name} is not listed");
     let signal = match order.trim().split_once(' ') {
         Some((at, "kill")) if at == name => libc::SIGKILL,
         Some((at, "stop")) if at == name => libc::SIGSTOP,

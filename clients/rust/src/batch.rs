@@ -168,7 +168,7 @@ pub(crate) fn no_answer() -> Error {
         endpoint: "the server".to_owned(),
         message: "no result was received for this item".to_owned(),
     };
-    debug_assert_eq!(error.repeat(), Repeat::MaybeExecuted);
+    assert_eq!(error.repeat(), Repeat::MaybeExecuted);
     error
 }
 

@@ -4,6 +4,7 @@ use std::fs;
 
 use super::{Checker, Damage};
 use crate::identity::offline;
+use crate::replica::PARTITIONS_MAX;
 use crate::store::{Current, GroupDir};
 
 impl Checker<'_> {
@@ -44,7 +45,7 @@ impl Checker<'_> {
                 for entry in entries.flatten() {
                     let name = entry.file_name().to_string_lossy().into_owned();
                     match name.parse::<u32>() {
-                        Ok(number) if partitions.is_none_or(|partitions| number < partitions) => numbers.push(number),
+                        Ok(number) if number < partitions.unwrap_or(PARTITIONS_MAX) => numbers.push(number),
                         _ => self.found(&entry.path(), None, "not a partition of this cluster", None),
                     }
                 }

@@ -133,7 +133,7 @@ impl ApplyContext<'_, '_> {
     /// Deletes the runs at the start of a lane whose retention has passed, never beyond the floor, and moves the
     /// `forgotten` mark past them. Returns whether it finished within the budget.
     fn sweep_runs(&mut self, lane: LaneId, budget: &mut usize) -> Result<bool, StoreError> {
-        debug_assert!(lane.class() < Class::Retry);
+        assert!(lane.class() < Class::Retry, "{lane:?} is not a lane of first attempts");
         let marks = self.topics.lane(lane);
         // A run that spans the floor is kept whole.
         let end = Position { due: marks.floor.due, generation: Generation::new(marks.floor.generation.index(), 0) };
