@@ -8,6 +8,10 @@ export CARGO_TARGET_DIR
 # Tools that scripts/install-tools downloads. Those of the system take precedence.
 export PATH=$PATH:$CACHE/tools/bin
 
+# The release from which a rolling upgrade must work.
+# shellcheck disable=SC2034  # the scripts that source this file use it
+PREVIOUS_RELEASE=0.3.0
+
 say() { printf '\033[1m==>\033[0m %s\n' "$*" >&2; }
 die() { printf 'error: %s\n' "$*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null 2>&1; }

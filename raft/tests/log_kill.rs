@@ -18,11 +18,8 @@ fn config() -> LogConfig {
     LogConfig { segments_max: 3, cache_bytes: 100_000, ..small() }
 }
 
-/// Not a test: the child process of `killed_at_any_moment_nothing_acknowledged_is_lost`. It prints each write to
-/// standard output once it is durable.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_process_that_gets_killed() {
-    let Some(dir) = std::env::var_os(DIR).map(PathBuf::from) else { return };
+/// The work of the child process. It prints each write to standard output once it is durable.
+async fn write_until_killed(dir: PathBuf) {
     let log = Log::open(dir, config(), Box::new(FileIo)).expect("opens");
     let tell = |what: String| {
         // One direct write per line, so that a kill never leaves half a line and libtest does not buffer it.
@@ -62,13 +59,18 @@ struct Acknowledged {
 
 /// Fails if the writer acknowledges appends before it flushes them, or deletes a segment without waiting for the queued
 /// requests.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_at_any_moment_nothing_acknowledged_is_lost() {
+    // The test starts itself as the child process.
+    if let Some(dir) = std::env::var_os(DIR) {
+        return write_until_killed(dir.into()).await;
+    }
     let dir = tempfile::tempdir().expect("a directory");
     let mut told: BTreeMap<u32, Acknowledged> = (0..GROUPS).map(|gid| (gid, Acknowledged::default())).collect();
     for round in 0..ROUNDS {
         let mut child = Command::new(std::env::current_exe().expect("this program"))
-            .args(["--exact", "log_kill::the_process_that_gets_killed", "--nocapture", "--test-threads=1"])
+            .args(["--exact", "log_kill::killed_at_any_moment_nothing_acknowledged_is_lost"])
+            .args(["--nocapture", "--test-threads=1"])
             .env(DIR, dir.path())
             .stdout(Stdio::piped())
             .spawn()

@@ -6,8 +6,8 @@ mod tools;
 use tools::Tools;
 
 #[test]
-fn a_person_with_a_phone_can_use_every_page() {
-    let Some(tools) = Tools::find() else { return };
+fn every_page_works_on_a_phone_in_a_browser() {
+    let tools = Tools::find();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let house = support::House::new();
     let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();

@@ -11,8 +11,8 @@ use crate::world::{World, wish};
 
 /// Fails if a recipient's browser cannot use a page that the node serves, or if a form does not work.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_person_with_a_phone_opens_a_gift_accepts_it_and_passes_it_on() {
-    let Some(tools) = Tools::find() else { return };
+async fn a_gift_is_opened_accepted_and_transferred_in_a_browser() {
+    let tools = Tools::find();
     let world = World::start().await;
     let http = Http::of(&world.one).await;
     let cake = json!({

@@ -36,7 +36,7 @@ async fn the_waiting_room_allows_no_return_address_by_default() {
 /// Fails if a user loses a place to a reload or a dead node, is not sent to the shop, or sees a broken state.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_waiting_room_admits_a_user_in_a_browser() {
-    let Some(tools) = Tools::find() else { return };
+    let tools = Tools::find();
     let dir = tempfile::tempdir().expect("a directory");
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let shop_url = format!("http://{}", listener.local_addr().expect("an address"));

@@ -3,18 +3,6 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// The exit code on a machine that does not allow namespaces, TUN or loop devices.
-const NOT_PERMITTED: i32 = 3;
-/// The variable whose value `skip` allows skipping these tests on such a machine.
-const WHERE: &str = "BOSINGAK_CHAOS";
-
-/// Reports that a test was skipped. Panics unless `BOSINGAK_CHAOS` is `skip`.
-fn skipped(said: &str) {
-    let may = std::env::var_os(WHERE).is_some_and(|value| value == "skip");
-    assert!(may, "this machine does not permit it; `./dev test` sees to that, or set {WHERE} to \"skip\": {said}");
-    eprintln!("skipped: {said}");
-}
-
 fn chaos(arguments: &[&str], directory: &Path) -> Output {
     // The program finds the servers in its own directory.
     let mut command = Command::new(env!("CARGO_BIN_EXE_bosingak-chaos"));
@@ -22,23 +10,19 @@ fn chaos(arguments: &[&str], directory: &Path) -> Output {
     command.output().unwrap()
 }
 
-/// Runs the program, requires the verdict PROVEN, and returns the report. Returns `None` if the platform does not allow
-/// the run. After a failure, the history and the logs stay in the folder that the output names.
-fn proven(arguments: &[&str]) -> Option<serde_json::Value> {
+/// Runs the program, requires the verdict PROVEN, and returns the report. After a failure, the history and the logs
+/// stay in the folder that the output names.
+fn proven(arguments: &[&str]) -> serde_json::Value {
     let mut directory = tempfile::tempdir().unwrap();
     let report = directory.path().join("report.json");
     let output = chaos(&[arguments, &["--report", report.to_str().unwrap()]].concat(), directory.path());
     let said = format!("{}{}", String::from_utf8_lossy(&output.stderr), String::from_utf8_lossy(&output.stdout));
-    if output.status.code() == Some(NOT_PERMITTED) {
-        skipped(&said);
-        return None;
-    }
     println!("{said}");
     directory.disable_cleanup(!output.status.success());
     assert_eq!(output.status.code(), Some(0), "{said}");
     let report: serde_json::Value = serde_json::from_slice(&std::fs::read(report).unwrap()).unwrap();
     assert_eq!(report["verdict"], "PROVEN", "{report:#}");
-    Some(report)
+    report
 }
 
 /// Injects every fault once, under load and with a fixed seed. Every guarantee must hold.
@@ -47,7 +31,7 @@ fn proven(arguments: &[&str]) -> Option<serde_json::Value> {
 /// delivering, or if a membership change cannot finish after the leader died.
 #[test]
 fn every_fault_once() {
-    let Some(report) = proven(&["--minutes", "0", "--seed", "7"]) else { return };
+    let report = proven(&["--minutes", "0", "--seed", "7"]);
     for kind in ["delayed", "lost", "cut"] {
         assert!(report["packets"][kind].as_u64().unwrap() > 0, "{kind}: {report:#}");
     }
@@ -67,10 +51,6 @@ fn a_disk_that_lies_is_found_out() {
     let directory = tempfile::tempdir().unwrap();
     let output = chaos(&["--minutes", "0", "--lie-about-syncs", "--only", "power-cut-all"], directory.path());
     let said = format!("{}{}", String::from_utf8_lossy(&output.stderr), String::from_utf8_lossy(&output.stdout));
-    if output.status.code() == Some(NOT_PERMITTED) {
-        skipped(&said);
-        return;
-    }
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("BROKEN (seed 1)"), "{said}");
 }
@@ -97,7 +77,7 @@ fn nonsense_is_refused() {
 /// write is read as complete, or if a partly installed snapshot is used as state.
 #[test]
 fn a_death_at_every_place() {
-    let Some(report) = proven(&["--crash-points", "--minutes", "0", "--seed", "5"]) else { return };
+    let report = proven(&["--crash-points", "--minutes", "0", "--seed", "5"]);
     assert!(report["crashes"].as_object().unwrap().len() > 20, "{report:#}");
 }
 
@@ -106,7 +86,7 @@ fn a_death_at_every_place() {
 /// Fails if a move cannot be finished, loses a write, or leaves a replica on the node that it left.
 #[test]
 fn a_move_survives_the_crash_of_each_party() {
-    let Some(report) = proven(&["--nodes", "5", "--moves", "move-joint", "--minutes", "0"]) else { return };
+    let report = proven(&["--nodes", "5", "--moves", "move-joint", "--minutes", "0"]);
     assert_eq!(report["crashes"].as_object().unwrap().len(), 4, "{report:#}");
 }
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import scenarios
 from cluster import Cluster
-from drivers import LANGUAGES, Driver, selected_languages
+from drivers import LANGUAGES, Driver
 from failure import Failure
 from steps import Run
 
@@ -76,7 +76,7 @@ def main():
     parser.add_argument("--language", action="append", choices=LANGUAGES, help="run only this client; repeatable")
     arguments = parser.parse_args()
     try:
-        languages = list(dict.fromkeys(arguments.language or selected_languages()))
+        languages = list(dict.fromkeys(arguments.language or LANGUAGES))
         selected = [one for one in scenarios.load(LANGUAGES) if arguments.name in one.name]
         if not selected:
             raise Failure(f"no scenario has {arguments.name!r} in its name")

@@ -26,7 +26,7 @@ def python():
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     tools = Path(os.environ.get("BOSINGAK_PYTHON") or cache / "bosingak/python")
     if not (tools / "wheels").is_dir():
-        raise Failure(f"no tools in {tools}: ./dev t tests/conformance installs them; or set BOSINGAK_PYTHON=skip")
+        raise Failure(f"no tools in {tools}: ./dev t tests/conformance installs them")
     path = ":".join(map(str, [ROOT / "clients/python/src", *(tools / "wheels").iterdir()]))
     return [tools / "bin/python", "-B", ROOT / "tests/conformance/drivers/python.py"], {"PYTHONPATH": path}
 
@@ -34,7 +34,7 @@ def python():
 def java():
     target = ROOT / "clients/java/tests/target"
     if not (target / "classpath.txt").is_file():
-        raise Failure(f"no classes in {target}: ./dev t tests/conformance compiles them; or set BOSINGAK_JAVA=skip")
+        raise Failure(f"no classes in {target}: ./dev t tests/conformance compiles them")
     launcher = Path(home, "bin/java") if (home := os.environ.get("JAVA_HOME")) else program("java")
     path = f"{target}/test-classes:{(target / 'classpath.txt').read_text().strip()}"
     options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", path]
@@ -43,16 +43,6 @@ def java():
 
 # Each function returns the command line of a driver, and additions to its environment.
 LANGUAGES = {"rust": rust, "python": python, "java": java}
-SKIP_VARIABLES = {"python": "BOSINGAK_PYTHON", "java": "BOSINGAK_JAVA"}
-
-
-def selected_languages():
-    """Yields the languages that the environment does not skip."""
-    for language in LANGUAGES:
-        if (variable := SKIP_VARIABLES.get(language)) and os.environ.get(variable) == "skip":
-            print(f"skipped {language}: {variable}=skip")
-        else:
-            yield language
 
 
 class Driver:

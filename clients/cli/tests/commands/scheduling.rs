@@ -72,7 +72,7 @@ fn an_executor_that_never_connected_reports_it() {
     let mut child = bosingak(&args).stderr(Stdio::piped()).spawn().expect("it starts");
     let mut said = std::io::BufReader::new(child.stderr.take().expect("a pipe")).lines().map_while(Result::ok);
     said.find(|line| line.contains("no work: no connection to http://127.0.0.1:1")).expect("it says why");
-    let stopped = Command::new("kill").arg(child.id().to_string()).status().expect("it runs");
+    let stopped = Command::new("sh").args(["-c", &format!("kill {}", child.id())]).status().expect("it runs");
     assert!(stopped.success());
     assert!(said.any(|line| line.contains("try: is a server there?")));
     assert_eq!(child.wait().expect("it ends").code(), Some(6));

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The variable that names the directory with the `node_modules` of `tests/browser`. `skip` skips the browser tests.
+/// The variable that names the directory with the `node_modules` of `tests/browser`.
 const WHERE: &str = "BOSINGAK_BROWSER";
 
 /// The locations of Chromium and of the Node modules that drive it.
@@ -13,19 +13,13 @@ pub struct Tools {
 }
 
 impl Tools {
-    /// Finds the tools, and panics if one is missing. If the variable is `skip`, prints a note and returns `None`.
-    pub fn find() -> Option<Self> {
+    /// Finds the tools, and panics if one is missing.
+    pub fn find() -> Self {
         let said = std::env::var_os(WHERE);
-        if said.as_deref().is_some_and(|said| said == "skip") {
-            eprintln!("skipped: {WHERE}=skip, so no page was opened in a browser");
-            return None;
-        }
         // ./dev installs them in `browser` next to the target directory. This test is target/debug/deps/browser-….
         let beside = || std::env::current_exe().ok()?.ancestors().nth(4).map(|target| target.join("browser"));
         let modules = said.map(PathBuf::from).or_else(beside).filter(|dir| dir.join("node_modules/axe-core").is_dir());
-        let missing = |what: &str| -> ! {
-            panic!("{what} is not installed: `./dev test` sees to it; or set {WHERE} to \"skip\"")
-        };
+        let missing = |what: &str| -> ! { panic!("{what} is missing: `./dev test --slow` installs it") };
         for program in ["node", "zbarimg"] {
             if on_path(program).is_none() {
                 missing(program);
@@ -33,10 +27,10 @@ impl Tools {
         }
         let programs = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
         let chromium = programs.into_iter().find_map(on_path);
-        Some(Self {
+        Self {
             modules: modules.unwrap_or_else(|| missing("tests/browser/package.json")),
             chromium: chromium.unwrap_or_else(|| missing("chromium")),
-        })
+        }
     }
 
     /// Runs a script of `tests/browser`. Panics with the script's output if a check fails.

@@ -10,23 +10,19 @@ use tokio::process::Command;
 use crate::setup::{Shell, three};
 
 /// The variable that names a Python environment with the tools of `clients/python/requirements-dev.txt` and the folder
-/// `wheels`. The value `skip` skips the test.
+/// `wheels`.
 const WHERE: &str = "BOSINGAK_PYTHON";
 
 /// The test module that kills a node, and therefore runs last.
 const LAST: &str = "test_failover";
 
-fn tools() -> Option<PathBuf> {
+fn tools() -> PathBuf {
     let tools = match std::env::var_os(WHERE) {
-        Some(skip) if skip == "skip" => {
-            eprintln!("skipped: {WHERE}=skip");
-            return None;
-        }
         Some(place) => place.into(),
         None => binary::directory().unwrap().join("../../python"),
     };
-    assert!(tools.join("wheels").is_dir(), "no tools in {tools:?}: `./dev test` installs them; or set {WHERE}=skip");
-    Some(tools)
+    assert!(tools.join("wheels").is_dir(), "no tools in {tools:?}: `./dev test --slow` installs them");
+    tools
 }
 
 async fn succeed(command: &mut Command) {
@@ -50,7 +46,7 @@ async fn install(tools: &Path, project: &Path, dir: &Path) -> PathBuf {
 
 #[tokio::test]
 async fn the_python_client_passes_its_tests_from_a_wheel() {
-    let Some(tools) = tools() else { return };
+    let tools = tools();
     let project = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/python");
     let (dir, mut ports) = (tempfile::tempdir().unwrap(), Ports::reserve().unwrap());
     let shell = Shell(dir.path());

@@ -35,9 +35,6 @@ async fn success(world: &World, [order_id, key, amount]: [&str; 3], user: &str) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_success_handler_returns_the_documented_results() {
-    if std::env::var_os("BOSINGAK_PYTHON").is_some_and(|value| value == "skip") {
-        return eprintln!("skipped: BOSINGAK_PYTHON=skip");
-    }
     let options = Options { nodes: 1, executors: 1, time: Time::Real, ..Options::default() };
     let world = World::start(options).await.unwrap();
     let times = "--opens 2020-01-01T00:00:00Z --closes 2091-01-01T00:00:00Z";

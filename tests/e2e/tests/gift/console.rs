@@ -31,7 +31,7 @@ async fn browse(tools: Tools, script: &'static str, setup: serde_json::Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_role_does_its_work_in_a_browser() -> anyhow::Result<()> {
-    let Some(tools) = Tools::find() else { return Ok(()) };
+    let tools = Tools::find();
     let folder = tempfile::tempdir()?;
     let (keys_file, keys) = write_keys(folder.path());
     // The test sets up its data without a key. The console still asks for one.
@@ -59,7 +59,7 @@ async fn every_role_does_its_work_in_a_browser() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_a_quorum_shows_the_outage_in_a_browser() -> anyhow::Result<()> {
-    let Some(tools) = Tools::find() else { return Ok(()) };
+    let tools = Tools::find();
     let folder = tempfile::tempdir()?;
     let (keys_file, keys) = write_keys(folder.path());
     let options = harness::cluster::Options::default().with("api.keys_file", &format!("{keys_file:?}"));

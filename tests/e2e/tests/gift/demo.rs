@@ -85,7 +85,7 @@ async fn an_interrupted_demo_leaves_nothing_behind() {
     }
     let children = children_of(pid);
     assert!(children.len() >= 3, "{children:?}");
-    let signal = Command::new("kill").args(["-INT", &pid.to_string()]).status().await.expect("there is a kill");
+    let signal = Command::new("sh").args(["-c", &format!("kill -INT {pid}")]).status().await.expect("sh runs");
     assert!(signal.success());
     let status = tokio::time::timeout(WITHIN, child.wait()).await.expect("in time").expect("it ends");
     assert_eq!(status.code(), Some(130));

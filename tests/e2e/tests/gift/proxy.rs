@@ -14,17 +14,13 @@ use serde_json::{Value, json};
 
 const PAGE: &str = include_str!("../../../../docs/operations/proxy.md");
 
-/// Returns `None` if `BOSINGAK_NGINX` is `skip`. Otherwise the variable may name the program's directory.
-fn find_nginx() -> Option<PathBuf> {
+/// Finds nginx, and panics if it is missing. `BOSINGAK_NGINX` may name its directory.
+fn find_nginx() -> PathBuf {
     let named = std::env::var_os("BOSINGAK_NGINX").unwrap_or_default();
-    if named == "skip" {
-        eprintln!("skipped: BOSINGAK_NGINX=skip");
-        return None;
-    }
     let path = std::env::var_os("PATH").unwrap_or_default();
     let places = [named.into(), "/usr/sbin".into()].into_iter().chain(std::env::split_paths(&path));
     let found = places.map(|place: PathBuf| place.join("nginx")).find(|program| program.is_file());
-    Some(found.expect("nginx is missing: run `./dev test`, or set BOSINGAK_NGINX to its directory or to \"skip\""))
+    found.expect("nginx is missing: run `./dev test --slow`, or set BOSINGAK_NGINX to its directory")
 }
 
 fn start_nginx(binary: PathBuf, directory: &Path, listen: SocketAddr, node: SocketAddr) -> Process {
@@ -65,7 +61,7 @@ async fn submit(http: &reqwest::Client, (url, page): (Url, String), fields: &str
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_api_its_documentation_and_gifts_work_under_a_prefix() {
-    let Some(binary) = find_nginx() else { return };
+    let binary = find_nginx();
     let world = World::start(Options { nodes: 1, executors: 1, ..Options::default() }).await.expect("started");
     let (directory, mut ports) = (tempfile::tempdir().expect("a directory"), Ports::reserve().expect("ports"));
     let listen = ports.take().expect("a port");

@@ -36,7 +36,7 @@ async fn shows_no_data(prometheus: &mut Prometheus, panels: &[&str]) {
 #[tokio::test]
 async fn real_faults_are_what_alerts_look_at() {
     let mut scene = Scene::three().await.unwrap();
-    let Some(mut prometheus) = Prometheus::watch(&scene.cluster).await else { return };
+    let mut prometheus = Prometheus::watch(&scene.cluster).await;
     let _worker = scene.worker("e1", "served", |_| harness::worker::Act::Succeed).await.unwrap();
     let nobody = expression(&prometheus, "BosingakNoExecutor").await;
     scene.schedule("served", 8, in_ms(0)).await;

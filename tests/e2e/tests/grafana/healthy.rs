@@ -51,7 +51,7 @@ fn name(selector: &str) -> &str {
 async fn every_expression_returns_a_series_and_no_alert_is_raised() {
     let directory = tempfile::tempdir().unwrap();
     let scene = Scene::three_with_key(directory.path()).await.unwrap();
-    let Some(prometheus) = Prometheus::watch(&scene.cluster).await else { return };
+    let prometheus = Prometheus::watch(&scene.cluster).await;
     // In each round one trigger fails permanently, one is retried, and the others succeed.
     let act = |delivery: &v1::Delivery| match (delivery.id.as_str(), delivery.attempt) {
         (id, 1) if id.ends_with("-again") => Act::Retry(Some(Duration::from_millis(10))),

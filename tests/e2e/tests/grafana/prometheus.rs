@@ -25,10 +25,8 @@ pub struct Prometheus {
 impl Prometheus {
     /// Starts a Prometheus that scrapes the nodes of `cluster` every second, and waits until it has reached all of
     /// them.
-    ///
-    /// Prints a notice and returns `None` if `BOSINGAK_PROMETHEUS` is `skip`.
-    pub async fn watch(cluster: &Cluster) -> Option<Prometheus> {
-        let binary = tools::find("prometheus")?;
+    pub async fn watch(cluster: &Cluster) -> Prometheus {
+        let binary = tools::find("prometheus");
         let data = tempfile::Builder::new().prefix("bosingak-prometheus-").tempdir().unwrap();
         let config = data.path().join("prometheus.yml");
         std::fs::write(&config, configuration(cluster)).unwrap();
@@ -56,7 +54,7 @@ impl Prometheus {
         for node in cluster.nodes() {
             prometheus.until("scrape of every node", &format!("up{{node=\"{}\"}} == 1", node.id)).await;
         }
-        Some(prometheus)
+        prometheus
     }
 
     /// Evaluates an expression now, and returns its series or the error from Prometheus. The result is empty if all

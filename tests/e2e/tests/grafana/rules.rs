@@ -29,9 +29,11 @@ pub fn alerts() -> Vec<Alert> {
 }
 
 fn promtool(arguments: &[&str], files: &[String]) {
-    let Some(tool) = tools::find("promtool") else { return };
+    let tool = tools::find("promtool");
     let files = files.iter().map(|file| tools::file(file));
-    let said = tools::succeed(Command::new(tool).args(arguments).args(files));
+    // promtool works on one thread and keeps little memory, so Go's default garbage collection only costs time.
+    let runtime = [("GOGC", "800"), ("GOMAXPROCS", "1")];
+    let said = tools::succeed(Command::new(tool).envs(runtime).args(arguments).args(files));
     assert!(said.contains("SUCCESS"), "{said}");
 }
 
@@ -49,7 +51,7 @@ fn promtool_accepts_configuration_and_rules() {
 
 /// Fails if a threshold, a `for` duration or the text of an annotation changes without its unit test.
 #[test]
-fn unit_tests_of_alerts_pass() {
+fn promtool_passes_the_unit_tests_of_alerts() {
     promtool(&["test", "rules"], &all_in("grafana/rules/tests"));
 }
 

@@ -36,9 +36,9 @@ async fn gifts_are_due_and_then_sent_or_failed() {
     let addresses = scene.cluster.nodes().iter().map(|node| node.client).collect();
     let world = World::around(addresses, &gifts::Options::default()).await.unwrap();
     let due = Timestamp::from_second(Timestamp::now().as_second()).unwrap() - BEHIND + UNTIL_MIDNIGHT;
-    let (prometheus, midnight) =
+    let (mut prometheus, midnight) =
         tokio::join!(Prometheus::watch(&scene.cluster), Midnight::reserve(&world, count, |_| due));
-    let (Some(mut prometheus), midnight) = (prometheus, midnight.unwrap()) else { return };
+    let midnight = midnight.unwrap();
     for number in 0..10 {
         world.fakes().solapi().end_with(&format!("010-7000-{number:04}"), "", "1010", true).unwrap();
     }

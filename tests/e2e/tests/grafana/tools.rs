@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// The variable that names a directory with `prometheus` and `promtool`. The value `skip` skips their checks.
+/// The variable that names a directory with `prometheus` and `promtool`.
 const WHERE: &str = "BOSINGAK_PROMETHEUS";
 
 /// Returns the full path of a file in this repository.
@@ -27,27 +27,16 @@ pub fn names(directory: &str, ending: &str) -> Vec<String> {
     names
 }
 
-/// Finds `prometheus` or `promtool`, and panics if it is missing. Prints a notice and returns `None` if
-/// `BOSINGAK_PROMETHEUS` is `skip`.
-pub fn find(name: &str) -> Option<PathBuf> {
-    let mut places = Vec::new();
-    match std::env::var_os(WHERE) {
-        Some(skip) if skip == "skip" => {
-            eprintln!("skipped: {WHERE}=skip, so nothing was checked with {name}");
-            return None;
-        }
-        Some(place) => places.push(PathBuf::from(place)),
-        None => {}
-    }
+/// Finds `prometheus` or `promtool`, and panics if it is missing.
+pub fn find(name: &str) -> PathBuf {
+    let mut places = Vec::from_iter(std::env::var_os(WHERE).map(PathBuf::from));
     // ./dev installs them next to the target directory.
     if let Ok(binaries) = harness::binary::directory() {
         places.push(binaries.join("../../prometheus/usr/bin"));
     }
     places.extend(std::env::var_os("PATH").iter().flat_map(std::env::split_paths));
     let found = places.iter().map(|place| place.join(name)).find(|path| path.is_file());
-    Some(found.unwrap_or_else(|| {
-        panic!("{name} is not installed: `./dev test` sees to it; or set {WHERE} to its directory, or to \"skip\"")
-    }))
+    found.unwrap_or_else(|| panic!("{name} is missing: run `./dev test --slow`, or set {WHERE} to its directory"))
 }
 
 /// Runs a command to completion.

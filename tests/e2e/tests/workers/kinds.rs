@@ -13,10 +13,8 @@ use tokio::net::TcpListener;
 use crate::gift::{self, Payments};
 use crate::{CONCURRENCY, JOB, JOBS};
 
-/// The variable that names the folder with the Python tools and `wheels`. The value `skip` skips the Python workers.
+/// The variable that names the folder with the Python tools and `wheels`.
 const PYTHON_TOOLS: &str = "BOSINGAK_PYTHON";
-/// The variable whose value `skip` skips the Java worker.
-const JAVA: &str = "BOSINGAK_JAVA";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -31,20 +29,16 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub fn available() -> Vec<Kind> {
-        let mut kinds = vec![Kind::Library, Kind::Exec, Kind::Http, Kind::Polling, Kind::Gift];
-        if std::env::var_os(PYTHON_TOOLS).is_some_and(|tools| tools == "skip") {
-            eprintln!("skipped the Python workers: {PYTHON_TOOLS}=skip");
-        } else {
-            kinds.extend([Kind::PythonSync, Kind::PythonAsync]);
-        }
-        if std::env::var_os(JAVA).is_some_and(|value| value == "skip") {
-            eprintln!("skipped the Java worker: {JAVA}=skip");
-        } else {
-            kinds.push(Kind::Java);
-        }
-        kinds
-    }
+    pub const ALL: [Kind; 8] = [
+        Kind::Library,
+        Kind::Exec,
+        Kind::Http,
+        Kind::Polling,
+        Kind::PythonSync,
+        Kind::PythonAsync,
+        Kind::Java,
+        Kind::Gift,
+    ];
 }
 
 /// A backlog of fired jobs, and the worker for it.
@@ -160,7 +154,7 @@ fn python() -> Result<(PathBuf, String)> {
         Some(tools) => tools.into(),
         None => binary::directory()?.join("../../python"),
     };
-    let missing = || format!("no tools in {}: `./dev test` installs them; or set {PYTHON_TOOLS}=skip", tools.display());
+    let missing = || format!("no tools in {}: `./dev test --slow` installs them", tools.display());
     let mut path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/python/src").to_owned();
     for wheel in std::fs::read_dir(tools.join("wheels")).with_context(missing)? {
         path = format!("{path}:{}", wheel?.path().display());
@@ -171,7 +165,7 @@ fn python() -> Result<(PathBuf, String)> {
 /// Returns the launcher, and the class path of the Java client's tests.
 fn java() -> Result<(PathBuf, String)> {
     let target = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/java/tests/target");
-    let missing = || format!("no classes in {target}: `./dev test` compiles them; or set {JAVA}=skip");
+    let missing = || format!("no classes in {target}: `./dev test --slow` compiles them");
     let dependencies = std::fs::read_to_string(format!("{target}/classpath.txt")).with_context(missing)?;
     let home = std::env::var_os("JAVA_HOME").filter(|home| !home.is_empty());
     let launcher = home.map_or_else(|| PathBuf::from("java"), |home| Path::new(&home).join("bin/java"));

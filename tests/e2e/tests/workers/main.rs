@@ -51,7 +51,7 @@ async fn run_all_kinds(signal: Signal) -> Vec<String> {
     let options = Options { nodes: 1, ..Options::default() }.with("gift.key_file", &format!("{key:?}"));
     let cluster = Cluster::start(options).await.unwrap();
     let client = Client::connect(cluster.node(1).endpoint()).await.unwrap();
-    let cases = Kind::available().into_iter().map(async |kind| {
+    let cases = Kind::ALL.into_iter().map(async |kind| {
         let log = directory.path().join(format!("{kind:?}.log"));
         let case = async {
             let workload = Workload::prepare(kind, cluster.node(1), &client, &log).await?;

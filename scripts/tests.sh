@@ -1,0 +1,245 @@
+# shellcheck shell=bash
+# The commands `t`, `test` and `upgrade-test` of ./dev, which sources this file. The default filter in
+# .config/nextest.toml defines the quick tier, and the slow tier has every other test.
+
+# The programs that tests start as processes.
+TESTED_PROGRAMS=(bosingakd bosingakd-next bosingak bosingak-{executor,loadtest,fakes,gift-demo,concert-demo})
+
+# The quick tier has no test of these packages, so it does not compile them.
+SLOW_PACKAGES=(bosingak-{chaos,conformance,sim})
+
+# ---- the tools that tests need ---------------------------------------------------------------------------------------
+
+# The tests that need each optional tool, as a pattern for "PROGRAM TEST". A test fails without its tool. So if the tool
+# is unavailable, nextest must skip the test.
+TOOLS=(python java prometheus nginx browser chaos)
+declare -A NEEDED_BY=(
+    [python]='^bosingak-conformance::|^bosingak-e2e::(workers |[a-z]+ (python::|checkout::|dashboards::committed))'
+    [java]='^bosingak-conformance::|^bosingak-e2e::workers '
+    [prometheus]='^bosingak-e2e::grafana (faults::|healthy::|tonight::|rules::promtool)'
+    [nginx]='^bosingak-e2e::gift proxy::'
+    [browser]='in_a_browser$'
+    [chaos]='^bosingak-chaos::short (every_fault|a_disk|a_death|a_move)'
+)
+
+# install_into NAME GROUP FOLDER: installs tools into the cache, unless BOSINGAK_NAME names their folder already.
+install_into() {
+    local variable=BOSINGAK_${1^^}
+    [ -n "${!variable:-}" ] || { install_optional "$2" && export "$variable=$CACHE/$3"; }
+}
+
+# Chaos tests need network namespaces and loop devices, which the kernel may deny.
+is_chaos_permitted() {
+    local output code=0
+    if [ "$(id -u)" -eq 0 ]; then install_optional chaos || return 1; fi
+    output=$("$PROGRAMS/bosingak-chaos" --is-permitted --dir "${TMPDIR:-/tmp}" 2>&1) || code=$?
+    [ "$code" -eq 0 ] || [ "$code" -eq 3 ] || die "bosingak-chaos --is-permitted: $output"
+    REASON=${output#error: }
+    [ "$code" -eq 0 ]
+}
+
+# The tests in tests/e2e and tests/conformance start Java programs from these classes.
+compile_java() {
+    stage "Java: compile" maven --quiet test-compile --projects tests --also-make || die "Java did not compile"
+}
+
+# provide TOOL: makes an optional tool ready, or sets REASON and fails.
+provide() {
+    is_wanted "$1" || return 1
+    case $1 in
+        python) install_into python python-tools python ;;
+        java) install_optional java && compile_java ;;
+        prometheus) install_into prometheus prometheus prometheus/usr/bin ;;
+        nginx) install_into nginx nginx nginx/usr/sbin ;;
+        browser) install_into browser browser browser ;;
+        databases) install_into databases databases databases ;;
+        chaos) is_chaos_permitted ;;
+    esac
+}
+
+# ---- nextest ---------------------------------------------------------------------------------------------------------
+
+# The cargo arguments that select test programs, and a filter expression for their tests.
+TARGETS=()
+FILTER='all()'
+
+nextest() {
+    if [ "$PROFILE" = dev ]; then local -x RUSTC_WRAPPER=${RUSTC_WRAPPER-$PWD/scripts/rustc-for-tests}; fi
+    cargo nextest "$1" --cargo-profile "$PROFILE" "${TARGETS[@]}" --ignore-default-filter "${@:2}"
+}
+
+# prepare_tests MESSAGE: compiles the selected tests and provides their tools. Takes the tests whose tool is unavailable
+# out of FILTER, and records them. Ends with the message if nothing is selected.
+prepare_tests() {
+    local selected tool needing program name
+    stage "tests: compile" nextest run --no-run --filterset "$FILTER"
+    selected=$(nextest list --cargo-quiet --color never --message-format oneline --filterset "$FILTER")
+    [ -n "$selected" ] || die "$1"
+    for tool in "${TOOLS[@]}"; do
+        needing=$(grep --extended-regexp "${NEEDED_BY[$tool]}" <<<"$selected") || continue
+        ! provide "$tool" || continue
+        while read -r program name; do
+            UNCHECKED+=("$program $name was skipped: $REASON")
+            FILTER="($FILTER) - (binary_id(=$program) & test(=$name))"
+        done <<<"$needing"
+        selected=$(grep --invert-match --extended-regexp "${NEEDED_BY[$tool]}" <<<"$selected") ||
+            die "every selected test was skipped"
+    done
+}
+
+run_tests() { stage "tests: run" nextest run --cargo-quiet --filterset "$FILTER"; }
+
+run_doc_tests() { stage "doc tests" cargo test --profile "$PROFILE" --doc --quiet "$@"; }
+
+# ---- Java ------------------------------------------------------------------------------------------------------------
+
+# The process group and the log of the Java tests, while they run in the background.
+JAVA_TESTS=
+JAVA_LOG=$CARGO_TARGET_DIR/java-tests.log
+
+# JUnit itself reports the tests as skipped.
+provide_databases() {
+    provide databases && return 0
+    export BOSINGAK_DATABASES=skip
+    UNCHECKED+=("the outbox on MariaDB and PostgreSQL: $REASON")
+}
+
+start_java_tests() {
+    say "Java tests: running in the background, with their output in $JAVA_LOG"
+    set -m
+    stage "Java tests" maven test </dev/null >"$JAVA_LOG" 2>&1 &
+    JAVA_TESTS=$!
+    set +m
+}
+
+# Prints the totals, or the whole log after a failure.
+wait_for_java_tests() {
+    local code=0
+    say "Java tests"
+    wait "$JAVA_TESTS" || code=$?
+    JAVA_TESTS=
+    [ "$code" -eq 0 ] || { cat "$JAVA_LOG" && return 1; }
+    grep --extended-regexp 'Tests run: .*Skipped: [0-9]+$|^    Java tests:' "$JAVA_LOG"
+}
+
+stop_java_tests() {
+    [ -z "$JAVA_TESTS" ] || kill -- "-$JAVA_TESTS" 2>/dev/null || true
+}
+
+test_java() {
+    [ $# -le 1 ] || die "usage: ./dev t clients/java [NAME], as in ./dev t clients/java Worker"
+    scripts/install-tools java
+    provide_databases
+    setup
+    build bosingakd bosingak bosingak-executor
+    rm -rf clients/java/*/target/surefire-reports
+    stage "Java tests" maven test ${1:+"-Dtest=*$1*,#*$1*"}
+    compgen -G 'clients/java/*/target/surefire-reports/TEST-*' >/dev/null || die "no Java test matches $*"
+}
+
+# ---- commands --------------------------------------------------------------------------------------------------------
+
+RELEASE_CHECKS="the upgrade from a release, long simulation and chaos runs, drills and packages: ./dev check-release"
+
+# test_quick [FILTER]
+test_quick() {
+    local packages=(--workspace "${SLOW_PACKAGES[@]/#/--exclude=}")
+    # --tests leaves out the examples, which clippy checks.
+    TARGETS=("${packages[@]}" --tests)
+    FILTER="default() & (${1:-all()})"
+    prepare_tests "no quick test matches ${1:-}. For the other tests, add --slow"
+    run_tests
+    [ $# -eq 0 ] || return 0
+    run_doc_tests "${packages[@]}"
+    say "the quick tests passed"
+    UNCHECKED+=(
+        "most end-to-end tests, simulation, chaos, browsers, Prometheus, Python and Java: ./dev test --slow"
+        "$RELEASE_CHECKS"
+    )
+}
+
+# test_slow [FILTER]: a failure of one part does not stop the others.
+test_slow() {
+    local failed=()
+    TARGETS=(--workspace --tests)
+    FILTER="(not default()) & (${1:-all()})"
+    prepare_tests "no slow test matches ${1:-}. For the quick tests, leave out --slow"
+    [ $# -eq 0 ] || { run_tests; return; }
+    scripts/install-tools python
+    if optional java "the Java tests"; then provide_databases && start_java_tests; fi
+    run_tests || failed+=("Rust tests")
+    run_doc_tests "${SLOW_PACKAGES[@]/#/--package=}" "${FEATURES[@]}" || failed+=("doc tests")
+    stage "tests of scripts" python3 -B -m unittest discover --quiet --start-directory loadtest/bench ||
+        failed+=("tests of scripts")
+    [ -z "$JAVA_TESTS" ] || wait_for_java_tests || failed+=("Java tests")
+    [ ${#failed[@]} -eq 0 ] || die "failed: $(printf '%s, ' "${failed[@]}" | head -c -2)"
+    say "the slow tests passed"
+    UNCHECKED+=("the quick tests: ./dev test" "$RELEASE_CHECKS")
+}
+
+test_tier() {
+    local tier=quick argument filters=()
+    for argument in "$@"; do
+        case $argument in
+            --slow) tier=slow ;;
+            -h | --help) usage && return ;;
+            -*) die "./dev test has no option $argument. See ./dev help" ;;
+            *) filters+=("$argument") ;;
+        esac
+    done
+    [[ ${#filters[@]} -eq 0 || (${#filters[@]} -eq 1 && ${filters[0]} == *\(*) ]] ||
+        die "usage: ./dev test [--slow] [FILTER], as in ./dev test 'package(raft) & test(snapshot)'"
+    setup
+    scripts/install-tools nextest curl
+    build "${TESTED_PROGRAMS[@]}"
+    "test_$tier" "${filters[@]}"
+}
+
+# The edit loop, for tests of both tiers. It installs neither a browser nor Prometheus.
+test_crate() {
+    [ $# -gt 0 ] || die "usage: ./dev t CRATE [--lib | --test PROGRAM] [NAME]..., as in ./dev t raft drained"
+    local crate=$1 only=(--tests) name
+    shift
+    if [ "${crate%/}" = clients/java ]; then
+        test_java "$@"
+        return
+    fi
+    case "${1:-}" in
+        --lib) only=(--lib) && shift ;;
+        --test) only=(--test "${2:?--test needs the name of a test program, such as all}") && shift 2 ;;
+    esac
+    [ ! -f "$crate/Cargo.toml" ] || crate=$(sed -n 's/^name = "\(.*\)"/\1/p' "$crate/Cargo.toml" | head -n 1)
+    export BOSINGAK_BROWSER=${BOSINGAK_BROWSER:-skip} BOSINGAK_PROMETHEUS=${BOSINGAK_PROMETHEUS:-skip}
+    case "$crate" in
+        bosingak-e2e | bosingak-chaos | bosingak-conformance)
+            setup
+            scripts/install-tools curl
+            build "${TESTED_PROGRAMS[@]}"
+            ;;
+        *) setup "$crate" ;;
+    esac
+    scripts/install-tools nextest
+    TARGETS=(--package "$crate" "${FEATURES[@]}" "${only[@]}")
+    [ $# -eq 0 ] || FILTER='none()'
+    for name in "$@"; do
+        [[ $name =~ ^[A-Za-z0-9_:]+$ ]] || die "$name: expected a part of a test's name, such as sale::over_http"
+        FILTER+=" | test(~$name)"
+    done
+    prepare_tests "no test of $crate matches $*"
+    run_tests
+}
+
+upgrade_test() {
+    [ $# -eq 0 ] || die "usage: ./dev upgrade-test. A rolling upgrade works only from release $PREVIOUS_RELEASE"
+    scripts/install-tools git
+    scripts/build-old-release --check "$PREVIOUS_RELEASE"
+    setup
+    scripts/install-tools nextest
+    BOSINGAK_RELEASED=$(stage "release $PREVIOUS_RELEASE" scripts/build-old-release "$PREVIOUS_RELEASE")
+    export BOSINGAK_RELEASED
+    build bosingakd bosingak bosingak-executor
+    TARGETS=(--package bosingak-e2e "${FEATURES[@]}" --test cluster --test gift)
+    FILTER='test(/^migrate::/)'
+    prepare_tests "the upgrade tests were not found"
+    run_tests
+}
