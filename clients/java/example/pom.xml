@@ -15,6 +15,8 @@
     <kotlin.version>2.4.21</kotlin.version>
     <!-- The daemon would outlive the build. -->
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
+    <!-- Otherwise every build compiles the Kotlin sources again, and then the tests. -->
+    <kotlin.compiler.incremental>true</kotlin.compiler.incremental>
     <!-- Kafka brings the annotation processor of Log4j. -->
     <maven.compiler.proc>none</maven.compiler.proc>
     <maven.install.skip>true</maven.install.skip>

@@ -46,6 +46,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
+import org.springframework.test.annotation.DirtiesContext;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -64,6 +65,8 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
             "bosingak.access=/missing/shop.access",
             "bosingak.worker.access=/missing/worker.access"
         })
+// A cached context would keep polling its node while all later classes run.
+@DirtiesContext
 class ApplicationTest {
     private static final InMemorySpanExporter SPANS = InMemorySpanExporter.create();
     private static final Map<String, Object> SEEN = new ConcurrentHashMap<>();

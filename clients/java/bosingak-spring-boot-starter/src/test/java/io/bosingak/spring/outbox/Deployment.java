@@ -88,10 +88,10 @@ final class Deployment implements AutoCloseable {
         return instance;
     }
 
-    /** Starts an instance in its own JVM, with a heap of 128 MiB. */
+    /** Starts an instance in its own JVM, with a heap of 64 MiB. */
     Process fork(Class<?> beans) throws IOException {
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
-        List<String> command = new ArrayList<>(List.of(java, "-Xmx128m", "-XX:+ExitOnOutOfMemoryError"));
+        List<String> command = new ArrayList<>(List.of(java, "-Xmx64m", "-XX:+ExitOnOutOfMemoryError"));
         command.addAll(List.of("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"));
         command.addAll(List.of("-cp", System.getProperty("java.class.path"), Forked.class.getName(), beans.getName()));
         command.addAll(arguments());

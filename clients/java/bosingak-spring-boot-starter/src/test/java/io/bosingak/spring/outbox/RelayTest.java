@@ -142,7 +142,7 @@ class RelayTest {
             await().until(() -> !process.isAlive() || deployment.output().contains("all are committed"));
             assertThat(process.isAlive()).as(deployment.output()).isTrue();
             await().until(() -> gate.rejected.get() > 0);
-            assertThat(deployment.rows()).isEqualTo(5000);
+            assertThat(deployment.rows()).isEqualTo(LargeBacklog.ROWS);
 
             gate.open();
             await().atMost(10, TimeUnit.MINUTES)
@@ -150,12 +150,16 @@ class RelayTest {
                     .until(() -> !process.isAlive() || deployment.rows() == 0);
 
             assertThat(process.isAlive()).as(deployment.output()).isTrue();
-            assertThat(deployment.scheduled("remind")).isEqualTo(5000);
-            assertThat(deployment.client.get("large-4999").payload()).isEqualTo(LargeBacklog.payload());
+            assertThat(deployment.scheduled("remind")).isEqualTo(LargeBacklog.ROWS);
+            assertThat(deployment.client.get("large-" + (LargeBacklog.ROWS - 1)).payload())
+                    .isEqualTo(LargeBacklog.payload());
         }
     }
 
+    /** Commits 75 MiB of payloads, more than the heap of {@link Deployment#fork}. */
     static class LargeBacklog {
+        static final int ROWS = 2400;
+
         static byte[] payload() {
             byte[] payload = new byte[32 * 1024];
             new Random(1).nextBytes(payload);
@@ -166,7 +170,7 @@ class RelayTest {
         ApplicationRunner writer(Instance instance) {
             byte[] payload = payload();
             return arguments -> {
-                IntStream.range(0, 50)
+                IntStream.range(0, ROWS / 100)
                         .forEach(group -> instance.commit(outbox -> {
                             for (int n = group * 100; n < group * 100 + 100; n++) {
                                 outbox.schedule("remind", "large-" + n)

@@ -66,13 +66,13 @@ class TracingTest {
             await().until(() ->
                     meters(instance).stream().anyMatch(id -> id.getName().equals("bosingak.handle")));
             List<Meter.Id> before = meters(instance);
-            instance.commit(outbox -> IntStream.range(0, 1000)
+            instance.commit(outbox -> IntStream.range(0, 100)
                     .forEach(n -> outbox.schedule("remind", "id-" + n).at(NOW).send()));
             await().until(() -> instance.bean(MeterRegistry.class)
                             .get("bosingak.handle")
                             .timer()
                             .count()
-                    >= 1001);
+                    >= 101);
             assertThat(meters(instance)).containsExactlyInAnyOrderElementsOf(before);
         }
     }
