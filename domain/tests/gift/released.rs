@@ -6,12 +6,12 @@
 //! - `triggers`: the result of running `triggers.sh`, in the same folder, against a node.
 //! - `gifts-…`: the partitions of a `bosingak-gift-demo` run in which every node was killed.
 //! - `random`: the first runs of `random.rs`.
-//! - `business-…`: the partitions of release 0.2.0 after `server/tests/golden/record.py`.
+//! - `business-…`: the partitions of each release since 0.2.0, after `server/tests/golden/record.py`.
 //!
 //! Files named `*.1.txt` are from the first release. In later ones, a line ends with `=>` and a digest of each reply.
 //!
 //! `GOLDEN=write cargo test … released` adds tables to lines that have none. Other lines are never edited.
-//! `server/tests/golden/record.py` explains how to extract a log from a data directory.
+//! `docs/internals/golden-files.md` explains how to record a release.
 
 mod replies;
 

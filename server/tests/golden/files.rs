@@ -1,6 +1,6 @@
 //! Converts a data directory to and from the text of a golden file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -52,7 +52,20 @@ pub fn packed(dir: &Path) -> String {
         }
         earlier.insert(bytes, path.to_owned());
     }
+    for path in empty_directories(dir) {
+        let _ = writeln!(text, "directory {}", path.strip_prefix(dir).expect("below it").display());
+    }
     text
+}
+
+/// A node has an empty directory for each partition that it does not store, and does not start without it.
+fn empty_directories(dir: &Path) -> BTreeSet<PathBuf> {
+    let entries: Vec<_> =
+        fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("an entry").path()).collect();
+    if entries.is_empty() {
+        return BTreeSet::from([dir.to_owned()]);
+    }
+    entries.iter().filter(|path| path.is_dir()).flat_map(|path| empty_directories(path)).collect()
 }
 
 /// Writes the files of a [`packed`] text into a directory.
@@ -62,6 +75,8 @@ pub fn unpack(text: &str, dir: &Path) {
         if let Some(file) = line.strip_prefix("file ") {
             let (path, length) = file.rsplit_once(' ').expect("a path and a length");
             files.push((dir.join(path), vec![0; length.parse().expect("a length")]));
+        } else if let Some(path) = line.strip_prefix("directory ") {
+            fs::create_dir_all(dir.join(path)).expect("made");
         } else if let Some(original) = line.strip_prefix("copy ") {
             let (_, content) = files.iter().find(|(path, _)| *path == dir.join(original)).expect("an earlier file");
             let content = content.clone();

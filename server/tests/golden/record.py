@@ -1,57 +1,65 @@
 #!/usr/bin/env python3
-"""Records the log, the data directory and the backup of a release: record.py BINARIES OUT.
+"""Records the logs, the data directories and the backup of a release: record.py PROGRAMS OUT.
 
-Runs one node of the programs in BINARIES on a virtual clock, creates records of every kind over HTTP, takes a backup,
-writes a little more and kills the node. OUT then holds:
+Runs a placed cluster of the release, creates records of every kind, takes a backup, writes a little more and kills the
+nodes. docs/internals/golden-files.md has the whole procedure. OUT then holds:
 
-    data/                    the data directory: tables, and a log with entries that are not in the tables yet
+    node-N/                  the data directories: tables, and a log with entries that are not in the tables yet
     backup/                  the backup
     gift.key, payload-keys/  keys that were generated for this recording
     values.json              ids, tokens and codes that the release issued, for the recorded requests
-
-Release 0.2.0 (commit e704b17) was recorded as follows. For a later release, extend this script, move START and NOW
-into the future, and use the next number in the file names.
-
-    server/tests/golden/record.py BINARIES OUT
-    eval "$(./dev env)" && cargo build --workspace --example take_log
-    "$CARGO_TARGET_DIR/debug/examples/take_log" OUT/data
-    for n in 0 1; do mv OUT/data.$((1024 + n)).txt domain/tests/golden/log/business-$n.2.txt; done
-    GOLDEN=write ./dev t domain released
-    GOLDEN=write RECORDING=OUT ./dev t server release_2
-
-Run the last two steps with the product code of the release. They add the expected rows and replies to the logs, pack
-OUT into recording.2.txt, and add the answers to the request files.
+    LOG                      the output of the nodes
+    LOG-N.txt                the entries of partition N
 """
 
 import base64
 import json
 import secrets
+import struct
 import subprocess
 import sys
-import time
 import urllib.error
 import urllib.parse
 import urllib.request
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
-# A virtual clock starts at the real time and only moves forward, so these must be in the future while recording.
-# The tests set their clock to the end of the recording (NOW plus two days), whatever the real date is.
+sys.dont_write_bytecode = True
+import protobuf  # noqa: E402
+import release  # noqa: E402
+from release import until  # noqa: E402
+
 START = "2030-01-01T00:00:00Z"
 NOW = "2031-03-03T03:00:00Z"
+BEFORE_BURST = "2031-03-05T02:30:00Z"
+END = "2031-03-05T03:00:00Z"
 OPEN = {"opensAt": "2031-03-01T12:00 Asia/Seoul", "closesAt": "2031-04-30T12:00 Asia/Seoul"}
 TRACE = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 PASSWORD = "종이 울리면 열어요"
+# These ids belong to one partition.
+BURST = ("settled-5", "begun-2", "unsettled-2", "prepared-1")
 CAPTURED, DECLINED, NOT_REACHED, UNKNOWN = 1, 2, 3, 4
 REFUNDED, REFUND_REJECTED = 1, 2
 
-address = ""
+address = f"127.0.0.1:{release.PORT}"
+namespaces = ["default"]
 values = {}
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def call(method, path, body=None, namespace="default", status=(200, 201)):
-    url = f"http://{address}/v1/namespaces/{namespace}/{urllib.parse.quote(path)}".rstrip("/")
+@contextmanager
+def in_namespace(name: str) -> Iterator[None]:
+    """Makes a namespace the default of the calls in a block or a function."""
+    namespaces.append(name)
+    yield
+    namespaces.pop()
+
+
+def call(method, path, body=None, namespace=None, status=(200, 201)):
+    url = f"http://{address}/v1/namespaces/{namespace or namespaces[-1]}/{urllib.parse.quote(path)}".rstrip("/")
     data = None if method == "GET" else json.dumps(body or {}).encode()
     request = urllib.request.Request(url, data, {"content-type": "application/json"}, method=method)
     try:
@@ -75,37 +83,29 @@ def advance(duration):
     cli("clock", "advance", duration)
 
 
-def until(condition):
-    deadline = time.monotonic() + 30
-    while not condition():
-        assert time.monotonic() < deadline, "timed out"
-        time.sleep(0.05)
-
-
-def result(name, *fields):
+def result(name, *fields, package="payment"):
     """Returns a successful outcome with a protobuf message. The fields are numbered from 1."""
+    value = base64.b64encode(protobuf.encode(*fields)).decode()
+    return {"success": {"result": {"typeUrl": f"type.googleapis.com/bosingak.{package}.v1.{name}", "value": value}}}
 
-    def varint(number):
-        return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
 
-    data = b""
-    for number, field in enumerate(fields, 1):
-        if isinstance(field, str):
-            data += varint(number << 3 | 2) + varint(len(field.encode())) + field.encode()
-        else:
-            data += varint(number << 3) + varint(field)
-    value = base64.b64encode(data).decode()
-    return {"success": {"result": {"typeUrl": f"type.googleapis.com/bosingak.payment.v1.{name}", "value": value}}}
+def take(topic: str, **options: Any) -> dict[str, Any]:
+    """Takes one due trigger of a topic."""
+    poll = {"executor": "recorder", "topics": [topic], "max": 1, "wait": "10s"}
+    (delivery,) = post("work/poll", poll, **options)["deliveries"]
+    return delivery
+
+
+def report(delivery: dict[str, Any], outcome: dict[str, Any] | None = None, **options: Any) -> None:
+    """Reports an outcome, by default a success."""
+    lease = {name: delivery[name] for name in ("id", "generation", "attempt", "token", "partition")}
+    body = {"executor": "recorder", "outcomes": [lease | (outcome or {"success": {}})]}
+    (verdict,) = post("work/complete", body, **options)["results"]
+    assert verdict["verdict"] == "OUTCOME_VERDICT_ACCEPTED", verdict
 
 
 def work(topic, outcome=None, **options):
-    """Takes the only due trigger of a topic and reports an outcome, by default a success."""
-    poll = {"executor": "recorder", "topics": [topic], "max": 10, "wait": "10s"}
-    (delivery,) = post("work/poll", poll, **options)["deliveries"]
-    report = {name: delivery[name] for name in ("id", "generation", "attempt", "token", "partition")}
-    report |= outcome or {"success": {}}
-    (verdict,) = post("work/complete", {"executor": "recorder", "outcomes": [report]}, **options)["results"]
-    assert verdict["verdict"] == "OUTCOME_VERDICT_ACCEPTED", verdict
+    report(take(topic, **options), outcome, **options)
 
 
 def payment_outcome(payment, kind, won):
@@ -150,13 +150,50 @@ def code(placed):
     return placed["vouchers"][0]["code"]
 
 
-def schedule(name, topic, after, namespace="default", status=(200, 201), **fields):
+def schedule(name, topic, after, namespace=None, status=(200, 201), **fields):
     body = {"id": name, "topic": topic, "when": {"after": after}, **fields}
     post("triggers", body, namespace=namespace, status=status)
 
 
 def bulk(**change):
     post("bulk", {"change": change, "token": post("bulk/preview", {"change": change})["token"]})
+
+
+def reserve(gift: str, at: str, sender: str = "lee", phone: str = "010-3333-4444", kind: int = CAPTURED) -> None:
+    body = {
+        "id": gift,
+        "productId": "coffee",
+        "sender": {"id": sender, "name": "김보신", "phone": "010-1111-2222"},
+        "recipient": {"name": "이종각", "phone": phone},
+        "message": "축하해",
+        "send": {"at": at} if at.endswith("Z") else {"date": at},
+        "payment": {"paymentKey": f"key-of-{gift}", "amountWon": 4500},
+    }
+    with_payment("gifts", body, gift, kind, 4500)
+
+
+def begin_send(gift: str) -> bytes:
+    """Begins the first attempt to send a gift, which only gRPC can do. Returns the BeginSendResponse."""
+    message = protobuf.encode(protobuf.encode(namespaces[-1], gift, 1))
+    curl = ["curl", "-sS", "--noproxy", "*", "--http2-prior-knowledge", "-H", "content-type: application/grpc"]
+    curl += ["--data-binary", "@-", f"http://{address}/bosingak.gift.v1.GiftDeliveryService/BatchBeginSend"]
+    answer = subprocess.check_output(curl, input=struct.pack(">BI", 0, len(message)) + message)
+    turn = protobuf.field(answer[5:], 1, 1)
+    assert turn, (gift, answer)
+    return turn
+
+
+def send(delivery: dict[str, Any]) -> str:
+    """Sends the gift of a delivery, and returns the token of its link."""
+    gift = protobuf.field(base64.b64decode(delivery["payload"]), 1).decode()
+    turn = begin_send(gift)
+    report(delivery, result("Sent", gift, 1, protobuf.decode(turn)[2], f"message-of-{gift}", package="gift"))
+    return protobuf.field(turn, 6).decode().rsplit("/", 1)[1]
+
+
+def put_coffee(**fields: Any) -> None:
+    coffee = {"name": "아메리카노", "brand": "별다방", "priceWon": 4500, "onSale": True}
+    call("PUT", "products/coffee", coffee | fields)
 
 
 def expired_sale():
@@ -181,22 +218,10 @@ def users():
 
 
 def gifts():
-    call("PUT", "products/coffee", {"name": "아메리카노", "brand": "별다방", "priceWon": 4500, "onSale": True})
-    for gift, sender, day in [
-        ("gift-reserved", values["kimId"], "2031-03-06"),
-        ("gift-erased", values["erasedId"], "2031-03-06"),
-        ("gift-skipped", "lee", "2031-03-04"),
-    ]:
-        body = {
-            "id": gift,
-            "productId": "coffee",
-            "sender": {"id": sender, "name": "김보신"},
-            "recipient": {"name": "이종각", "phone": "010-3333-4444"},
-            "message": "축하해",
-            "send": {"date": day},
-            "payment": {"paymentKey": f"key-of-{gift}", "amountWon": 4500},
-        }
-        with_payment("gifts", body, gift, CAPTURED, 4500)
+    put_coffee()
+    reserve("gift-reserved", "2031-03-06", values["kimId"])
+    reserve("gift-erased", "2031-03-06", values["erasedId"])
+    reserve("gift-skipped", "2031-03-04")
     post("gifts/gift-erased/cancel")
     refund("gift-erased")
     post("topics/gift.send/pause-delivery", {"reason": "wrong product"})
@@ -311,6 +336,169 @@ def triggers():
     post("pause", {"reason": "provider down"}, namespace="limited")
 
 
+@in_namespace("archive")
+def old_gifts() -> None:
+    """Gifts that end long before NOW. The retention period deletes them, and archives their payments."""
+    put_coffee()
+    for gift in ("deleted-1", "deleted-2"):
+        reserve(gift, "2030-01-02")
+        post(f"gifts/{gift}/cancel")
+        refund(gift)
+    call("PUT", "gift-retention", {"keepDays": 30})
+
+
+@in_namespace("support")
+def gift_support() -> None:
+    put_coffee(topic="gift-events")
+    for number, gift in enumerate(("redeemed", "resent", "refunded", "erased")):
+        reserve(gift, f"2031-03-03T0{5 + number}:00:00Z", phone=f"010-5555-000{number}")
+        cli("clock", "advance", "--to", f"2031-03-03T0{5 + number}:00:00Z")
+        values[f"{gift}Link"] = send(take("gift.send"))
+    call("PUT", "shops/jongno", {"name": "종로점"})
+    post("shops/jongno/terminals", {"id": "till-1"})
+    link = {"token": values["redeemedLink"]}
+    post("links/accept", link | {"nonce": post("links/open", link)["nonce"]})
+    post("redeem", {"code": post("links/open", link)["code"], "shop": "종로점"})
+    post("gifts/resent/resend", {"requestId": "resend-1"})
+    for gift in ("refunded", "erased"):
+        post(f"gifts/{gift}/refund", {"requestId": f"refund-{gift}", "reason": "case 1042"})
+        refund(gift)
+    post("gift-erasure", {"recipientAddress": "010-5555-0003", "reason": "case 1043"})
+    reserve("erased-later", "2031-03-20", sender="han", phone="010-5555-0004")
+    post("gift-erasure", {"senderId": "han", "reason": "case 1044"})
+    post("gifts/erased-later/resend", status=(409,))
+
+
+@in_namespace("review")
+def unconfirmed_gift() -> None:
+    """The last check finds the message neither delivered nor failed, so the gift needs manual review."""
+    gift = "unconfirmed-4"
+    put_coffee()
+    reserve(gift, "2031-03-03T10:00:00Z")
+    cli("clock", "advance", "--to", "2031-03-03T10:00:00Z")
+    send(take("gift.send"))
+    advance("5m")
+    work("gift.find", result("SendFound", gift, 0, f"message-of-{gift}", package="gift"))
+    assert call("GET", "attention")["gifts"]
+
+
+@in_namespace("theatre")
+def shows_and_adjustments() -> None:
+    hall = [{"section": "1층 가구역", "rows": 1, "seatsPerRow": 4}]
+    steps = [{"daysBefore": 7, "percent": 100}, {"daysBefore": 1, "percent": 70}]
+    show = {"show": "friday", "seats": hall, "startsAt": "2031-03-21T19:00 Asia/Seoul", "userLimit": 3}
+    show |= {"refundSteps": steps, "cancelTerms": {"freeDays": 0, "feeWon": 1000}, "topic": "order-events"}
+    adult, child = {"id": "adult", "priceWon": 50000}, {"id": "child", "priceWon": 20000, "providers": ["wallet"]}
+    card = {"id": "card", "stock": 2, "priceWon": 50000, "giftCard": {}}
+    backstage = {"id": "backstage", "stock": 5, "validDays": 30, "approvalTopic": "approve", "approveWithin": "1h"}
+    backstage["cancelTerms"] = {"notCancellable": True}
+    items = [show | adult, show | child, card, backstage]
+    call("PUT", "sales/musical", {**OPEN, "title": "보신각의 밤", "items": items})
+
+    post("wallets/kim/charge", {"chargeId": "charge-1", "amountWon": 300000})
+    seats = ["1층 가구역-1-1", "1층 가구역-1-2"]
+    values["ticketCode"] = code(pay_from_wallet(order("musical", "adults", "adult", "kim", seats=seats)))
+    gate = {"shop": "정문", "saleId": "musical", "show": "friday"}
+    pay_from_wallet(order("musical", "children", "child", "kim", seats=["1층 가구역-1-3"]))
+    post("vouchers/use", {"code": values["ticketCode"], **gate, "requestId": "gate-1"})
+    case = {"reason": "case 1042", "operator": "jung"}
+    post("sales/musical/orders/children/refund", {"amountWon": 3000, "requestId": "refund-1", **case})
+
+    # An order's row holds 32 uses of a voucher. Older ones get their own rows.
+    values["busyCode"] = code(pay_from_wallet(order("musical", "gift-card", "card", "kim")))
+    for use in range(34):
+        post("vouchers/use", {"code": values["busyCode"], "shop": "매점", "amountWon": 100, "requestId": f"use-{use}"})
+    post("vouchers/return", {"code": values["busyCode"], "useNumber": 2})
+    post("vouchers/return", {"code": values["busyCode"], "useId": "overtaken"}, status=(404, 409))
+    post("sales/musical/orders/gift-card/extend", {"validUntil": "2037-01-01T00:00:00Z", **case})
+    advance("0s")
+    post("wallets/kim/debit", {"amountWon": 1000, "requestId": "debit-1", **case})
+    post("wallets/kim/debit", {"amountWon": 2000, "payout": True, "requestId": "payout-1", **case})
+
+    order("musical", "approved", "backstage", "kim")
+    work("approve")
+    order("musical", "rejected", "backstage", "lee")
+    work("approve", {"fail": {"error": "not a member"}})
+
+
+@in_namespace("jobs")
+def fired_work() -> None:
+    fail = {"fail": {"error": "no such report"}}
+    for name in ("aborted-waiting", "aborted-running", "retried-now", "restarted", "requeued", "dropped"):
+        schedule(name, name, "0s")
+    post("triggers/aborted-waiting/abort", {"requestId": "abort-1"})
+    take("aborted-running")
+    post("triggers/aborted-running/abort")
+    work("retried-now", {"retry": {"error": "busy", "retryAfter": "1h"}})
+    post("triggers/retried-now/retry-now", {"requestId": "retry-1"})
+    work("restarted")
+    post("triggers/restarted/abort", status=(409,))
+    schedule("restarted", "restarted", "60h", ifExists="restart", requestId="restart-1")
+    post("triggers/restarted/retry-now", status=(409,))
+    schedule("run-early", "run-early", "30d")
+    post("triggers/run-early/run-now")
+    for name, action in [("requeued", "requeue"), ("dropped", "drop")]:
+        work(name, fail)
+        bulk(action=action, filter={"topic": name})
+
+    call("PATCH", "topics/crashing", {"limits": {"lease": "1s", "maxRunTime": "10m"}})
+    schedule("crashing", "crashing", "0s")
+    for _ in range(2):
+        take("crashing")
+        advance("1m")
+
+
+@in_namespace("jobs")
+def parked_debounce() -> None:
+    """The second round becomes due a minute before END, and must wait for the first."""
+    post("debounce/parked", {"topic": "parked", "quiet": "10s", "payloadText": "first round"})
+    advance("1m")
+    post("debounce/parked", {"topic": "parked", "quiet": "28m", "payloadText": "second round"})
+
+
+@in_namespace("office")
+def calendars() -> None:
+    def put(name: str, **fields: Any) -> None:
+        call("PUT", f"series/{name}", {"trigger": {"topic": name}, "timeZone": "Asia/Seoul", **fields})
+
+    call("PUT", "calendars/closed", {"days": [{"date": "2031-03-04", "name": "창립기념일"}, {"date": "2031-03-10"}]})
+    call("PATCH", "calendars/closed", {"add": [{"date": "2031-03-06"}], "remove": ["2031-03-10"]})
+    call("PATCH", "calendars/kr-holidays", {"add": [{"date": "2031-03-12", "name": "선거"}]})
+    call("PUT", "calendars/deleted", {"days": [{"date": "2031-03-04"}]})
+    call("DELETE", "calendars/deleted")
+    put("days-off", cron="0 0 9 * * *", cronDialect="spring", calendars=["closed"], dayOff="skip", overlap="allow")
+    put("payroll", cron="0 9 12 * *", calendars=["closed", "kr-holidays"], dayOff="previous", weekend="SAT,SUN")
+    put("lunar", rrule="RSCALE=DANGI;FREQ=YEARLY;BYMONTH=8;BYMONTHDAY=15", start="2031-01-01T09:00")
+    put("skipping", cron="0 */8 * * *", overlap="skip")
+    for name in ("manual", "aborted"):
+        put(name, cron="0 9 1 * *", overlap="buffer-one")
+        post(f"series/{name}/run-now", {"requestId": "run-1"})
+    post("series/manual/exclude", {"localTime": "2031-04-01"})
+    cli("-n", "office", "series", "delete", "aborted", "--abort-pending")
+
+
+@in_namespace("burst")
+def burst() -> None:
+    """Gifts that are due at END in one partition, whose leader prepares them."""
+    put_coffee(topic="gift-events")
+    for gift in BURST:
+        reserve(gift, END)
+
+
+@in_namespace("burst")
+def begin_burst() -> dict[str, Any]:
+    """Leaves one prepared gift settled, one being sent and two waiting. Returns the delivery of one of those two."""
+    deliveries = {}
+    for _ in BURST:
+        delivery = take("gift.send")
+        deliveries[protobuf.field(base64.b64decode(delivery["payload"]), 1).decode()] = delivery
+    settled, begun, unsettled, _ = BURST
+    values["settledLink"] = send(deliveries[settled])
+    until(lambda: len(call("GET", f"gifts/{settled}/notifications")["notifications"]) == 2)
+    begin_send(begun)
+    return deliveries[unsettled]
+
+
 def unfinished_work():
     """Leaves work in flight, which the next release must finish."""
     bulk(action="skip", filter={"topic": "gift.send"})
@@ -339,44 +527,61 @@ def unfinished_work():
     order("concert", "seat-held", "evening", "lee", seats=["A-2-2"])
     post("sales/concert/line/leave", {"userId": "choi"})
     values["lineToken"] = post("sales/concert/line/join", {"userId": "han", "priority": True})["token"]
+
+    with in_namespace("support"):
+        reserve("unknown", "2031-03-20", phone="010-5555-0005", kind=UNKNOWN)
+    post("series/manual/run-now", {"requestId": "run-2"}, namespace="office")
+    with in_namespace("theatre"):
+        order("musical", "undecided", "backstage", "park")
+    with in_namespace("jobs"):
+        schedule("snoozed", "snoozed", "0s")
+        work("snoozed", {"snooze": {"after": "12h", "reason": "not ready"}})
+        # The partitions lend each other the only slot.
+        call("PATCH", "topics/export", {"limits": {"maxConcurrency": 1, "ratePerSecond": 100}})
+        items = [{"id": f"export-{number}", "topic": "export", "when": {"at": END}} for number in (1, 2, 3)]
+        post("batch/schedule", {"items": items})
+        work("export")
     advance("0s")
 
 
-def record(out):
-    cli("clock", "advance", "--to", START)
-    expired_sale()
-    cli("clock", "advance", "--to", NOW)
-    for part in (users, gifts, coupons, priced_orders, series, sealed_payloads, triggers):
-        part()
-    advance("2d")
-    unfinished_work()
-    cli("cluster", "backup", out / "backup")
-    # The backup flushed the tables, so these writes are only in the log.
-    post("wallets/late/charge", {"chargeId": "after-backup", "amountWon": 7000})
-    schedule("after-backup", "late", "30d", namespace="vault", payloadText="secret in the log only")
+def record(out: Path) -> None:
+    with release.cluster(binaries, out, START):
+        expired_sale()
+        old_gifts()
+        cli("clock", "advance", "--to", NOW)
+        for gift in ("deleted-1", "deleted-2"):
+            until(lambda gift=gift: "reason" in call("GET", f"gifts/{gift}", namespace="archive", status=(200, 404)))
+        for part in (users, gifts, coupons, priced_orders, series, sealed_payloads, triggers):
+            part()
+        for part in (shows_and_adjustments, calendars, fired_work, gift_support, unconfirmed_gift, burst):
+            part()
+        cli("clock", "advance", "--to", BEFORE_BURST)
+    # Nodes prepare no gifts on a virtual clock.
+    with release.cluster(binaries, out, BEFORE_BURST, clock="real"):
+        until(lambda: "prepared gifts" in (out / "LOG").read_text())
+    with release.cluster(binaries, out, BEFORE_BURST):
+        parked_debounce()
+        cli("clock", "advance", "--to", END)
+        unfinished_work()
+        last_gift = begin_burst()
+        cli("cluster", "transfer-leader", "0", "--to", "1")
+        cli("cluster", "backup", out / "backup")
+        # The backup flushed the tables, so these writes are only in the log.
+        post("wallets/late/charge", {"chargeId": "after-backup", "amountWon": 7000})
+        schedule("after-backup", "late", "30d", namespace="vault", payloadText="secret in the log only")
+        # The nodes are killed before they settle this gift.
+        with in_namespace("burst"):
+            values["unsettledLink"] = send(last_gift)
 
 
 if __name__ == "__main__":
     binaries, out = (Path(argument).resolve() for argument in sys.argv[1:])
-    ready = out / "ready.json"
     (out / "payload-keys").mkdir(parents=True)
-    (out / "payload-keys/vault.key").write_text(secrets.token_hex(32))
-    settings = [
-        "cluster.partitions=2",
-        "canary.interval=0ms",
-        "storage.log_segment=1MiB",
-        "proposer.entry_bytes_max=128KiB",
-        f"payload.key_directory={out / 'payload-keys'}",
-    ]
-    command = [binaries / "bosingakd", "dev", "--nodes", "1", "--clock", "virtual", "--port", "0", "--data", out]
-    server = subprocess.Popen([*command, "--ready-file", ready, *(f"--set={setting}" for setting in settings)])
-    try:
-        until(ready.exists)
-        address = json.loads(ready.read_text())["client"]
-        record(out)
-    finally:
-        server.kill()
-        server.wait()
-    ready.unlink()
-    (out / "node-1").rename(out / "data")
+    for key in ("payload-keys/vault.key", "gift.key"):
+        (out / key).write_text(secrets.token_hex(32))
+    record(out)
     (out / "values.json").write_text(json.dumps(values))
+    for node in range(1, release.NODES + 1):
+        for partition, entries in release.proposed_entries(out / f"node-{node}").items():
+            lines = (f"{index} {entry.hex()}\n" for index, entry in sorted(entries.items()))
+            (out / f"LOG-{partition}.txt").write_text("".join(lines))

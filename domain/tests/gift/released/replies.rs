@@ -63,6 +63,9 @@ fn rejection(refusal: &Refusal) -> String {
     match refusal {
         Refusal::NotFound => "not-found".into(),
         Refusal::AlreadyExists(found) => format!("already-exists {}", receipt(found)),
+        Refusal::AlreadyFired(found) => format!("already-fired {}", receipt(found)),
+        Refusal::AlreadyEnded(found) => format!("already-ended {}", receipt(found)),
+        Refusal::NotRetrying(found) => format!("not-retrying {}", receipt(found)),
         Refusal::Operation { index, refusal } => format!("operation {index} {}", rejection(refusal)),
         Refusal::Business(bytes) => {
             let refusal = domain::Refusal::decode(bytes.clone()).expect("a rejection by a domain");

@@ -5,23 +5,21 @@ use std::fs;
 use std::path::Path;
 
 use golden::Exchanges;
-use node::config::Config;
 use node::replica::machine::Rows;
 use node::replica::routing;
+use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use scheduler::read;
 use scheduler::store::Read;
-use scheduler::time::Timestamp;
 use serde_json::{Value, json};
-use server::restore::{Error, Options, restore};
-use tempfile::TempDir;
-use tokio::task::block_in_place;
+use server::restore::{Error, Options};
 
-use super::release_2::{ANY_AFTER_WRITES, ANY_IN_RECORDS, END, assert_sound, configure, remove_unstable, unpacked};
-use super::{ANY, Caller, as_released, kept};
+use super::caller::Caller;
+use super::nodes::Setup;
+use super::recordings::{ANY_AFTER_WRITES, ANY_IN_RECORDS, END, RELEASE_2, remove_unstable};
+use super::{ANY, as_released, kept};
 use crate::golden::files::unpack;
 use crate::http::life;
-use crate::http::support::{Http, reason, until, within};
-use crate::world::World;
+use crate::http::support::{reason, until, within};
 
 const PARTITIONS: u32 = 8;
 const SPLIT: Options = Options { partitions: Some(PARTITIONS), planned: false, gift_key_lost: false, placement: None };
@@ -31,11 +29,11 @@ const LISTS: &[&str] = &["gifts", "orders", "products", "sales", "series", "shop
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_is_restored_into_eight_partitions_with_a_matching_ledger() {
-    let dir = unpacked();
+    let dir = RELEASE_2.unpacked();
     let manifest: Value = serde_json::from_slice(&fs::read(dir.path().join("backup/BACKUP.json")).expect("recorded"))
         .expect("a manifest");
     restore_in(dir.path(), "backup", "split", SPLIT, END).expect("restored");
-    let mut caller = start(dir, END).await;
+    let mut caller = start(dir.path(), END).await;
 
     let time = manifest["time"].as_str().expect("a time");
     let report = caller.http.get(&format!("/v1/namespaces/default/reconciliation?asOf={time}")).await.json;
@@ -45,20 +43,20 @@ async fn a_backup_is_restored_into_eight_partitions_with_a_matching_ledger() {
     }
     replay(&mut caller, "records.2.txt", ANY_IN_RECORDS, &[]).await;
     replay(&mut caller, "restored.2.txt", &[ANY, ANY_AFTER_WRITES].concat(), &[]).await;
-    stop(caller).await;
+    caller.nodes.stop().await;
 }
 
 /// Covers sessions, line tokens, held seats, vouchers, wallets, request ids, series, debounce, quotas and payloads.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_business_continues_after_two_planned_doublings() {
-    let dir = unpacked();
+    let dir = RELEASE_2.unpacked();
     restore_in(dir.path(), "data", "four", Options { partitions: Some(4), ..PLANNED }, END).expect("restored");
     restore_in(dir.path(), "four", "split", PLANNED, END).expect("restored");
-    let mut caller = start(dir, END).await;
+    let mut caller = start(dir.path(), END).await;
     resume(&mut caller).await;
     // The list of namespaces now has the settings of `*`.
     replay(&mut caller, "exchanges.2.txt", &[ANY, ANY_AFTER_WRITES].concat(), &["GET /v1/namespaces"]).await;
-    stop(caller).await;
+    caller.nodes.stop().await;
 }
 
 /// Covers gifts in every state with their links and codes, products, shops, dead letters and ended triggers.
@@ -67,7 +65,7 @@ async fn gifts_of_the_first_release_continue_after_a_planned_split() {
     let dir = tempfile::tempdir().expect("a directory");
     unpack(&fs::read_to_string(kept("business.1.txt")).expect("a golden file"), dir.path());
     restore_in(dir.path(), "data", "split", PLANNED, life::END).expect("restored");
-    let mut caller = start(dir, life::END).await;
+    let mut caller = start(dir.path(), life::END).await;
     resume(&mut caller).await;
     // These answers depend on the number of partitions, on their order, or on their times.
     let skipped = [
@@ -82,30 +80,29 @@ async fn gifts_of_the_first_release_continue_after_a_planned_split() {
     // The virtual clock also stops more often, so the gift that was being sent may arrive earlier.
     let any = [ANY, &["asOf", "at", "fired", "scheduled"]].concat();
     replay(&mut caller, "exchanges.1.txt", &any, &skipped).await;
-    stop(caller).await;
+    caller.nodes.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn limits_are_divided_calendars_are_copied_and_old_watches_are_stale() {
-    let dir = unpacked();
+    let dir = RELEASE_2.unpacked();
     let root = dir.path().to_owned();
-    let world = World::open(dir, END, |config| configure(config, &root, "bosingak")).await;
-    let http = Http::of(&world.one).await;
+    let Caller { nodes, http, channel, .. } = Caller::start(RELEASE_2.setup(&root)).await;
     let limits = json!({ "limits": { "ratePerSecond": 100, "maxConcurrency": 20 } });
     assert_eq!(http.patch("/v1/namespaces/default/topics/carts", limits).await.status, 200);
     let days = json!({ "days": [{ "date": "2031-05-04" }] });
     // Calendars need the new feature level, which the node reaches soon after its start.
     let put = async || http.put("/v1/namespaces/default/calendars/office", days.clone()).await.status;
     until(async || (put().await == 200).then_some(())).await;
-    let mut watch = within(world.one.scheduler().watch(proto::v1::WatchRequest::default())).await.expect("a watch");
+    let mut scheduler = SchedulerServiceClient::new(channel);
+    let mut watch = within(scheduler.watch(proto::v1::WatchRequest::default())).await.expect("a watch");
     let cursor = until(async || {
         let event = watch.get_mut().message().await.expect("no error").expect("an event");
         Some(event.cursor).filter(|cursor| !cursor.is_empty())
     });
     let cursor = cursor.await;
     drop(watch);
-    let dir = world.one.stop().await;
-    assert_sound(&root.join("data")).await;
+    nodes.stop().await;
 
     restore_in(&root, "data", "split", PLANNED, END + 60_000).expect("restored");
     let shares = each_partition(&root.join("split"), |rows| {
@@ -120,20 +117,20 @@ async fn limits_are_divided_calendars_are_copied_and_old_watches_are_stale() {
     // Partition 1 may have been stopped before it had copied the calendar.
     assert_eq!(versions.into_iter().step_by(2).collect::<Vec<_>>(), [1; 4]);
 
-    let caller = start(dir, END + 60_000).await;
+    let caller = start(dir.path(), END + 60_000).await;
     let resumed = async {
         let request = proto::v1::WatchRequest { cursor, ..Default::default() };
-        let mut events = caller.world.one.scheduler().watch(request).await?.into_inner();
+        let mut events = SchedulerServiceClient::new(caller.channel.clone()).watch(request).await?.into_inner();
         while events.message().await?.is_some() {}
         Ok::<(), tonic::Status>(())
     };
     assert_eq!(reason(within(resumed).await).1, "STALE_CURSOR");
-    stop(caller).await;
+    caller.nodes.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_split_that_was_interrupted_is_repeated_with_the_same_rows() {
-    let dir = unpacked();
+    let dir = RELEASE_2.unpacked();
     let root = dir.path();
     restore_in(root, "backup", "split", SPLIT, END).expect("restored");
     let digests = || each_partition(&root.join("split"), |rows| read::digest(rows).expect("readable"));
@@ -151,7 +148,7 @@ async fn a_split_that_was_interrupted_is_repeated_with_the_same_rows() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_counts_and_a_planned_restore_of_a_running_cluster_are_rejected() {
-    let dir = unpacked();
+    let dir = RELEASE_2.unpacked();
     let counts = [0, 1, 3, 6, 2_048, u32::MAX].map(|count| Options { partitions: Some(count), ..SPLIT });
     let cases =
         counts.into_iter().map(|options| (options, "--partitions: expected the source's 2 times a power of two"));
@@ -163,34 +160,21 @@ async fn wrong_counts_and_a_planned_restore_of_a_running_cluster_are_rejected() 
 }
 
 /// Restores one directory below `root` into another, whose name is also that of the new cluster.
-fn restore_in(root: &Path, from: &str, to: &str, options: Options, now: u64) -> Result<(), Error> {
-    let mut config = Config::for_tests(root.join(to));
-    configure(&mut config, root, to);
-    block_in_place(|| restore(&[root.join(from)], &config, options, Timestamp::from_millis(now))).map(drop)
+fn restore_in(root: &Path, from: &str, to: &'static str, options: Options, now: u64) -> Result<(), Error> {
+    setup(root, to, now).restore(&[from], options)
 }
 
-/// Verifies the directory `split`, and starts a node on it.
-async fn start(dir: TempDir, now: u64) -> Caller {
-    let root = dir.path().to_owned();
-    assert_sound(&root.join("split")).await;
-    let values = fs::read(root.join("values.json")).ok();
-    let said = values.map_or_else(BTreeMap::new, |values| serde_json::from_slice(&values).expect("texts by name"));
-    fs::create_dir_all(root.join("payload-keys")).expect("created");
-    let world = World::open(dir, now, |config| {
-        configure(config, &root, "split");
-        (config.data, config.partitions) = (root.join("split"), PARTITIONS);
-    });
-    let world = world.await;
-    Caller { http: Http::of(&world.one).await, world, said }
+/// Starts a node on the directory `split`.
+async fn start(root: &Path, now: u64) -> Caller {
+    Caller::start(setup(root, "split", now)).await
+}
+
+fn setup(root: &Path, name: &'static str, now: u64) -> Setup {
+    Setup { root: root.into(), name, data: vec![name], partitions: PARTITIONS, now }
 }
 
 async fn resume(caller: &mut Caller) {
     assert_eq!(caller.ask("POST /v1/namespaces/*/resume {}").await["status"], 200);
-}
-
-async fn stop(caller: Caller) {
-    let dir = caller.world.one.stop().await;
-    assert_sound(&dir.path().join("split")).await;
 }
 
 /// Replays a file of recorded exchanges, except for the `skipped` requests.

@@ -3,8 +3,8 @@
 //! `../golden/commands.1.txt` holds the commands, each with its exit code and output. `GOLDEN=write cargo test …
 //! released` writes missing results.
 //!
-//! `commands.2.txt` holds the commands that release 0.2.0 added. To record a release, write the `> ` lines of a new
-//! file, and run its test with `GOLDEN=write` and with the programs of the release in `BOSINGAK_BIN_DIR`.
+//! Each later `commands.N.txt` holds the commands that its release added. `docs/internals/golden-files.md` explains how
+//! to record one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -31,9 +31,9 @@ const ANY: &[&str] = &[
     "featureLevel", "tzdbVersion", "term", "intervalMs",
 ];
 
-/// Further such fields in `commands.2.txt`.
+/// Further such fields in the files of later releases.
 #[rustfmt::skip]
-const ANY_2: &[&str] = &[
+const ANY_LATER: &[&str] = &[
     // Random, or derived from a log index.
     "token", "triggerId", "etag", "number", "pollAfterMs",
     // Depends on the real time.
@@ -49,9 +49,18 @@ async fn commands_print_what_they_did() {
     replay(world, "commands.1.txt", ANY).await;
 }
 
-/// Fails if a script that was written for release 0.2.0 gets another exit code, or less or different output.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_what_release_2_did() {
+    replay_later("commands.2.txt").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_print_what_release_3_did() {
+    replay_later("commands.3.txt").await;
+}
+
+/// Fails if a script that was written for a later release gets another exit code, or less or different output.
+async fn replay_later(file: &str) {
     let keys = tempfile::tempdir().expect("a directory");
     std::fs::write(keys.path().join("vault.key"), "5e".repeat(32)).expect("written");
     let settings = vec![
@@ -59,15 +68,15 @@ async fn commands_print_what_release_2_did() {
         ("canary.interval".into(), "0ms".into()),
     ];
     let options = Options { nodes: 1, executors: 1, settings, ..Options::default() };
-    replay(World::start(options).await.expect("started"), "commands.2.txt", &[ANY, ANY_2].concat()).await;
+    replay(World::start(options).await.expect("started"), file, &[ANY, ANY_LATER].concat()).await;
 }
 
 /// Runs the commands of a golden file. `echo 'TEXT' | bosingak …` gives a command its standard input, and
 /// `let NAME POINTER` makes `$NAME` stand for the text at a JSON pointer in the previous output.
 async fn replay(world: World, file: &str, any: &[&'static str]) {
     let now = world.clock().now().await.expect("a time");
-    let tomorrow = format!("{:.0}", now + SignedDuration::from_hours(24));
-    let mut said = BTreeMap::from([("tomorrow".to_owned(), tomorrow)]);
+    let in_days = |days: i64| format!("{:.0}", now + SignedDuration::from_hours(24 * days));
+    let mut said = BTreeMap::from([("tomorrow".to_owned(), in_days(1)), ("nextYear".to_owned(), in_days(365))]);
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(file);
     let mut exchanges = Exchanges::of(kept, any);
     let mut previous = Value::Null;

@@ -1,0 +1,79 @@
+"""Runs the nodes of a release at a chosen time, and reads their logs."""
+
+import os
+import struct
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from datetime import datetime
+from pathlib import Path
+
+NODES = 3
+PARTITIONS = 3
+# The data directories store the nodes' addresses, so the tests use these ports too. No system assigns them by itself.
+PORT = 27300
+
+
+def until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.05)
+
+
+def settings(out: Path) -> list[str]:
+    options = [
+        f"cluster.partitions={PARTITIONS}",
+        # Every node has partition 0, and only one node has each other partition.
+        "cluster.replicas=1",
+        "canary.interval=0ms",
+        "log.filter=info",
+        "storage.log_segment=1MiB",
+        "proposer.entry_bytes_max=128KiB",
+        "gift.prepare_from=3",
+        "gift.link_base=https://gift.test/g/",
+        f"gift.key_file={out / 'gift.key'}",
+        f"payload.key_directory={out / 'payload-keys'}",
+    ]
+    return [f"--set={option}" for option in options]
+
+
+@contextmanager
+def running(programs: Path, arguments: list[str], now: str, log: Path) -> Iterator[None]:
+    """Runs bosingakd on a system clock that stands at `now` (see clock.c), and kills it at the end."""
+    seconds = int(datetime.fromisoformat(now).timestamp())
+    environment = {**os.environ, "LD_PRELOAD": str(programs / "clock.so"), "STANDING_CLOCK": str(seconds)}
+    with log.open("a") as file:
+        server = subprocess.Popen([programs / "bosingakd", *arguments], env=environment, stdout=file, stderr=file)
+    try:
+        yield
+    finally:
+        server.kill()
+        server.wait()
+
+
+@contextmanager
+def cluster(programs: Path, out: Path, now: str, clock: str = "virtual") -> Iterator[None]:
+    """Runs all nodes in one process, on the data directories `out/node-N`."""
+    ready = out / "ready.json"
+    arguments = ["dev", f"--nodes={NODES}", f"--clock={clock}", f"--port={PORT}", f"--data={out}"]
+    with running(programs, [*arguments, f"--ready-file={ready}", *settings(out)], now, out / "LOG"):
+        until(ready.exists)
+        ready.unlink()
+        yield
+
+
+def proposed_entries(data: Path) -> dict[int, dict[int, bytes]]:
+    """Returns what the leaders proposed, by partition and index. raft/src/log/frame.rs describes the format."""
+    segment_header, record_header, entry, proposed, first_group = 64, 13, 3, 1, 1024
+    logs: dict[int, dict[int, bytes]] = {}
+    for segment in sorted(data.glob("log/*.log")):
+        rest = segment.read_bytes()[segment_header:]
+        while any(rest[:record_header]):
+            _checksum, length, group, kind = struct.unpack_from("<IIIB", rest)
+            body, rest = rest[record_header:][:length], rest[record_header + length :]
+            if kind == entry and body[16] == proposed:
+                _term, index = struct.unpack_from("<QQ", body)
+                logs.setdefault(group - first_group, {})[index] = body[17:]
+    return logs
