@@ -1,5 +1,6 @@
-//! Checks that the deliveries of one (id, generation) carry increasing tokens, so that a former leader is fenced off.
-//! Also checks that a leader dispatches each attempt only once, unless the delivery was [`Returned`].
+//! Checks that the deliveries of one (id, generation) carry increasing tokens, so that a former leader is fenced off,
+//! and that a higher token of an id never carries older work. Also checks that a leader dispatches each attempt only
+//! once, unless the delivery was [`Returned`].
 
 use std::collections::BTreeMap;
 
@@ -8,8 +9,8 @@ use crate::verdict::{Options, Violation};
 
 pub(crate) const PROMISE: &str = "fencing";
 
-/// Reports deliveries that arrived after one with a higher token, tokens that were used twice, and attempts that one
-/// leader dispatched twice.
+/// Reports deliveries that arrived after one with a higher token, older work with a higher token, tokens that were used
+/// twice, and attempts that one leader dispatched twice.
 #[must_use]
 pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -57,6 +58,10 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
             );
         }
     }
+    for (newer, older) in older_work_with_higher_token(history) {
+        let of = |delivery: &Delivery| format!("generation {}, {}", delivery.generation, describe(delivery));
+        report(&older.trigger, format!("{} has a higher token than {}", of(older), of(newer)));
+    }
     // A retry or failure report counts only with the newest token; a success counts with any token. If a report is
     // superseded although no newer token exists, it was wrongly rejected, and its trigger is stuck until the lease
     // expires.
@@ -80,6 +85,29 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     violations
 }
 
+/// Returns pairs of deliveries of one id, in which the second has the higher token, but the earlier generation or
+/// attempt. A receiver that compares tokens would accept the stale work and reject the current one.
+///
+/// Only the log raises a generation or an attempt, and every leader starts from all committed entries. A snooze, a
+/// release or a failover repeats an attempt, and a requeue or a restart counts from 1 in a higher generation. So no
+/// fault excuses such a pair, and the order of arrival does not matter. A restore does go back, in a new epoch.
+fn older_work_with_higher_token(history: &History) -> Vec<(&Delivery, &Delivery)> {
+    let work = |delivery: &Delivery| (delivery.generation, delivery.attempt);
+    let mut by_token: Vec<&Delivery> = history.deliveries.iter().collect();
+    by_token.sort_by_key(|delivery| (delivery.token, work(delivery)));
+    let mut newest: BTreeMap<(&Key, u32, u64), &Delivery> = BTreeMap::new();
+    let mut pairs = Vec::new();
+    for delivery in by_token {
+        let newest = newest.entry((&delivery.trigger, delivery.partition, delivery.token.epoch)).or_insert(delivery);
+        if work(delivery) < work(newest) {
+            pairs.push((*newest, delivery));
+        } else {
+            *newest = delivery;
+        }
+    }
+    pairs
+}
+
 /// Uses up the return that allows the attempt of the delivery with this token to be made again, if there is one.
 ///
 /// The snooze of an older delivery counts too: the log may decide it after the work was dispatched again.
@@ -97,17 +125,14 @@ fn take_return(returns: &mut Vec<&Returned>, token: Token) -> bool {
 /// leadership and sending. One leader's connections to two executors can have different delays, so that the next
 /// attempt arrives first. A receiver that has seen the higher token can reject the late delivery.
 fn wrongly_ahead<'a>(earlier: &[&'a Delivery], delivery: &Delivery, within_us: i64) -> Option<&'a Delivery> {
-    let mut ahead = earlier.iter().copied().filter(|before| before.token >= delivery.token);
-    let newest = ahead.clone().max_by_key(|before| before.token)?;
     let leader = |delivery: &Delivery| (delivery.token.epoch, delivery.token.term);
     let is_in_time = |before: &Delivery| delivery.received_us - before.received_us <= within_us;
-    if leader(delivery) < leader(newest) {
-        return (!is_in_time(newest)).then_some(newest);
-    }
     let is_next_attempt_elsewhere = |before: &Delivery| {
         delivery.token < before.token && delivery.attempt < before.attempt && delivery.executor != before.executor
     };
-    ahead.find(|before| !(is_next_attempt_elsewhere(before) && is_in_time(before)))
+    let may_overtake = |before: &Delivery| leader(delivery) < leader(before) || is_next_attempt_elsewhere(before);
+    let mut ahead = earlier.iter().copied().filter(|before| before.token >= delivery.token);
+    ahead.find(|before| !(may_overtake(before) && is_in_time(before)))
 }
 
 fn describe(delivery: &Delivery) -> String {
@@ -164,14 +189,15 @@ mod tests {
     #[test]
     fn an_older_leader_may_be_heard_late_where_that_is_granted() {
         let mut history = fixture::life();
-        history.push(Event::Delivery(redelivered(2, 1, 10)));
+        history.push(Event::Delivery(Delivery { attempt: 2, ..redelivered(2, 1, 10) }));
         history.push(Event::Delivery(Delivery { attempt: 2, ..redelivered(1, 9, 500) }));
         let granted = |held_back_us| check(&history, &Options { held_back_us, ..Options::default() }).len();
         assert_eq!((granted(0), granted(489), granted(490)), (1, 1, 0));
         let mut history = fixture::life();
         history.push(Event::Delivery(Delivery { attempt: 2, ..redelivered(2, 9, 10) }));
         history.push(Event::Delivery(Delivery { attempt: 3, ..redelivered(2, 8, 20) }));
-        assert_eq!(check(&history, &Options { held_back_us: 1_000, ..Options::default() }).len(), 1);
+        // Both the order of arrival and the order of the attempts are wrong.
+        assert_eq!(check(&history, &Options { held_back_us: 1_000, ..Options::default() }).len(), 2);
     }
 
     #[test]
@@ -183,9 +209,9 @@ mod tests {
             check(&history, &Options { held_back_us, ..Options::default() }).len()
         };
         assert_eq!(violations(2, "b", 10), 0);
-        assert_eq!([violations(2, "b", 9), violations(2, "a", 10), violations(4, "b", 10)], [1; 3]);
-        // The attempt is also reported as made twice.
-        assert_eq!(violations(3, "b", 10), 2);
+        assert_eq!([violations(2, "b", 9), violations(2, "a", 10)], [1; 2]);
+        // These are also reported as an attempt made twice, and as older work with a higher token.
+        assert_eq!([violations(3, "b", 10), violations(4, "b", 10)], [2; 2]);
     }
 
     /// Fails if a late delivery is compared only with the highest token.
@@ -201,15 +227,69 @@ mod tests {
         };
         assert_eq!(violations([(2, 70, "a"), (3, 79, "b"), (1, 66, "c")]), 0);
         assert_eq!(violations([(2, 70, "a"), (3, 79, "b"), (1, 66, "a")]), 1, "reversed on one connection");
-        assert_eq!(violations([(1, 70, "a"), (3, 79, "b"), (2, 66, "c")]), 1, "a later attempt has a lower token");
+        assert_eq!(violations([(1, 70, "a"), (3, 79, "b"), (2, 66, "c")]), 2, "a later attempt has a lower token");
         assert_eq!(violations([(2, 70, "a"), (3, 79, "b"), (1, 70, "c")]), 1, "a token is used twice");
+    }
+
+    /// A delivery, as `(generation, attempt)` and `(epoch, term, counter)`.
+    type Sent = ((u64, u32), (u64, u64, u64));
+
+    /// Counts the violations among deliveries that arrive 10 µs apart, each at its own executor.
+    fn violations_among(deliveries: &[Sent], held_back_us: i64) -> usize {
+        let mut history = History::default();
+        for (number, &((generation, attempt), (epoch, term, counter))) in (0..).zip(deliveries) {
+            let (token, executor) = (Token { epoch, term, counter }, format!("e{number}"));
+            let delivery = Delivery { generation, attempt, token, executor, ..redelivered(0, 0, 10 * number) };
+            history.push(Event::Delivery(delivery));
+        }
+        check(&history, &Options { held_back_us, ..Options::default() }).len()
+    }
+
+    #[test]
+    fn rejects_older_work_with_a_higher_token_whatever_the_tolerance() {
+        let histories = [
+            ("one leader", [((7, 2), (1, 1, 5)), ((7, 1), (1, 1, 6))]),
+            ("a new leader forgot a failure", [((7, 2), (1, 1, 5)), ((7, 1), (1, 2, 1))]),
+            ("an earlier generation", [((8, 1), (1, 1, 5)), ((7, 2), (1, 1, 6))]),
+            ("an earlier generation that arrives first", [((7, 1), (1, 2, 1)), ((8, 1), (1, 1, 5))]),
+        ];
+        for (name, deliveries) in histories {
+            assert_eq!([violations_among(&deliveries, 0), violations_among(&deliveries, 1_000)], [1; 2], "{name}");
+        }
+        let late = [((7, 1), (1, 2, 1)), ((7, 2), (1, 1, 5))];
+        assert_eq!(violations_among(&late, 1_000), 1, "an old leader's later attempt arrives late");
+        let twice = [((7, 3), (1, 1, 5)), ((7, 1), (1, 1, 6)), ((7, 2), (1, 1, 7))];
+        assert_eq!(violations_among(&twice, 0), 2, "each is compared with the newest work");
+    }
+
+    #[test]
+    fn accepts_the_ways_in_which_an_attempt_number_repeats_or_falls() {
+        let histories = [
+            ("a failover", [((7, 2), (1, 1, 5)), ((7, 2), (1, 2, 1))]),
+            ("a delivery that was lost", [((7, 1), (1, 1, 5)), ((7, 3), (1, 1, 9))]),
+            ("a requeue or a restart", [((7, 3), (1, 1, 5)), ((8, 1), (1, 1, 6))]),
+            ("an earlier generation that arrives late", [((8, 1), (1, 1, 6)), ((7, 3), (1, 1, 5))]),
+            ("a restore", [((7, 3), (1, 1, 5)), ((7, 1), (2, 2, 1))]),
+        ];
+        for (name, deliveries) in histories {
+            assert_eq!(violations_among(&deliveries, 0), 0, "{name}");
+        }
+    }
+
+    /// Fails if a newer leader's delivery hides what is wrong among those of an older leader.
+    #[test]
+    fn a_late_delivery_of_an_older_leader_must_fit_every_delivery_that_overtook_it() {
+        let repeated = [((7, 1), (1, 1, 5)), ((7, 1), (1, 2, 1)), ((7, 1), (1, 1, 5))];
+        assert_eq!(violations_among(&repeated, 1_000), 1, "a token is used twice");
+        let late = [((7, 1), (1, 2, 1)), ((7, 1), (1, 3, 1)), ((7, 1), (1, 1, 5))];
+        assert_eq!([violations_among(&late, 19), violations_among(&late, 20)], [1, 0]);
     }
 
     /// Fails if terms are not compared before counters.
     #[test]
     fn rejects_a_delivery_of_an_old_leader() {
         let mut history = fixture::life();
-        history.push(Event::Delivery(redelivered(2, 1, 10)));
+        history.push(Event::Delivery(Delivery { attempt: 2, ..redelivered(2, 1, 10) }));
         history.push(Event::Delivery(Delivery { attempt: 2, ..redelivered(1, 9, 20) }));
         assert_eq!(check(&history, &Options::default()).len(), 1);
     }
