@@ -88,13 +88,21 @@ async fn the_command_line_does_a_whole_life() {
     assert_eq!(status["partitions"].as_array().map(Vec::len), Some(4), "{status}");
     let table = bosingak(&scene, &["trigger", "list"]).await;
     assert!(table.out.starts_with("ID"), "{}", table.out);
+    lunar_dates_are_converted(&scene).await;
+    failures_have_their_exit_codes(&scene).await;
+}
+
+async fn lunar_dates_are_converted(scene: &Scene) {
+    let schedule = |at| ["trigger", "schedule", "--topic", "cli", "--at", at];
+    let missing = bosingak(scene, &schedule("음력 2030년 윤8월 15일 Asia/Seoul")).await;
+    assert!(missing.code == 2 && missing.error.contains("2030 has no leap month"), "{}", missing.error);
+    let scheduled = json(scene, &schedule("2030년 음력 8월 15일 오전 9시 Asia/Seoul")).await;
+    assert_eq!(scheduled["due"], "2030-09-12T00:00:00Z", "{scheduled}");
 }
 
 /// Scripts branch on these exit codes. A failing command prints nothing to standard output.
-#[tokio::test]
-async fn failures_have_their_exit_codes() {
-    let scene = Scene::with(harness::cluster::Options { nodes: 1, ..Default::default() }).await.unwrap();
-    json(&scene, &["trigger", "schedule", "--topic", "cli", "--id", "taken", "--in", "1h"]).await;
+async fn failures_have_their_exit_codes(scene: &Scene) {
+    json(scene, &["trigger", "schedule", "--topic", "cli", "--id", "taken", "--in", "1h"]).await;
     let cases: [(&[&str], i32); 4] = [
         (&["trigger", "get", "nobody"], 3),
         (&["trigger", "schedule", "--topic", "cli", "--id", "taken", "--in", "2h"], 4),
@@ -102,7 +110,7 @@ async fn failures_have_their_exit_codes() {
         (&["no-such-noun"], 2),
     ];
     for (arguments, code) in cases {
-        let said = bosingak(&scene, arguments).await;
+        let said = bosingak(scene, arguments).await;
         assert_eq!(said.code, code, "{arguments:?}: {}{}", said.out, said.error);
         assert!(said.out.is_empty() && !said.error.is_empty(), "{arguments:?}: {}", said.out);
     }

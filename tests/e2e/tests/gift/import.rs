@@ -55,6 +55,7 @@ async fn lists_are_imported_as_spreadsheets_save_them() {
     the_manual_works(&desk).await;
     every_form_gives_the_same_triggers(&desk).await;
     mistakes_are_named(&desk).await;
+    lunar_dates_are_converted(&desk).await;
     nothing_happens_twice(&desk).await;
     gifts_are_paid_once(&desk).await;
     desk.world.end().await.expect("ends");
@@ -143,6 +144,19 @@ async fn mistakes_are_named(desk: &Desk) {
         desk.import(repository("tests/e2e/tests/gift/lists/two-sheets.xlsx"), "--topic t --sheet Formulas").await;
     assert!(said.out.contains("name: the formula has no result"), "{}", said.out);
     assert_eq!((desk.trigger("1").await, desk.trigger("2").await), (None, None));
+}
+
+async fn lunar_dates_are_converted(desk: &Desk) {
+    let mixed = "id,date,time\nlunar,음 2030.8.15,09:00\nsolar,2030.8.15,09:00\n";
+    let missing = desk.import(mixed.replace("음 2030.8", "음 2030.윤8"), "--topic t").await;
+    assert!(missing.code == 2 && missing.out.contains("2030 has no leap month"), "{}{}", missing.out, missing.error);
+    assert_eq!(desk.results(mixed, "--topic t").await, (0, "scheduled, scheduled".into()));
+    assert_eq!(desk.results(mixed, "--topic t").await, (0, "existing, existing".into()));
+    let header = "id,발송일(음력)\nheader,2030-01-01 09:00\n";
+    assert_eq!(desk.results(header, "--topic t --column due=발송일(음력)").await, (0, "scheduled".into()));
+    for (id, day) in [("lunar", "2030-09-12"), ("solar", "2030-08-15"), ("header", "2030-02-03")] {
+        assert_eq!(desk.trigger(id).await.expect(id).0, format!("{day}T00:00:00Z"), "{id}");
+    }
 }
 
 async fn nothing_happens_twice(desk: &Desk) {

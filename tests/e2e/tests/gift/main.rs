@@ -2,7 +2,7 @@
 //!
 //! - Gifts: `story`, `faults`, `demo`.
 //! - Sales and payments: `sales`, `checkout`, `compare`.
-//! - The CLI: `cli`, `sales_cli`, `import`, `lunar`, and `released` for compatibility with releases.
+//! - The CLI: `cli`, `sales_cli`, `import`, and `released` for compatibility with releases.
 //! - Operations: `console`, `migrate`, `proxy`, `restore`.
 
 mod checkout;
@@ -12,7 +12,6 @@ mod console;
 mod demo;
 mod faults;
 mod import;
-mod lunar;
 mod migrate;
 mod proxy;
 mod released;
