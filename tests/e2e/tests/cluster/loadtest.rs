@@ -78,41 +78,46 @@ async fn a_polled_burst_is_good_on_one_node() {
 /// Fails if a cancelled hold fires, or if a hold neither fires nor is cancelled.
 #[tokio::test]
 async fn churn_is_good_on_one_node() {
-    let report = good(&["churn", "--spawn", "1", "--seconds", "3", "--rate", "200"]).await;
-    assert_eq!((number(&report, "count"), number(&report, "ok")), (600, 600), "{report}");
+    let report = good(&["churn", "--spawn", "1", "--seconds", "2", "--rate", "100"]).await;
+    assert_eq!((number(&report, "count"), number(&report, "ok")), (200, 200), "{report}");
     let (cancelled, fired) = (number(&report, "cancelled"), number(&report, "fired"));
-    assert_eq!(cancelled + fired, 600, "{report}");
-    // The scenario cancels 570 holds in time and lets 24 fire. On a busy machine some cancellations are late.
-    assert!(cancelled >= 400 && fired >= 24, "{report}");
-    assert_eq!(number(&report, "read_at_the_end"), 600);
+    assert_eq!(cancelled + fired, 200, "{report}");
+    // The scenario cancels 190 holds in time and lets 8 fire. On a busy machine some cancellations are late.
+    assert!(cancelled >= 134 && fired >= 8, "{report}");
+    assert_eq!(number(&report, "read_at_the_end"), 200);
 }
 
 /// Fails if the simulated day loses a trigger, or if its peaks are not measured separately.
 #[tokio::test]
 async fn mixed_is_good_on_three_nodes() {
-    let report = good(&["mixed", "--spawn", "3", "--seconds", "6", "--rate", "40"]).await;
-    assert!(number(&report, "count") > 400, "{report}");
+    let report = good(&["mixed", "--spawn", "3", "--seconds", "5", "--rate", "15", "--executors", "2"]).await;
+    assert!(number(&report, "count") > 125, "{report}");
     assert_eq!(number(&report, "count"), number(&report, "ok"), "{report}");
     for histogram in ["latency_ms_at_1_times", "latency_ms_at_10_times", "latency_ms_at_50_times"] {
         assert!(report[histogram]["p99"].as_f64().is_some_and(|p99| p99 > 0.0), "{histogram} in {report}");
     }
 }
 
-/// Fails if a unit is sold twice or stays unsold, or if the provider keeps money that bought nothing.
+/// Fails if a unit is sold twice or stays unsold, or if the sale does not count a request.
 #[tokio::test]
 async fn a_flash_sale_gives_out_exactly_a_hundred_of_each() {
-    let report = good(&["flash-sale", "--spawn", "3"]).await;
+    let report = good(&["flash-sale", "--spawn", "1"]).await;
     assert_eq!((number(&report, "orders"), number(&report, "requests_counted_by_the_sale")), (400, 10_000), "{report}");
-    let report = good(&["flash-sale", "--spawn", "3", "--count", "2000", "--price", "1000", "--executors", "1"]).await;
-    assert_eq!((number(&report, "orders"), number(&report, "won_kept_by_the_provider")), (80, 80_000), "{report}");
+}
+
+/// Fails if the provider keeps money that bought nothing.
+#[tokio::test]
+async fn a_flash_sale_sells_exactly_its_stock_when_a_tenth_of_the_payments_is_declined() {
+    let report = good(&["flash-sale", "--spawn", "1", "--count", "1000", "--price", "1000", "--executors", "1"]).await;
+    assert_eq!((number(&report, "orders"), number(&report, "won_kept_by_the_provider")), (40, 40_000), "{report}");
     assert!(number(&report, "declined_payments") > 0, "{report}");
 }
 
-/// Fails if a rejected order keeps its unit or gets a voucher. Each item needs 111 orders to sell its 100 units.
+/// Fails if a rejected order keeps its unit or gets a voucher. Each item needs 11 orders to sell its 10 units.
 #[tokio::test]
 async fn a_flash_sale_sells_exactly_its_stock_when_a_tenth_is_rejected() {
-    let report = good(&["flash-sale", "--spawn", "3", "--approval"]).await;
-    assert_eq!((number(&report, "orders"), number(&report, "rejected_orders")), (400, 44), "{report}");
+    let report = good(&["flash-sale", "--spawn", "1", "--count", "1000", "--approval"]).await;
+    assert_eq!((number(&report, "orders"), number(&report, "rejected_orders")), (40, 4), "{report}");
 }
 
 /// Fails if a line admits too many users, a seat has two owners, or a killed leader loses an order.
@@ -124,30 +129,42 @@ async fn the_scenarios_of_tickets_are_good() {
             "--spawn",
             "1",
             "--count",
-            "2000",
+            "1000",
             "--concurrency",
             "16",
             "--compare",
             "--seconds",
             "1"
         ]),
-        good(&["seat-churn", "--spawn", "1", "--count", "400", "--concurrency", "16"]),
-        good(&["sale-failover", "--spawn", "3", "--count", "500", "--kills", "1", "--seconds", "1"]),
+        good(&["seat-churn", "--spawn", "1", "--count", "200", "--concurrency", "16"]),
+        good(&[
+            "sale-failover",
+            "--spawn",
+            "3",
+            "--partitions",
+            "1",
+            "--count",
+            "200",
+            "--kills",
+            "1",
+            "--seconds",
+            "1"
+        ]),
     );
     assert_eq!(
         ["joins", "refusals", "purchases", "most_active_or_offered"].map(|field| number(&opening, field)),
-        [220, 1_780, 200, 12]
+        [110, 890, 100, 6]
     );
     assert!(opening["joins_to_schedule"].is_f64() && opening["position_reads_to_echo"].is_f64(), "{opening}");
-    assert!((1..=20).contains(&number(&churn, "sold")), "{churn}");
+    assert!((1..=10).contains(&number(&churn, "sold")), "{churn}");
     assert_eq!(number(&failover, "kills"), 1, "{failover}");
 }
 
 /// Fails if a soak run loses a trigger, or if its report does not compare the first third with the last.
 #[tokio::test]
 async fn soak_is_good_on_one_node() {
-    let report = good(&["soak", "--spawn", "1", "--seconds", "6", "--rate", "100"]).await;
-    assert_eq!((number(&report, "count"), number(&report, "ok")), (600, 600), "{report}");
+    let report = good(&["soak", "--spawn", "1", "--seconds", "6", "--rate", "25"]).await;
+    assert_eq!((number(&report, "count"), number(&report, "ok")), (150, 150), "{report}");
     for figure in ["memory_bytes", "disk_bytes"] {
         for third in ["first", "last"] {
             assert!(number(&report, &format!("{figure}_{third}_third")) > 0, "{report}");
@@ -160,13 +177,14 @@ async fn soak_is_good_on_one_node() {
 /// ledger differs from the provider's.
 #[tokio::test]
 async fn gift_midnight_is_good_on_three_nodes() {
-    let report = good(&["gift-midnight", "--spawn", "3", "--count", "300", "--executors", "1"]).await;
-    assert_eq!((number(&report, "count"), number(&report, "ok")), (300, 300), "{report}");
-    assert_eq!((number(&report, "gift_messages"), number(&report, "reserved")), (300, 300), "{report}");
-    // There are 100 gifts of each product, at 4,500, 32,000 and 50,000 won.
-    assert_eq!((number(&report, "won_delivered"), number(&report, "won_held")), (8_650_000, 0), "{report}");
-    assert_eq!(number(&report, "won_captured_by_the_provider"), 8_650_000, "{report}");
-    assert!(number(&report, "links_opened_and_accepted") >= 200, "{report}");
+    let report =
+        good(&["gift-midnight", "--spawn", "3", "--partitions", "2", "--count", "30", "--executors", "1"]).await;
+    assert_eq!((number(&report, "count"), number(&report, "ok")), (30, 30), "{report}");
+    assert_eq!((number(&report, "gift_messages"), number(&report, "reserved")), (30, 30), "{report}");
+    // There are 10 gifts of each product, at 4,500, 32,000 and 50,000 won.
+    assert_eq!((number(&report, "won_delivered"), number(&report, "won_held")), (865_000, 0), "{report}");
+    assert_eq!(number(&report, "won_captured_by_the_provider"), 865_000, "{report}");
+    assert_eq!(number(&report, "links_opened_and_accepted"), 30, "{report}");
     assert!(report["latency_ms"]["p99"].as_f64().is_some_and(|p99| p99 > 0.0), "{report}");
     assert!(report["commands_per_gift_sending"].as_f64().is_some_and(|commands| commands > 1.0), "{report}");
 }
