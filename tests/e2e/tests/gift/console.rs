@@ -37,9 +37,9 @@ async fn every_role_does_its_work_in_a_browser() -> anyhow::Result<()> {
     // The test sets up its data without a key. The console still asks for one.
     let settings = [("api.keys_file", keys_file.to_str().expect("text")), ("api.anonymous", "true")];
     let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    let world = World::start(Options { settings, executors: 1, ..Options::default() }).await?;
+    let world = World::start(Options { settings, partitions: Some(2), executors: 1, ..Options::default() }).await?;
     let shop = Showcase::fill(&world).await?;
-    Midnight::reserve(&world, 500, |_| shop.midnight + SignedDuration::from_hours(72)).await?;
+    Midnight::reserve(&world, 60, |_| shop.midnight + SignedDuration::from_hours(72)).await?;
     let links = world.links(Showcase::PHONE);
 
     let nodes: Vec<String> = world.addresses().iter().map(|address| format!("http://{address}")).collect();

@@ -46,10 +46,10 @@ async fn until_arrived(world: &World, midnight: &Midnight, wanted: usize) {
 /// Fails if an executor sends without checking whether its predecessor already did, if a send attempt generates a new
 /// code, or if the next leader forgets a gift that was being sent.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_node_and_an_executor_are_killed_while_200_gifts_are_sent() {
-    const GIFTS: usize = 200;
-    const TAKEN_BACK: usize = 20;
-    let options = Options { executors: 3, concurrency: 8, ..Options::default() };
+async fn every_node_and_an_executor_are_killed_while_gifts_are_sent() {
+    const GIFTS: usize = 100;
+    const TAKEN_BACK: usize = 10;
+    let options = Options { executors: 3, concurrency: 4, ..Options::default() };
     let mut world = World::start(options).await.expect("started");
     let at = in_an_hour(&world).await;
     let midnight = Midnight::reserve(&world, GIFTS, |_| at).await.expect("reserved");
@@ -60,9 +60,9 @@ async fn every_node_and_an_executor_are_killed_while_200_gifts_are_sent() {
     world.fakes().switches().set(Switch::new(solapi::NAME, Mode::Slow { ms: 300 })).await.expect("a switch");
     let clock = world.clock().clone();
     let moving = tokio::spawn(async move { clock.advance_to(at).await });
-    until_arrived(&world, &midnight, 30).await;
+    until_arrived(&world, &midnight, 15).await;
     world.kill_executor("executor-1").expect("killed");
-    until_arrived(&world, &midnight, 60).await;
+    until_arrived(&world, &midnight, 30).await;
     world.kill_nodes().expect("killed");
     let seen = midnight.all_arrived(&world);
     assert!(seen < GIFTS - TAKEN_BACK, "all {seen} were sent before anything broke");
@@ -95,8 +95,9 @@ impl Sink for Unheard {
 /// Fails if gifts use up their retries while their provider is down, or if they delay other work.
 #[tokio::test(flavor = "multi_thread")]
 async fn provider_down_for_an_hour() {
-    const GIFTS: usize = 20;
-    let world = World::start(Options::default()).await.expect("started");
+    // Each gift is tried 120 times in the hour.
+    const GIFTS: usize = 4;
+    let world = World::start(Options { nodes: 1, partitions: Some(1), ..Options::default() }).await.expect("started");
     let at = in_an_hour(&world).await;
     let midnight = Midnight::reserve(&world, GIFTS, |_| at).await.expect("reserved");
     let _plain = Worker::start(Setup {

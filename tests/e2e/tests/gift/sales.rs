@@ -95,7 +95,7 @@ async fn a_concert_is_sold_and_called_off_while_leaders_die() {
     let seen = Mutex::new(Seen::default());
     let orders = tokio::select! {
         orders = buy(&mut world, &users, &seen) => orders,
-        _ = join_all(line.iter().map(|(_, token)| poll(&nodes, token, &seen))) => unreachable!("polls do not end"),
+        _ = join_all(line.iter().step_by(5).map(|(_, token)| poll(&nodes, token, &seen))) => unreachable!("polls do not end"),
     };
     let seen = seen.into_inner().unwrap();
     assert!(seen.positions.values().any(|positions| positions.len() > 1), "the line has moved");

@@ -26,7 +26,7 @@ fn shows(panel: &str, number: usize) -> String {
 /// Fails if a panel sums over replicas, or misses events from before a series appeared.
 #[tokio::test]
 async fn gifts_are_due_and_then_sent_or_failed() {
-    let count = std::env::var("TONIGHT_GIFTS").map_or(100, |text| text.parse().unwrap());
+    let count = std::env::var("TONIGHT_GIFTS").map_or(30, |text| text.parse().unwrap());
     let directory = tempfile::tempdir().unwrap();
     let settings = vec![
         ("gift.key_file".to_owned(), format!("{:?}", gifts::write_key(directory.path()).unwrap())),

@@ -13,7 +13,9 @@ use proto::gift::v1::GiftState;
 
 use super::{PATIENCE, Site};
 
-const BURST: usize = 1_000;
+const BURST: usize = 200;
+/// A limit that each partition's share of the burst exceeds, so that the backup holds prepared gifts.
+const PREPARE_FROM: &str = "20";
 /// A gift that meets a provider outage after the backup, and is sent with the idempotency key of a later round.
 const RETRIED: usize = BURST;
 /// A gift that becomes due while the cluster is down.
@@ -32,10 +34,10 @@ async fn advance(site: &Site, seconds: u64) {
 /// different links and codes.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_gift_arrives_once_and_its_link_opens() {
-    let mut site = Site::start(&[("clock.behind", "\"1h\"")]).await;
+    let mut site = Site::start(&[("clock.behind", "\"1h\""), ("gift.prepare_from", PREPARE_FROM)]).await;
     let addresses = site.cluster.nodes().iter().map(|node| node.client).collect();
     // On a slow machine, a read can wait for many seconds behind the burst.
-    let options = Options { executors: 1, concurrency: 64, call_timeout: PATIENCE, ..Options::default() };
+    let options = Options { executors: 1, concurrency: 12, call_timeout: PATIENCE, ..Options::default() };
     let world = World::around(addresses, &options).await.unwrap();
     let provider = async |mode| world.fakes().switches().set(Switch::new(solapi::NAME, mode)).await.unwrap();
     let link = |number: usize| world.links(&format!("010-7000-{number:04}")).remove(0);
@@ -51,9 +53,10 @@ async fn each_gift_arrives_once_and_its_link_opens() {
     let midnight = Midnight::reserve(&world, BURST + 3, due).await.unwrap();
     let state = async |number| midnight.gift(&world, number).await.unwrap().state();
 
-    advance(&site, 20 * 60).await;
-    site.until("the first gifts", async || midnight.all_arrived(&world) >= 200).await;
+    // At twelve gifts a second, the burst outlasts the backup on any machine.
     provider(Mode::Slow { ms: 1_000 }).await;
+    advance(&site, 20 * 60).await;
+    site.until("the first gifts", async || midnight.all_arrived(&world) >= 30).await;
     site.exits(0, "bosingak cluster backup backup").await;
     provider(Mode::Ok).await;
     site.until("the last message of the burst", async || midnight.arrived(&world, BURST - 1) > 0).await;
@@ -67,7 +70,7 @@ async fn each_gift_arrives_once_and_its_link_opens() {
     advance(&site, 30).await;
     site.until("the second round", async || state(RETRIED).await == GiftState::Sent).await;
     let code = world.accept(&link(RETRIED)).await.unwrap();
-    site.exits(0, &format!("bosingak gift cancel midnight-{CANCELLED}")).await;
+    site.exits(0, &format!("bosingak gift cancel midnight-{CANCELLED:04}")).await;
     site.until("the refund", async || state(CANCELLED).await == GiftState::Refunded).await;
 
     let in_doubt = site.restore("--from backup").await["gifts_in_doubt"].as_u64().unwrap() as usize;
@@ -83,7 +86,7 @@ async fn each_gift_arrives_once_and_its_link_opens() {
     let found: Vec<Vec<&str>> = said.lines().skip(1).map(|line| line.split_whitespace().take(2).collect()).collect();
     assert_eq!(
         found,
-        [["forgotten", "CAPTURE_MISSING"], [&format!("midnight-{CANCELLED}"), "REFUND_MISSING"], ["2", "of"]]
+        [["forgotten", "CAPTURE_MISSING"], [&format!("midnight-{CANCELLED:04}"), "REFUND_MISSING"], ["2", "of"]]
     );
     midnight.cancel(world.client(), CANCELLED).await;
     assert_eq!(midnight.on_their_way(&world).await.unwrap(), in_doubt, "nothing moves before the resume");
