@@ -52,7 +52,32 @@ fn promtool_accepts_configuration_and_rules() {
 /// Fails if a threshold, a `for` duration or the text of an annotation changes without its unit test.
 #[test]
 fn promtool_passes_the_unit_tests_of_alerts() {
-    promtool(&["test", "rules"], &all_in("grafana/rules/tests"));
+    for file in all_in("grafana/rules/tests") {
+        let (copy, cases) = (tempfile::tempdir().unwrap(), tools::text(&file));
+        std::fs::create_dir(copy.path().join("tests")).unwrap();
+        let write = |name: &str, text: &str| {
+            let path = copy.path().join(name);
+            std::fs::write(&path, text).unwrap();
+            path.display().to_string()
+        };
+        write("recording.yml", &tools::text("grafana/rules/recording.yml"));
+        write("alerts.yml", &alerts_for(&cases));
+        promtool(&["test", "rules"], &[write(file.trim_start_matches("grafana/rules/"), &cases)]);
+    }
+}
+
+/// Returns alerts.yml without the alerts that a file of unit tests cannot observe. promtool would evaluate every alert
+/// at every step of every case.
+fn alerts_for(cases: &str) -> String {
+    let mut is_kept = true;
+    let keep = |line: &&str| {
+        if let Some(name) = line.trim().strip_prefix("- alert: ") {
+            is_kept = cases.contains(name) || cases.contains("ALERTS");
+        }
+        is_kept |= line.trim().starts_with("- name: ");
+        is_kept
+    };
+    tools::text("grafana/rules/alerts.yml").split_inclusive('\n').filter(keep).collect()
 }
 
 #[test]
