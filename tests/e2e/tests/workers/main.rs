@@ -84,6 +84,12 @@ async fn run_case(client: &Client, workload: &Workload, signal: Signal) -> Resul
     }
 
     let mut second = workload.start_worker()?;
+    // Reading the workers' own records costs less than asking the node.
+    until("all jobs to start", async || {
+        ensure_running(&mut second)?;
+        Ok((workload.starts() >= JOBS).then_some(()))
+    })
+    .await?;
     for id in &workload.ids {
         let trigger = until(&format!("{id} to end"), async || {
             ensure_running(&mut second)?;
