@@ -5,6 +5,7 @@ use proto::product::v1::{CodeForm, GetProductRequest, ListProductsRequest, Produ
 
 use crate::common::context::Context;
 use crate::common::failure::{Failure, UPGRADE};
+use crate::common::plural::plural;
 use crate::common::table::{Table, clean, cut};
 use crate::common::{money, paging};
 
@@ -162,7 +163,7 @@ fn detail(product: &Product) -> Vec<(&'static str, String)> {
         ("BRAND", clean(&product.brand)),
         ("NAME", clean(&product.name)),
         ("PRICE", money::price(product.price_won)),
-        ("VALID", format!("{} days", product.valid_days)),
+        ("VALID", plural(product.valid_days, "day")),
         ("REMINDERS", remind),
         ("CODES", product.code_form().as_str_name().trim_start_matches("CODE_FORM_").to_lowercase()),
         ("IMAGE", clean(&product.image_url)),

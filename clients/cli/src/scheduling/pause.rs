@@ -8,6 +8,7 @@ use proto::v1::{ListBacklogRequest, Pause};
 use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL};
 use crate::common::output::remark;
+use crate::common::plural::plural;
 use crate::common::table::clean;
 use crate::common::{json, timestamp};
 
@@ -37,7 +38,10 @@ impl Stopped {
             return Ok(());
         }
         if let Some(count @ 1..) = self.outstanding {
-            remark(context.out.format, &format!("paused; waiting for {count} triggers that executors hold"));
+            remark(
+                context.out.format,
+                &format!("paused; waiting for {} that executors hold", plural(count, "trigger")),
+            );
         }
         while self.outstanding.is_some_and(|count| count > 0) {
             tokio::time::sleep(ASK_EVERY).await;

@@ -74,7 +74,8 @@ fn describe(place: &Place) -> String {
             format!("waits at position {}, for about {wait}", place.position)
         }
     };
-    format!("{} {what}; {} units are free, {} held", clean(&place.user_id), place.free, place.held)
+    let units = if place.free == 1 { "unit is" } else { "units are" };
+    format!("{} {what}; {} {units} free, {} held", clean(&place.user_id), place.free, place.held)
 }
 
 /// Formats the number of users in a line, by state.

@@ -15,6 +15,7 @@ use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::money;
 use crate::common::output::{remark, warn};
+use crate::common::plural::plural;
 
 /// The number of cancellations in flight.
 const AT_ONCE: usize = 16;
@@ -70,8 +71,8 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
         compatibility::require(client, &id, "what was spent of gift cards, and refund that too").await?;
     }
     let sum = money::price(refund_won);
-    confirm
-        .ask(&format!("cancelling all {orders} orders of {names}, with {used} used vouchers, and refunding {sum}"))?;
+    let (orders, used) = (plural(orders, "order"), plural(used, "used voucher"));
+    confirm.ask(&format!("cancelling all {orders} of {names}, with {used}, and refunding {sum}"))?;
     let take_off_sale = |sale: &mut Sale| {
         sale.items.iter_mut().filter(|item| items.contains(&item.id)).for_each(|item| item.on_sale = Some(false));
         Ok(())
@@ -82,7 +83,8 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
         return context.out.json(&serde_json::json!({ "cancelled": orders, "refundWon": refund_won })).map(|()| 0);
     }
     let verb = if items.len() == 1 { "is" } else { "are" };
-    context.out.line(&format!("{names} {verb} off sale, and {orders} orders were cancelled in full. None is left."))?;
+    let orders = if orders == 1 { "1 order was".to_owned() } else { format!("{orders} orders were") };
+    context.out.line(&format!("{names} {verb} off sale, and {orders} cancelled in full. None is left."))?;
     context.out.line(&format!("The refunds amount to {}.", money::price(refund_won)))?;
     remark(context.out.format, "refunds that the provider rejects show up in `bosingak order list --attention`");
     Ok(0)

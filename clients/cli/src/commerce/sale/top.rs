@@ -13,6 +13,7 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::common::context::Context;
 use crate::common::failure::Failure;
+use crate::common::plural::plural;
 use crate::common::table::{Table, clean, cut};
 use crate::common::{duration, fit, json, output, timestamp};
 
@@ -155,13 +156,13 @@ fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>, size: 
     let (unknown, declined) = (u64::from(sale.unknown_payments), sum(sale, |results| results.declined));
     let paying = sum(sale, |results| results.paying).saturating_sub(unknown);
     let staff = staff.map(|Staff { partition, leader, executors }| {
-        format!("node {leader} leads partition {partition}; {executors} executors of payment.confirm")
+        format!("node {leader} leads partition {partition}; {} of payment.confirm", plural(executors, "executor"))
     });
     let approval = sale
         .items
         .iter()
         .any(|item| !item.approval_topic.is_empty())
-        .then(|| ("APPROVAL", format!("{} orders rejected", sum(sale, |results| results.rejected))));
+        .then(|| ("APPROVAL", format!("{} rejected", plural(sum(sale, |results| results.rejected), "order"))));
     let facts = [
         ("SALE", format!("{} {when}", sale.id)),
         ("PER SECOND", rates.join(", ")),
