@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::{RESERVE, bosingak, fake, run, text, utf16};
+use crate::{bosingak, error, fake, run, text, utf16};
 
 #[test]
 fn an_erasure_of_gifts_goes_through_all_pages() {
@@ -16,7 +16,7 @@ fn an_operator_cannot_move_money_without_an_id() {
         for id in ["", "--id="] {
             let line = format!("{command} --amount 1 --reason r --operator lee --yes {id}");
             let output = run(&line.split_whitespace().collect::<Vec<_>>());
-            assert!(output.status.code() == Some(2) && text(&output.stderr).contains("--id"), "{line}: {output:?}");
+            assert!(output.status.code() == Some(2) && error(&output).contains("--id"), "{line}: {output:?}");
         }
     }
 }
@@ -55,8 +55,9 @@ fn resolving_a_payment_too_early_names_the_time_to_wait() {
 /// Fails if a script would continue after a declined payment, or after a ledger that does not add up.
 #[test]
 fn payment_problems_have_a_failing_exit_code() {
-    let declined: Vec<&str> = ["gift", "reserve", "declined"].into_iter().chain(RESERVE[1..].iter().copied()).collect();
-    let output = run(&declined);
+    let declined =
+        "gift reserve declined --product coffee --sender kim --to-phone 010-1 --at 2027-02-14 --payment-key k";
+    let output = run(&declined.split(' ').collect::<Vec<_>>());
     assert_eq!(output.status.code(), Some(4), "{}", text(&output.stderr));
     assert!(text(&output.stdout).contains("REJECT_CARD_PAYMENT"));
     let output = run(&["payment", "reconcile", "--as-of", "2027-02-13T15:00:00Z"]);
@@ -119,5 +120,6 @@ fn a_product_is_read_as_it_is_typed() {
         assert_eq!((&sent["priceWon"], &sent["remindDays"]), (&"4500".into(), &days.into()));
     }
     // As in release 0.1.0, 0 leaves the default to the server.
-    assert_eq!(put("--valid-days", "0").status.code(), Some(0));
+    let sent: Value = serde_json::from_slice(&put("--valid-days", "0").stdout).expect("it is JSON");
+    assert_eq!(sent["validDays"], 0);
 }

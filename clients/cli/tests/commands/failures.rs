@@ -1,10 +1,8 @@
 //! Exit codes, error messages and hints.
 
-use std::process::Stdio;
-
 use serde_json::Value;
 
-use crate::{bosingak, run, text};
+use crate::{bosingak, error, run, text};
 
 #[test]
 fn exit_codes_distinguish_the_kinds_of_failure() {
@@ -83,7 +81,7 @@ fn exit_codes_distinguish_the_kinds_of_failure() {
         (&["trigger", "cancel", "missing"], 3, r#""missing" in namespace "default": refused"#),
     ] {
         let output = run(args);
-        let stderr = text(&output.stderr);
+        let stderr = error(&output);
         assert_eq!(output.status.code(), Some(code), "{args:?}: {stderr}");
         assert!(stderr.contains(said), "{args:?}: {stderr}");
     }
@@ -102,13 +100,11 @@ fn failures_are_json_too() {
 
 #[test]
 fn a_pipe_that_closes_is_no_error() {
-    let mut child = bosingak(&["trigger", "list", "--limit", "0", "-o", "jsonl"])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("it starts");
-    drop(child.stdout.take());
-    let output = child.wait_with_output().expect("it ends");
+    // The pipe closes before the program starts, so that no write can succeed.
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    let output =
+        bosingak(&["trigger", "list", "--limit", "0", "-o", "jsonl"]).stdout(writer).output().expect("it ends");
     assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), ""));
 }
 

@@ -12,20 +12,6 @@ use std::net::SocketAddr;
 use std::process::{Command, Output, Stdio};
 use std::sync::LazyLock;
 
-const RESERVE: &[&str] = &[
-    "gift-1",
-    "--product",
-    "coffee",
-    "--sender",
-    "kim",
-    "--to-phone",
-    "010-1",
-    "--at",
-    "2027-02-14",
-    "--payment-key",
-    "k",
-];
-
 struct Server {
     address: SocketAddr,
     _runtime: tokio::runtime::Runtime,
@@ -59,6 +45,11 @@ fn run(args: &[&str]) -> Output {
 
 fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).expect("output is text")
+}
+
+/// Returns standard error without the usage line and what follows. That line names the options whatever went wrong.
+fn error(output: &Output) -> &str {
+    text(&output.stderr).split("\nUsage: ").next().unwrap_or_default()
 }
 
 /// Encodes a text as Windows PowerShell saves it.

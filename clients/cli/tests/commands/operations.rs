@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::{run, text, utf16};
+use crate::{error, run, text, utf16};
 
 #[test]
 fn setup_reads_addresses_as_they_are_typed() {
@@ -15,7 +15,8 @@ fn setup_reads_addresses_as_they_are_typed() {
     ] {
         let dir = tempfile::tempdir().expect("a directory");
         let output = run(&["setup", dir.path().to_str().expect("text"), "--node", node, "-o", "json"]);
-        assert!(serde_json::from_slice::<Value>(&output.stdout).expect(node)["written"].is_array());
+        let written = serde_json::from_slice::<Value>(&output.stdout).expect(node)["written"].to_string();
+        assert!(written.contains("node-1"), "{written}");
         let config = std::fs::read_to_string(dir.path().join("node-1/bosingakd.toml")).expect("written");
         let listen = &config.parse::<toml::Table>().expect("TOML")["listen"];
         assert_eq!((listen["client"].as_str(), listen["advertise_client"].as_str()), (Some(listens), Some(advertised)));
@@ -31,7 +32,8 @@ fn setup_writes_zones_replicas_and_partitions() {
         assert!(setup("--node 1=a --node 2=b --node 3=c --zone 1=KR-1").status.success());
     }
     for wrong in ["--zone 1=KR-2", "--zone 2=KR-2", "--zone 9=KR-1", "--node 4=d --zone 4=a/b", "--replicas 5"] {
-        assert_eq!(setup(wrong).status.code(), Some(2), "{wrong}");
+        let (output, option) = (setup(wrong), wrong.rsplit(' ').nth(1).expect("an option"));
+        assert!(output.status.code() == Some(2) && error(&output).contains(option), "{wrong}: {output:?}");
     }
     assert!(text(&setup("--node 4=d --zone 4=KR-2").stdout).contains("cluster rebalance --apply"));
     for (node, zone) in [(1, Some("KR-1")), (2, None), (4, Some("KR-2"))] {
@@ -48,7 +50,8 @@ fn only_a_shop_key_is_bound_to_a_shop() {
     let new = |role, shop| run(&["api-key", "new", "till-1", "--role", role, "--shop", shop]);
     assert!(text(&new("shop", " 종로점 ").stdout).ends_with("role = \"shop\"\nshop = \"종로점\"\n"));
     for (role, shop) in [("service", "jongno"), ("shop", " ")] {
-        assert_eq!(new(role, shop).status.code(), Some(2), "{role} {shop:?}");
+        let output = new(role, shop);
+        assert!(output.status.code() == Some(2) && error(&output).contains("--shop"), "{role} {shop:?}: {output:?}");
     }
 }
 
@@ -56,8 +59,9 @@ fn only_a_shop_key_is_bound_to_a_shop() {
 fn an_api_key_is_read_as_it_was_saved() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, utf16("orders.s3cret\u{200b} \n")).expect("written");
-    let output = run(&["topic", "list", "--api-key-file", file.path().to_str().expect("text")]);
+    let output = run(&["topic", "get", "guarded", "--api-key-file", file.path().to_str().expect("text")]);
     assert!(output.status.success(), "{}", text(&output.stderr));
+    assert_eq!(run(&["topic", "get", "guarded"]).status.code(), Some(7));
 }
 
 #[test]

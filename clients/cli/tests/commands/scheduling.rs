@@ -13,7 +13,7 @@ fn control_over_fired_work_is_reported() {
         ("trigger abort x", "x is aborted: its work was never delivered"),
         ("trigger abort running", "running is aborted: its work may have run"),
         ("trigger abort later", "later is cancelled"),
-        ("trigger list --state aborted -q", "선물-0"),
+        ("trigger list --state aborted --limit 1", "ABORTED"),
         ("trigger debounce x --topic t --quiet 1s", "the previous round has ended: round-1"),
         ("series get nightly", "3 in a row"),
         ("series delete nightly --abort-pending", "nightly is deleted, 1 trigger aborted"),

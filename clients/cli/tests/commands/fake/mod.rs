@@ -132,6 +132,10 @@ fn topic(name: &str) -> Option<Topic> {
     })
 }
 
+fn partition(leader: u64, voters: &[u64]) -> PartitionStatus {
+    PartitionStatus { leader, voters: voters.into(), ..PartitionStatus::default() }
+}
+
 /// Rejects special ids, such as "missing" and "fired", each with its own error.
 fn refused(id: &str) -> Result<(), Status> {
     let (code, reason) = match id {
@@ -259,7 +263,7 @@ impl SchedulerService for Fake {
 
     async fn reschedule(&self, request: Request<RescheduleRequest>) -> Answer<RescheduleResponse> {
         refused(&request.into_inner().id)?;
-        ok(RescheduleResponse { generation: 81_921, ..RescheduleResponse::default() })
+        ok(RescheduleResponse { due: moment(1_802_530_800), generation: 81_921, ..RescheduleResponse::default() })
     }
 
     async fn run_now(&self, request: Request<RunNowRequest>) -> Answer<RunNowResponse> {
@@ -295,7 +299,9 @@ impl SchedulerService for Fake {
         let from: u32 = request.page_token.parse().unwrap_or(0);
         let to = (from + request.page_size.min(3)).min(5);
         let next = if to < 5 { to.to_string() } else { String::new() };
-        let triggers = (from..to).map(|n| trigger(&format!("선물-{n}"))).collect();
+        let asked = request.filter.and_then(|filter| filter.states.first().copied());
+        let state = asked.unwrap_or(TriggerState::Scheduled.into());
+        let triggers = (from..to).map(|n| Trigger { state, ..trigger(&format!("선물-{n}")) }).collect();
         ok(ListResponse { triggers, next_page_token: next })
     }
 
@@ -331,8 +337,9 @@ impl SchedulerService for Fake {
 #[tonic::async_trait]
 impl TopicService for Fake {
     async fn get_topic(&self, request: Request<GetTopicRequest>) -> Answer<GetTopicResponse> {
+        let has_key = request.metadata().get("authorization").is_some_and(|key| key == "Bearer orders.s3cret");
         let name = request.into_inner().name;
-        refused(&name)?;
+        refused(if name == "guarded" && !has_key { "denied" } else { &name })?;
         ok(GetTopicResponse { topic: topic(&name) })
     }
 
@@ -352,7 +359,7 @@ impl TopicService for Fake {
             return Err(Status::unimplemented(""));
         }
         ok(PauseDeliveryResponse {
-            topic: topic(&name),
+            topic: topic(&name).map(|topic| Topic { paused: true, ..topic }),
             outstanding: 2,
             unconfirmed: Vec::from_iter((name == "leaderless").then_some(1)),
         })
@@ -454,7 +461,8 @@ impl ClusterService for Fake {
     async fn status(&self, _: Request<StatusRequest>) -> Answer<StatusResponse> {
         let node = |node, reachable| NodeStatus {
             node,
-            endpoint: format!("http://node-{node}:7300"),
+            // `top` calls every endpoint.
+            endpoint: format!("http://{}", self.address),
             peer_endpoint: format!("http://node-{node}:7301"),
             reachable,
             draining: false,
@@ -520,11 +528,11 @@ impl ClusterService for Fake {
     }
 
     async fn add_node(&self, _: Request<AddNodeRequest>) -> Answer<AddNodeResponse> {
-        ok(AddNodeResponse::default())
+        ok(AddNodeResponse { partitions: vec![partition(1, &[1, 2, 4]), partition(1, &[1, 2, 3])] })
     }
 
     async fn remove_node(&self, _: Request<RemoveNodeRequest>) -> Answer<RemoveNodeResponse> {
-        ok(RemoveNodeResponse::default())
+        ok(RemoveNodeResponse { partitions: vec![partition(1, &[1, 2, 4])] })
     }
 
     async fn plan_rebalance(&self, _: Request<PlanRebalanceRequest>) -> Answer<PlanRebalanceResponse> {
@@ -533,7 +541,7 @@ impl ClusterService for Fake {
     }
 
     async fn drain_node(&self, _: Request<DrainNodeRequest>) -> Answer<DrainNodeResponse> {
-        ok(DrainNodeResponse::default())
+        ok(DrainNodeResponse { partitions: vec![partition(1, &[1, 2, 3])] })
     }
 
     async fn accept_clock(&self, _: Request<AcceptClockRequest>) -> Answer<AcceptClockResponse> {

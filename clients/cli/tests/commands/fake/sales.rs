@@ -58,7 +58,7 @@ fn order(id: &str) -> Order {
 }
 
 fn place(state: PlaceState) -> Option<Place> {
-    Some(Place { user_id: "kim".into(), state: state.into(), position: 3, ..Place::default() })
+    Some(Place { user_id: "kim".into(), state: state.into(), position: 3, free: 1, ..Place::default() })
 }
 
 #[tonic::async_trait]
@@ -77,11 +77,12 @@ impl SaleService for Fake {
     }
 
     async fn open_sale(&self, request: Request<OpenSaleRequest>) -> Answer<OpenSaleResponse> {
-        ok(OpenSaleResponse { sale: Some(sale(&request.into_inner().sale_id)) })
+        ok(OpenSaleResponse { sale: Some(Sale { version: 4, ..sale(&request.into_inner().sale_id) }) })
     }
 
     async fn close_sale(&self, request: Request<CloseSaleRequest>) -> Answer<CloseSaleResponse> {
-        ok(CloseSaleResponse { sale: Some(sale(&request.into_inner().sale_id)) })
+        let state = SaleState::Closed.into();
+        ok(CloseSaleResponse { sale: Some(Sale { state, ..sale(&request.into_inner().sale_id) }) })
     }
 
     async fn get_sale(&self, request: Request<GetSaleRequest>) -> Answer<GetSaleResponse> {
@@ -143,7 +144,8 @@ impl SaleService for Fake {
         &self,
         _: Request<WatchOrderRequest>,
     ) -> Answer<tonic::codegen::BoxStream<WatchOrderResponse>> {
-        ok(Box::pin(futures::stream::iter([Ok(WatchOrderResponse { order: Some(order("order-1")) })])))
+        let order = Some(Order { state: OrderState::Completed.into(), ..order("order-1") });
+        ok(Box::pin(futures::stream::iter([Ok(WatchOrderResponse { order })])))
     }
 
     async fn list_seats(&self, _: Request<ListSeatsRequest>) -> Answer<ListSeatsResponse> {
@@ -170,7 +172,9 @@ impl SaleService for Fake {
     }
 
     async fn extend_voucher(&self, request: Request<ExtendVoucherRequest>) -> Answer<ExtendVoucherResponse> {
-        ok(ExtendVoucherResponse { order: Some(order(&request.into_inner().order_id)) })
+        let extended = voucher().map(|voucher| Voucher { expires_at: moment(1_830_265_200), ..voucher });
+        let vouchers = extended.into_iter().collect();
+        ok(ExtendVoucherResponse { order: Some(Order { vouchers, ..order(&request.into_inner().order_id) }) })
     }
 
     async fn list_voucher_uses(&self, request: Request<ListVoucherUsesRequest>) -> Answer<ListVoucherUsesResponse> {
@@ -207,10 +211,15 @@ impl SaleService for Fake {
     }
 
     async fn use_voucher(&self, _: Request<UseVoucherRequest>) -> Answer<UseVoucherResponse> {
-        ok(UseVoucherResponse { voucher: voucher(), item_id: "coffee".into(), ..UseVoucherResponse::default() })
+        let voucher = voucher().map(|voucher| Voucher { state: VoucherState::Used.into(), ..voucher });
+        ok(UseVoucherResponse { voucher, item_id: "coffee".into(), ..UseVoucherResponse::default() })
     }
 
     async fn return_voucher(&self, _: Request<ReturnVoucherRequest>) -> Answer<ReturnVoucherResponse> {
-        ok(ReturnVoucherResponse { voucher: voucher(), item_id: "coffee".into(), ..ReturnVoucherResponse::default() })
+        ok(ReturnVoucherResponse {
+            voucher: voucher(),
+            item_id: "returned-coffee".into(),
+            ..ReturnVoucherResponse::default()
+        })
     }
 }

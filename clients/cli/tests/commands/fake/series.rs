@@ -41,7 +41,9 @@ impl SeriesService for Fake {
     }
 
     async fn pause_series(&self, _: Request<PauseSeriesRequest>) -> Answer<PauseSeriesResponse> {
-        ok(PauseSeriesResponse { series: nightly(), replayed: false })
+        let mut series = nightly();
+        series.as_mut().and_then(|series| series.status.as_mut()).expect("a status").set_state(SeriesState::Paused);
+        ok(PauseSeriesResponse { series, replayed: false })
     }
 
     async fn resume_series(&self, _: Request<ResumeSeriesRequest>) -> Answer<ResumeSeriesResponse> {

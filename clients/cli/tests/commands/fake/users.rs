@@ -35,11 +35,12 @@ impl UserService for Fake {
     }
 
     async fn set_password(&self, _: Request<SetPasswordRequest>) -> Answer<SetPasswordResponse> {
-        ok(SetPasswordResponse { user: user() })
+        ok(SetPasswordResponse { user: user().map(|user| User { has_password: true, ..user }) })
     }
 
-    async fn block_user(&self, _: Request<BlockUserRequest>) -> Answer<BlockUserResponse> {
-        ok(BlockUserResponse { user: user() })
+    async fn block_user(&self, request: Request<BlockUserRequest>) -> Answer<BlockUserResponse> {
+        let blocked_reason = request.into_inner().reason;
+        ok(BlockUserResponse { user: user().map(|user| User { blocked_reason, ..user }) })
     }
 
     async fn erase_user(&self, _: Request<EraseUserRequest>) -> Answer<EraseUserResponse> {

@@ -19,7 +19,7 @@ impl namespace_service_server::NamespaceService for Fake {
     }
 
     async fn resume_namespace(&self, _: Request<ResumeNamespaceRequest>) -> Answer<ResumeNamespaceResponse> {
-        ok(ResumeNamespaceResponse { namespace: Some(shop()) })
+        ok(ResumeNamespaceResponse { namespace: Some(Namespace { pause: None, ..shop() }) })
     }
 
     async fn update_namespace(&self, request: Request<UpdateNamespaceRequest>) -> Answer<UpdateNamespaceResponse> {
@@ -33,7 +33,13 @@ impl namespace_service_server::NamespaceService for Fake {
 
     async fn list_backlog(&self, _: Request<ListBacklogRequest>) -> Answer<ListBacklogResponse> {
         ok(ListBacklogResponse {
-            topics: vec![TopicBacklog { stopped: true, pause: shop().pause, ..Default::default() }],
+            topics: vec![TopicBacklog {
+                namespace: "default".into(),
+                topic: "gift".into(),
+                stopped: true,
+                pause: shop().pause,
+                ..Default::default()
+            }],
             ..Default::default()
         })
     }
