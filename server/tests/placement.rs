@@ -40,7 +40,7 @@ fn assert_rejected<T: std::fmt::Debug>(result: Result<T, client::Error>, words: 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_reports_the_partitions_of_the_others() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = cluster(dir.path(), 4, &["cluster.replicas=1"]).await;
+    let nodes = cluster(dir.path(), 4, &[]).await;
     for number in 0..20 {
         client(&nodes, 1).send(after(&format!("t-{number}"), "mail", Duration::from_secs(600))).await.expect("new");
     }
@@ -66,7 +66,7 @@ async fn every_node_reports_the_partitions_of_the_others() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_existing_cluster_changes_only_by_a_rebalance_and_not_before_a_peak() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = cluster(dir.path(), 3, &["cluster.partitions=3"]).await;
+    let nodes = cluster(dir.path(), 3, &["cluster.partitions=3", "cluster.replicas=0"]).await;
     assert_rejected(client(&nodes, 1).send(PlanRebalanceRequest::default()).await, "no replica count");
     nodes.shutdown().await;
     let nodes = cluster(dir.path(), 3, &["cluster.partitions=3", "cluster.replicas=2", "rebalance.peak_per_minute=1"]);

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use node::Node;
-use node::time::clock::Clock;
 use proto::v1;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -19,8 +18,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const PARTITIONS: u32 = 4;
 
 async fn start() -> (One, Http) {
-    let dir = tempfile::tempdir().expect("a directory");
-    let one = One::placed(dir, Clock::real(), |config| config.partitions = PARTITIONS).await;
+    let one = One::start_with(|config| config.partitions = PARTITIONS).await;
     assert_eq!(local(one.server.node()), [0]);
     let http = Http::of(&one).await;
     (one, http)

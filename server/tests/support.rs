@@ -2,12 +2,17 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
+use node::Node;
 use node::config::{Config, Origin, Values};
+use node::partition::Partition;
+use node::security::vault::Vault;
 use node::time::clock::Clock;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
+use scheduler::machine::FEATURE_LEVEL;
 use server::start::{Listeners, Server};
 use tokio::sync::mpsc;
 use tonic::Streaming;
@@ -16,12 +21,18 @@ use tonic::transport::Channel;
 /// The timeout of every wait. A test that reaches it has failed.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A cluster of one node on free ports, and its directory.
+/// The smallest size that the default entries allow. Each node fills two segments with zeros when it starts.
+const LOG_SEGMENT_MIB: u64 = 2;
+
+/// The node that a test calls, on free ports, and its directory.
+///
+/// By default the node stores and leads only partition 0, and a second node has all other partitions. Code that assumes
+/// a local replica therefore fails.
 pub struct One {
     pub server: Server,
     pub channel: Channel,
     pub dir: tempfile::TempDir,
-    /// The node that has all partitions except 0, in a cluster that [`One::placed`] started.
+    /// The second node, unless the cluster has only one.
     pub holder: Option<Server>,
 }
 
@@ -34,51 +45,86 @@ impl One {
         Self::open(tempfile::tempdir().expect("a directory"), Clock::real(), change).await
     }
 
+    /// Starts the default cluster, or restarts the one in `dir`. A cluster of one partition needs no second node.
     pub async fn open(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
-        if is_placed() && !dir.path().join("data").exists() {
-            return Self::placed(dir, clock, change).await;
+        let config = config(&dir, change);
+        let holder_data = dir.path().join("holder");
+        if config.partitions == 1 || (config.data.exists() && !holder_data.exists()) {
+            return Self::single(dir, clock, |it| *it = config).await;
         }
+        if let Some(key) = &config.gift_key_file {
+            // Only a single node creates its key.
+            Vault::open(key, true).expect("a key");
+        }
+        // With `join`, the nodes do not calculate a balanced layout, and wait for the one below.
+        let start = async |node: u64, data: std::path::PathBuf| {
+            unlocked(&data).await;
+            let mut config = Config { node, data, join: true, ..config.clone() };
+            let listeners = Listeners::bind(&config).await.expect("free ports");
+            let bound = listeners.addresses().expect("bound");
+            let (endpoint, peer_endpoint) = (bound.client.to_string(), bound.peers.to_string());
+            (config.advertise_client, config.advertise_peers) = (Some(endpoint.clone()), Some(peer_endpoint.clone()));
+            let server = Server::start(config, listeners, clock.clone()).await.expect("starts");
+            (server, raft::Member { node, endpoint, peer_endpoint })
+        };
+        let ((server, first), (holder, second)) =
+            tokio::join!(start(config.node, config.data.clone()), start(config.node + 1, holder_data));
+        let voters: Vec<_> = (0..config.partitions).map(|it| vec![config.node + u64::from(it > 0)]).collect();
+        let (nodes, members) = ([server.node().clone(), holder.node().clone()], [first, second]);
+        Node::introduce(&nodes);
+        within(join_all(nodes.iter().map(async |node| {
+            node.raft().init_placed(&members, &voters).await.expect("bootstraps");
+            node.layout().begin(node.raft(), 1).await;
+            node.ready().await;
+        })))
+        .await;
+        let one = One { server, channel: channel(&members[0].endpoint), dir, holder: Some(holder) };
+        until(async || one.partitions().iter().all(|it| it.writes_at() == FEATURE_LEVEL).then_some(())).await;
+        one
+    }
+
+    /// Starts a cluster of one node without a replica count, for tests whose subject is that layout.
+    pub async fn single(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
         let one = Self::opening(dir, clock, change).await;
         within(one.server.node().ready()).await;
         one
     }
 
-    /// Starts the node without waiting for it to lead its partitions.
+    /// Like [`single`](Self::single), without waiting for the node to lead its partitions.
     pub async fn opening(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
-        let mut config = Config::for_tests(dir.path().join("data"));
-        config.partitions = 2;
-        change(&mut config);
+        let config = config(&dir, change);
+        unlocked(&config.data).await;
         let listeners = Listeners::bind(&config).await.expect("free ports");
         let server = Server::start(config, listeners, clock).await.expect("starts");
         let channel = channel(&server.addresses().client.to_string());
         One { server, channel, dir, holder: None }
     }
 
-    /// Starts a node that has and leads only partition 0, and a second node for all other partitions.
-    pub async fn placed(dir: tempfile::TempDir, clock: Clock, change: impl FnOnce(&mut Config)) -> One {
-        let mut config = Config::for_tests(dir.path().join("data"));
-        config.partitions = 2;
-        change(&mut config);
-        let start = async |config: Config| {
-            let listeners = Listeners::bind(&config).await.expect("free ports");
-            Server::start(config, listeners, clock.clone()).await.expect("starts")
-        };
-        let holder = start(Config { node: config.node + 1, data: dir.path().join("holder"), ..config.clone() }).await;
-        within(holder.node().ready()).await;
-        let server = start(Config { join: true, ..config }).await;
-        let (id, addresses) = (server.node().raft().id(), server.addresses());
-        let (endpoint, peer_endpoint) = (addresses.client.to_string(), addresses.peers.to_string());
-        let channel = channel(&endpoint);
-        let raft = holder.node().raft();
-        within(raft.join(raft::Member { node: id, endpoint, peer_endpoint })).await.expect("joins");
-        within(raft.place(0, &[id])).await.expect("moves");
-        let nodes = [server.node().clone(), holder.node().clone()];
-        node::Node::introduce(&nodes);
-        until(async || nodes[0].partitions()[0].dispatcher()).await;
-        until(async || nodes.iter().all(node::Node::is_ready).then_some(())).await;
-        let is_current = |replica: &node::partition::Replica| replica.writes_at() == scheduler::machine::FEATURE_LEVEL;
-        until(async || nodes.iter().flat_map(node::Node::led).all(|it| is_current(&it)).then_some(())).await;
-        One { server, channel, dir, holder: Some(holder) }
+    /// Returns the server that stores and leads a partition.
+    pub fn host(&self, partition: u32) -> &Server {
+        self.holder.as_ref().filter(|_| partition > 0).unwrap_or(&self.server)
+    }
+
+    /// Returns every partition, as its host sees it.
+    pub fn partitions(&self) -> Vec<&Partition> {
+        let numbers = self.server.node().partitions().iter().map(Partition::number);
+        numbers.map(|number| &self.host(number).node().partitions()[number as usize]).collect()
+    }
+
+    /// Returns the partition of an id in the default namespace, as its host sees it.
+    pub fn partition_of(&self, id: &str) -> &Partition {
+        self.partitions()[self.server.node().partition_of("default", id).number() as usize]
+    }
+
+    /// Returns the metrics of the whole cluster. The nodes of a process share their counters, but not their gauges.
+    pub async fn metrics(&self) -> String {
+        let mut metrics = page(self.server.addresses().admin, "/metrics").await;
+        if let Some(holder) = &self.holder {
+            // The holder also reports its copy of partition 0.
+            let gauges = server::scrape::page(holder.node()).await;
+            metrics.extend(gauges.split_inclusive('\n').filter(|line| !line.contains("partition=\"0\"")));
+        }
+        metrics
     }
 
     pub fn scheduler(&self) -> SchedulerServiceClient<Channel> {
@@ -103,31 +149,44 @@ impl One {
     }
 
     pub async fn stop(self) -> tempfile::TempDir {
-        within(self.server.stop()).await;
-        if let Some(holder) = self.holder {
-            within(holder.stop()).await;
-        }
+        within(join_all([self.server].into_iter().chain(self.holder).map(Server::stop))).await;
         self.dir
     }
 }
 
-/// Returns whether the tests were asked to run on nodes that lack most partitions.
-fn is_placed() -> bool {
-    std::env::var_os("BOSINGAK_TEST_PLACED").is_some()
+fn config(dir: &tempfile::TempDir, change: impl FnOnce(&mut Config)) -> Config {
+    let mut config = Config::for_tests(dir.path().join("data"));
+    (config.partitions, config.log_segment_bytes) = (2, LOG_SEGMENT_MIB << 20);
+    change(&mut config);
+    config
 }
 
-/// Returns the options from which a test of several nodes starts.
+/// Waits until no node has a data directory open. A stopped node keeps its lock until its last connection has closed.
+async fn unlocked(data: &std::path::Path) {
+    if let Ok(lock) = std::fs::File::open(data.join("LOCK")) {
+        until(async || lock.try_lock().ok()).await;
+    }
+}
+
+/// Checks the data directories of the default cluster, which must be stopped.
+pub async fn assert_verified(dir: &tempfile::TempDir) {
+    for data in ["data", "holder"].map(|name| dir.path().join(name)) {
+        unlocked(&data).await;
+        assert!(server::verify::verify(&data).expect("verified").is_fine(), "{}", data.display());
+    }
+}
+
+/// Returns the options from which a test of several nodes starts. Each partition has one replica, so most calls reach a
+/// node that lacks it. A test of failover or of followers sets `cluster.replicas` to 3.
 pub fn cluster_values() -> Values {
     let mut values = Values::defaults();
-    values.set("storage.log_segment", "8MiB".into(), Origin::Flag);
-    if is_placed() {
-        values.set("cluster.replicas", "1".into(), Origin::Flag);
-    }
+    values.set("storage.log_segment", format!("{LOG_SEGMENT_MIB}MiB"), Origin::Flag);
+    values.set("cluster.replicas", "1".into(), Origin::Flag);
     values
 }
 
 /// Returns the replica of a partition, which the node must have.
-pub fn replica(partition: &node::partition::Partition) -> node::partition::Replica {
+pub fn replica(partition: &Partition) -> node::partition::Replica {
     partition.local().expect("a replica")
 }
 
@@ -281,10 +340,10 @@ pub async fn page(address: std::net::SocketAddr, path: &str) -> String {
     page
 }
 
-/// Starts several nodes in the test's process, and waits until they are ready. `settings` apply to all of them, as in
-/// `cluster.replicas=1`. A directory that was used before continues its cluster.
+/// Starts several nodes in the test's process, and waits until they are ready. `settings` change
+/// [`cluster_values`], as in `cluster.replicas=3`. A directory that was used before continues its cluster.
 pub async fn cluster(dir: &std::path::Path, nodes: u32, settings: &[&str]) -> server::dev::Cluster {
-    let mut values = node::config::Values::defaults();
+    let mut values = cluster_values();
     for setting in ["storage.free_space_min=0B"].iter().chain(settings) {
         values.read_flag(setting).expect("an option");
     }

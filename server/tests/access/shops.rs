@@ -1,6 +1,5 @@
 //! Keys with the role `shop`: their binding to a shop, and which voucher uses they may return.
 
-use scheduler::upgrade::LEVEL_CONTROL;
 use serde_json::{Value, json};
 
 use super::Guarded;
@@ -10,12 +9,9 @@ use crate::support::{until, within};
 
 /// Starts three nodes, and returns them with the leader of the sale and a follower.
 async fn start() -> (Guarded, usize, usize) {
-    let nodes = Guarded::start(3, &[]).await;
+    let nodes = Guarded::start(3, &[("cluster.replicas", "3")]).await;
     let leader = until(async || {
-        nodes.cluster.servers().iter().position(|server| {
-            let partition = server.node().partition_of("shop", "spring");
-            partition.leads() && partition.writes_at() >= LEVEL_CONTROL
-        })
+        nodes.cluster.servers().iter().position(|server| server.node().partition_of("shop", "spring").leads())
     })
     .await;
     (nodes, leader, (leader + 1) % 3)

@@ -47,7 +47,8 @@ fn is_on_disk(path: &Path, text: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_begin_and_end_on_all_nodes_at_once() {
-    let nodes = Guarded::start(3, PUBLIC).await;
+    // Followers check tokens too, and they may lag.
+    let nodes = Guarded::start(3, &[PUBLIC, &[("cluster.replicas", "3")]].concat()).await;
     one_of_twenty_gets_the_login(&nodes).await;
     logging_out_is_immediate(&nodes).await;
     an_unknown_login_looks_like_a_wrong_password(&nodes).await;
@@ -74,7 +75,7 @@ async fn one_of_twenty_gets_the_login(nodes: &Guarded) {
     let as_typed = login(" Kim@Example.com", &PASSWORD.nfd().collect::<String>());
     assert_eq!(nodes.ok("", "POST sessions", as_typed).await["userId"], kim.id);
     assert_eq!(nodes.ok("app.s", "POST sessions/check", json!({ "token": kim.token })).await["userId"], kim.id);
-    let data = nodes.dir.path().join("data/node-1");
+    let data = nodes.dir.path().join("data");
     until(async || is_on_disk(&data, &kim.id).then_some(())).await;
     assert_eq!([PASSWORD, "kim@example.com", &kim.token].map(|text| is_on_disk(&data, text)), [false; 3]);
 }

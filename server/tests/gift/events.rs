@@ -6,23 +6,16 @@ use futures::future::select_all;
 use proto::gift::v1 as gift;
 use proto::v1;
 use proto::v1::namespace_service_client::NamespaceServiceClient;
-use scheduler::upgrade::LEVEL_CONTROL;
 use serde_json::{Value, json};
 
 use crate::http::support::Http;
-use crate::support::{success, until, within};
+use crate::support::{success, within};
 use crate::world::{NOON_BEFORE, World, wish};
 
 const BASE: &str = "/v1/namespaces/default";
 
 fn coffee(topic: &str) -> Value {
     json!({ "name": "아메리카노", "brand": "별다방", "priceWon": 4500, "onSale": true, "topic": topic })
-}
-
-async fn at_level_3(world: &World) -> Http {
-    let partitions = world.one.server.node().partitions();
-    until(async || partitions.iter().all(|partition| partition.writes_at() >= LEVEL_CONTROL).then_some(())).await;
-    Http::of(&world.one).await
 }
 
 /// Starts the application, and returns the first `count` events of a topic in the order of their versions.
@@ -54,7 +47,7 @@ async fn the_events_of_a_gift_wait_for_the_application() {
     let dir = tempfile::tempdir().expect("a directory");
     let world = World::open(dir, NOON_BEFORE, |config| config.payload_key_directory = Some(keys.path().into())).await;
     world.work().await;
-    let http = at_level_3(&world).await;
+    let http = Http::of(&world.one).await;
     let mut namespaces = NamespaceServiceClient::new(world.one.channel.clone());
     let seal = v1::UpdateNamespaceRequest { sealed: Some(true), ..Default::default() };
     within(namespaces.update_namespace(seal)).await.expect("sealed");
@@ -95,7 +88,7 @@ async fn the_events_of_a_gift_wait_for_the_application() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_use_and_the_return_of_a_coupon_have_events() {
     let world = World::start().await;
-    let http = at_level_3(&world).await;
+    let http = Http::of(&world.one).await;
     let mut sale = crate::sale::open(1);
     sale["items"][0]["topic"] = "orders".into();
     assert_eq!(http.put(&format!("{BASE}/sales/spring"), sale).await.status, 200);
@@ -114,7 +107,7 @@ async fn the_use_and_the_return_of_a_coupon_have_events() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_product_with_a_reserved_or_invalid_topic_is_rejected() {
     let world = World::start().await;
-    let http = at_level_3(&world).await;
+    let http = Http::of(&world.one).await;
     for topic in ["gift.send", "payment.refund", "notify.sms", "bosingak.internal", "gift events"] {
         let refused = http.put(&format!("{BASE}/products/coffee"), coffee(topic)).await;
         assert_eq!((refused.reason(), refused.fields()), ((400, "INVALID_FIELD"), vec!["topic"]), "{topic}");

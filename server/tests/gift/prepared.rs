@@ -14,10 +14,7 @@ use crate::world::{World, on, wish};
 const GIFTS: [&str; 6] = ["g0", "g1", "g2", "g3", "g4", "g5"];
 
 fn row(world: &World, id: &str) -> Option<Prepared> {
-    let node = world.one.holder.as_ref().unwrap_or(&world.one.server).node();
-    let partition = node.partition_of("default", id);
-    let local = partition.local().unwrap_or_else(|| replica(world.one.server.node().partition_of("default", id)));
-    local.read_local(|rows| Prepared::get(rows, "default", id)).unwrap()
+    replica(world.one.partition_of(id)).read_local(|rows| Prepared::get(rows, "default", id)).unwrap()
 }
 
 async fn turns(world: &World, ids: &[&str]) -> Vec<gift::BeginSendResponse> {
@@ -76,8 +73,7 @@ async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
     world.gifts().cancel_gift(gift::CancelGiftRequest { gift_id: "g0".into(), ..Default::default() }).await.unwrap();
 
     world.advance(1_800).await;
-    let has_fired = |node: &node::Node| node.led().iter().all(|it| it.present() >= due);
-    until(async || has_fired(world.one.server.node()).then_some(())).await;
+    until(async || world.one.partitions().iter().all(|it| replica(it).present() >= due).then_some(())).await;
     let [cancelled, first, duplicate] = &turns(&world, &["g0", "g1", "g2"]).await[..] else { panic!("three results") };
     assert!(cancelled.over && !first.resumed && !duplicate.resumed);
     assert!(row(&world, "g1").is_some_and(|row| row.begun.is_some()), "the turn did not use the preparation");
@@ -126,6 +122,7 @@ async fn a_day_has_the_same_gifts_once_they_are_indexed() {
     assert_eq!(day().await, expected);
     let is_done =
         |rows: &dyn scheduler::store::Read| Ok(domain::gift::is_indexed(rows)? || !domain::gift::has_gifts(rows)?);
-    until(async || world.one.server.node().led().iter().all(|it| it.read_local(is_done).unwrap()).then_some(())).await;
+    until(async || world.one.partitions().iter().all(|it| replica(it).read_local(is_done).unwrap()).then_some(()))
+        .await;
     assert_eq!(day().await, expected);
 }

@@ -61,7 +61,7 @@ async fn ended_gifts_are_deleted_once_a_retention_is_set() {
         replica(partition).read_local(|rows| rows.scan(&[table], &[table + 1], &mut visit)).expect("read");
         count
     };
-    assert_eq!(world.one.server.node().partitions().iter().map(links).sum::<usize>(), 0);
+    assert_eq!(world.one.partitions().into_iter().map(links).sum::<usize>(), 0);
     // `payment compare` reads this.
     let request = GetPaymentRequest { id: "expired".into(), ..Default::default() };
     let payment = PaymentServiceClient::new(world.one.channel.clone()).get_payment(request).await.expect("read");

@@ -6,7 +6,7 @@ use serde_json::json;
 use tonic::Code;
 
 use crate::http::support::Http;
-use crate::support::{page, reason, until};
+use crate::support::{page, reason, replica, until};
 use crate::world::{World, party, wish};
 
 /// Returns the sorted ids of a number's gifts, read in pages of one.
@@ -42,7 +42,8 @@ async fn a_number_finds_the_same_gifts_however_it_is_typed_and_once_they_are_ind
     assert_eq!(find(&world, "010-3333-4444").await, ["g-1", "g-3"]);
     let is_done =
         |rows: &dyn scheduler::store::Read| Ok(domain::gift::is_indexed(rows)? || !domain::gift::has_gifts(rows)?);
-    until(async || world.one.server.node().led().iter().all(|it| it.read_local(is_done).unwrap()).then_some(())).await;
+    until(async || world.one.partitions().iter().all(|it| replica(it).read_local(is_done).unwrap()).then_some(()))
+        .await;
     for (phone, expected) in [
         ("010-3333-4444", &["g-1", "g-3"][..]),
         ("+82 10 3333 4444", &["g-1", "g-3"]),

@@ -29,6 +29,7 @@ async fn a_gift_can_be_watched_at_any_node_as_soon_as_it_is_reserved() {
     let mut values = crate::support::cluster_values();
     values.set("storage.free_space_min", "0B".into(), Origin::Flag);
     values.set("cluster.partitions", "1".into(), Origin::Flag);
+    values.set("cluster.replicas", "3".into(), Origin::Flag);
     let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
     within(cluster.ready()).await;
     let addresses: Vec<String> = cluster.servers().iter().map(|one| one.addresses().client.to_string()).collect();

@@ -25,7 +25,7 @@ async fn summary(world: &World) -> [u64; 4] {
 
 /// Returns the sum of the series whose lines contain all `words`. The first word is the metric name.
 async fn metric(world: &World, words: &[&str]) -> f64 {
-    let page = crate::support::page(world.one.server.addresses().admin, "/metrics").await;
+    let page = world.one.metrics().await;
     let lines = page.lines().filter(|line| line.starts_with(words[0]) && words.iter().all(|word| line.contains(word)));
     lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).reduce(|a, b| a + b).expect(words[0])
 }
@@ -90,7 +90,7 @@ async fn a_midnight_is_counted_before_and_after() {
 
     pause_everything(&world).await;
     world.advance(3_600).await;
-    assert_eq!(metric(&world, &["bosingak_paused_seconds", "gift.send"]).await, 3_600.0);
+    assert_eq!(metric(&world, &["bosingak_paused_seconds", "gift.send", "node=\"1\""]).await, 3_600.0);
     assert_eq!(bulk(&world, v1::BulkAction::Skip).await, (0, 1));
     assert_eq!([summary(&world).await, dashboard(&world).await], [[0, 0, 9, 1]; 2]);
 

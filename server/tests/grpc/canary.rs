@@ -70,7 +70,9 @@ async fn metric(one: &One, name: &str, partition: u32) -> Option<f64> {
 /// `canary_page` returns 200 for an overdue canary.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_age_rises_when_dispatch_stops_health_tells_and_recovers() {
-    let one = every_second().await;
+    // Health checks cover the partitions that a node leads, so one node must lead both.
+    let dir = tempfile::tempdir().expect("a directory");
+    let one = One::single(dir, Clock::real(), |config| config.canary_interval = Some(SECOND)).await;
     // Stop partition 1, because topic settings in partition 0 would be copied to the others.
     let [well, stuck] = one.server.node().partitions() else { panic!("two partitions") };
     comes_through(stuck).await;
@@ -118,12 +120,12 @@ async fn the_age_rises_when_dispatch_stops_health_tells_and_recovers() {
 async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
     let one = every_second().await;
     one.scheduler().schedule(after("waiting", "t", HOUR)).await.expect("scheduled");
-    for partition in one.server.node().partitions() {
+    for partition in one.partitions() {
         comes_through(partition).await;
     }
     let started: Vec<_> =
-        one.server.node().partitions().iter().map(|partition| *replica(partition).feed().progress().borrow()).collect();
-    for (partition, started) in one.server.node().partitions().iter().zip(started) {
+        one.partitions().iter().map(|partition| *replica(partition).feed().progress().borrow()).collect();
+    for (partition, started) in one.partitions().into_iter().zip(started) {
         for _ in 0..5 {
             comes_through(partition).await;
         }
@@ -161,7 +163,7 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
         let request = admin::AdvanceClockRequest { target: Some(admin::advance_clock_request::Target::By(by)) };
         within(one.admin().advance_clock(request)).await.expect("advanced");
         let now = clock.wall();
-        for partition in one.server.node().partitions() {
+        for partition in one.partitions() {
             // Wait until a canary that is due now has completed, so that none is in flight.
             let query = ListQuery {
                 namespace: NAMESPACE.into(),
@@ -191,11 +193,11 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
     for step in 0..30 {
         advance(61).await;
         if step == 10 {
-            before = one.server.node().partitions().iter().map(rows).collect();
+            before = one.partitions().into_iter().map(rows).collect();
         }
     }
     // Floors are raised periodically, in real time. The rows below a floor are deleted within the next minute.
-    for (partition, before) in one.server.node().partitions().iter().zip(before) {
+    for (partition, before) in one.partitions().into_iter().zip(before) {
         until(async || {
             advance(61).await;
             (rows(partition) <= before + 20).then_some(())
@@ -216,7 +218,7 @@ async fn nobody_sees_canaries_who_does_not_ask_for_them() {
     let deliveries = work.deliveries().await;
     work.report(deliveries.iter().map(success).collect()).await;
     work.results().await;
-    for partition in one.server.node().partitions() {
+    for partition in one.partitions() {
         comes_through(partition).await;
     }
     let mut client = one.scheduler();
@@ -232,7 +234,7 @@ async fn nobody_sees_canaries_who_does_not_ask_for_them() {
     let mut events = within(client.watch(watch(TOPIC))).await.expect("a stream").into_inner();
     while within(events.message()).await.expect("no error").expect("goes on").kind() != v1::WatchEventKind::Changed {}
     let mut events = within(client.watch(watch(""))).await.expect("a stream").into_inner();
-    for partition in one.server.node().partitions() {
+    for partition in one.partitions() {
         comes_through(partition).await;
     }
     client.schedule(after("last", "t", HOUR)).await.expect("scheduled");
@@ -262,7 +264,7 @@ async fn nobody_sees_canaries_who_does_not_ask_for_them() {
         (!topics(waiting).is_empty()).then_some(())
     })
     .await;
-    assert_eq!(one.server.node().partitions().iter().map(|it| replica(it).feed().pending()).sum::<u64>(), 1);
+    assert_eq!(one.partitions().iter().map(|it| replica(it).feed().pending()).sum::<u64>(), 1);
 
     let status = one.admin().status(admin::StatusRequest {}).await.expect("answered").into_inner();
     assert!(status.executors.iter().all(|executor| executor.executor == "worker"), "{:?}", status.executors);
@@ -330,7 +332,7 @@ async fn without_canaries_nothing_is_written_and_nothing_told() {
     for partition in 0..2 {
         drop(Work::open(one.executor(), "worker", "t", partition, Vec::new()).await);
     }
-    for partition in one.server.node().partitions() {
+    for partition in one.partitions() {
         assert!(partition.canary_age().is_none() && replica(partition).feed().topics().is_empty());
     }
     assert!(page(one.server.addresses().admin, "/canaryz").await.ends_with("off\n"));

@@ -162,7 +162,7 @@ async fn backlog_with_a_rate() -> One {
     let update = v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() };
     within(TopicServiceClient::new(one.channel.clone()).update_topic(update)).await.expect("updated");
     until(async || {
-        let mut topics = one.server.node().partitions().iter().map(|partition| replica(partition).feed().topics());
+        let mut topics = one.partitions().into_iter().map(|partition| replica(partition).feed().topics());
         topics.all(|all| all.iter().any(|it| it.name == "t" && it.settings.rate_milli_per_second > 0)).then_some(())
     })
     .await;

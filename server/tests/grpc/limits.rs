@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node::config::{Config, Origin, Values};
+use node::config::{Config, Origin};
 use node::time::clock::Clock;
 use proto::admin::v1 as admin;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
@@ -13,7 +13,6 @@ use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::topic_service_client::TopicServiceClient;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
 use server::dev::{Cluster, Options};
 use server::restore::{self, restore};
 use tokio::sync::Semaphore;
@@ -27,14 +26,15 @@ use crate::support::{One, after, channel, success, until, within};
 async fn start(nodes: u32) -> (Cluster, Channel, tempfile::TempDir) {
     let dir = tempfile::tempdir().expect("a directory");
     let options = Options { nodes, virtual_clock: true, data: dir.path().into(), port: 0 };
-    let mut values = Values::defaults();
+    let mut values = crate::support::cluster_values();
+    values.set("cluster.replicas", nodes.to_string(), Origin::Flag);
     values.set("storage.free_space_min", "0B".into(), Origin::Flag);
     values.set("cluster.partitions", "4".into(), Origin::Flag);
     let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
     within(cluster.ready()).await;
     until(async || {
         let partitions = cluster.servers().iter().flat_map(|server| server.node().partitions());
-        let ready = partitions.filter(|one| one.dispatcher().is_some() && one.writes_at() >= LEVEL_CONTROL);
+        let ready = partitions.filter(|one| one.dispatcher().is_some());
         (ready.count() == 4).then_some(())
     })
     .await;
@@ -187,9 +187,7 @@ async fn a_restore_into_more_partitions_keeps_the_concurrency_limit() {
         (config.log_segment_bytes, config.proposer.entry_bytes_max) = (1 << 20, 128 << 10);
     };
     let open = async |dir: tempfile::TempDir, now: Timestamp, name: &str, partitions: u32| {
-        let one = One::open(dir, Clock::standing_at(now), |config| configure(config, name, partitions)).await;
-        let is_upgraded = || one.server.node().partitions().iter().all(|one| one.writes_at() >= LEVEL_CONTROL);
-        until(async || is_upgraded().then_some(())).await;
+        let one = One::single(dir, Clock::standing_at(now), |config| configure(config, name, partitions)).await;
         // The grace period of the leaders ends.
         advance(&one.channel, 1).await;
         one

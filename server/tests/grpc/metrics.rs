@@ -110,7 +110,7 @@ fn sum(metrics: &str, name: &str, label: &str) -> f64 {
 async fn shows(one: &One, expected: &[(&str, &str, f64)]) {
     let mut reported = Vec::new();
     until(async || {
-        let metrics = page(one.server.addresses().admin, "/metrics").await;
+        let metrics = one.metrics().await;
         let found: Vec<_> =
             expected.iter().map(|&(name, label, _)| (name, label, sum(&metrics, name, label))).collect();
         if found != reported {

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use node::time::clock::Clock;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
@@ -53,8 +52,7 @@ async fn a_poll_fills_max_from_one_partition_and_busy_partitions_take_turns() {
 #[tokio::test(flavor = "multi_thread")]
 async fn polls_open_no_sessions_in_partitions_without_work() {
     const POLLS: u64 = 30;
-    let dir = tempfile::tempdir().expect("a directory");
-    let one = One::placed(dir, Clock::real(), |config| config.partitions = 8).await;
+    let one = One::start_with(|config| config.partitions = 8).await;
     schedule(&one.channel, "a", POLLS as usize).await;
     let mut busy = 0;
     for _ in 0..POLLS {
@@ -71,8 +69,7 @@ async fn polls_open_no_sessions_in_partitions_without_work() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_reach_partitions_that_their_node_does_not_have() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let one = One::placed(dir, Clock::real(), |config| config.partitions = 4).await;
+    let one = One::start_with(|config| config.partitions = 4).await;
     let mut remote = None;
     for tag in 0..8 {
         let tag = tag.to_string();

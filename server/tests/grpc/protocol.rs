@@ -88,10 +88,13 @@ async fn error_details_can_be_decoded_through_reflection() {
 /// The rejection must not be MEMBERSHIP_BUSY, which clients would retry.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_voter_is_refused_for_good() {
-    let one = One::start().await;
-    let refused =
-        within(one.admin().remove_node(admin::RemoveNodeRequest { node: one.server.node().raft().id() })).await;
-    assert_eq!(reason(refused), (Code::InvalidArgument, "INVALID_FIELD".into()));
+    for replicas in [None, Some(3)] {
+        let (dir, clock) = (tempfile::tempdir().unwrap(), node::time::clock::Clock::real());
+        let one = One::single(dir, clock, |config| config.replicas = replicas).await;
+        let refused =
+            within(one.admin().remove_node(admin::RemoveNodeRequest { node: one.server.node().raft().id() })).await;
+        assert_eq!(reason(refused), (Code::InvalidArgument, "INVALID_FIELD".into()), "{replicas:?}");
+    }
 }
 
 /// After a stall, a node reads many already cancelled calls at once. Both of its HTTP/2 ports must still serve the next

@@ -2,16 +2,44 @@
 
 use std::time::Duration;
 
+use prost::Message;
 use proto::v1;
+use proto::v1::dead_letter_service_client::DeadLetterServiceClient;
 use tonic::Code;
+use tonic_types::StatusExt;
 
 use crate::support::{One, Work, after, outcome, reason, schedule, success, until, within, year_ahead};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-async fn get(one: &One, id: &str) -> v1::Trigger {
+pub(super) async fn get(one: &One, id: &str) -> v1::Trigger {
     let request = v1::GetRequest { id: id.into(), ..Default::default() };
     one.scheduler().get(request).await.expect("found").into_inner().trigger.expect("a trigger")
+}
+
+/// Reads all pages of the dead letters. An empty page may still have a next page.
+pub(super) async fn dead_letters(one: &One) -> Vec<v1::Trigger> {
+    let mut client = DeadLetterServiceClient::new(one.channel.clone());
+    let (mut found, mut page_token) = (Vec::new(), String::new());
+    loop {
+        let request = v1::ListDeadLettersRequest { page_token, ..Default::default() };
+        let page = client.list_dead_letters(request).await.expect("listed").into_inner();
+        found.extend(page.triggers);
+        page_token = page.next_page_token;
+        if page_token.is_empty() {
+            return found;
+        }
+    }
+}
+
+/// Checks that a call was rejected for this reason, and because of this field alone.
+fn assert_invalid<T: std::fmt::Debug>(result: Result<T, tonic::Status>, field: &str, reason: &str) {
+    let status = result.expect_err(field);
+    assert_eq!(status.code(), Code::InvalidArgument, "{field}");
+    let info = status.get_details_error_info().expect(field);
+    assert_eq!((info.domain.as_str(), info.reason.as_str()), ("bosingak", reason), "{field}");
+    let fields = status.get_details_bad_request().expect(field).field_violations;
+    assert_eq!(fields.iter().map(|one| one.field.as_str()).collect::<Vec<_>>(), [field]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,6 +90,8 @@ async fn what_has_not_fired_can_be_cancelled_and_moved() {
     let one = One::start().await;
     let mut client = one.scheduler();
     let first = client.schedule(after("a", "t", HOUR)).await.expect("scheduled").into_inner();
+    let repeated = client.schedule(after("a", "t", HOUR)).await.expect("replayed").into_inner();
+    assert_eq!(repeated, v1::ScheduleResponse { replayed: true, ..first.clone() });
     let moved = v1::RescheduleRequest {
         id: "a".into(),
         when: after("a", "t", 2 * HOUR).when,
@@ -71,7 +101,7 @@ async fn what_has_not_fired_can_be_cancelled_and_moved() {
     let second = client.reschedule(moved.clone()).await.expect("moved").into_inner();
     assert!(second.generation > first.generation);
     assert!(second.due.expect("due").seconds > first.due.expect("due").seconds);
-    assert_eq!(reason(client.reschedule(moved).await), (Code::Aborted, "VERSION_MISMATCH".into()));
+    assert_eq!(reason(client.reschedule(moved.clone()).await), (Code::Aborted, "VERSION_MISMATCH".into()));
 
     let cancel = v1::CancelRequest { id: "a".into(), ..Default::default() };
     let cancelled = client.cancel(cancel.clone()).await.expect("cancelled").into_inner();
@@ -79,10 +109,23 @@ async fn what_has_not_fired_can_be_cancelled_and_moved() {
     assert_eq!(get(&one, "a").await.state(), v1::TriggerState::Cancelled);
     let again = reason(client.cancel(cancel).await);
     assert_eq!(again, (Code::FailedPrecondition, "ALREADY_ENDED".into()));
+    let moved = v1::RescheduleRequest { expected_generation: 0, ..moved };
+    assert_eq!(reason(client.reschedule(moved).await), (Code::FailedPrecondition, "ALREADY_ENDED".into()));
 
     client.schedule(after("b", "t", Duration::ZERO)).await.expect("scheduled");
     let cancel = v1::CancelRequest { id: "b".into(), ..Default::default() };
-    assert_eq!(reason(client.cancel(cancel).await), (Code::FailedPrecondition, "ALREADY_FIRED".into()));
+    let fired = client.cancel(cancel).await;
+    let details =
+        tonic_types::pb::Status::decode(fired.as_ref().expect_err("fired").details()).expect("a status").details;
+    assert_eq!(reason(fired), (Code::FailedPrecondition, "ALREADY_FIRED".into()));
+    let receipt = details.iter().find(|it| it.type_url.ends_with("/bosingak.v1.Receipt")).expect("a receipt");
+    let receipt = v1::Receipt::decode(&receipt.value[..]).expect("a receipt");
+    assert!(receipt.fired.is_some() && receipt.fired_index > 0, "{receipt:?}");
+    let requeue = v1::RequeueDeadLetterRequest { id: "b".into(), ..Default::default() };
+    let requeued = DeadLetterServiceClient::new(one.channel.clone()).requeue_dead_letter(requeue).await;
+    assert_eq!(reason(requeued), (Code::FailedPrecondition, "NOT_DEAD_LETTERED".into()));
+    let cancel = v1::CancelRequest { id: "missing".into(), ..Default::default() };
+    assert_eq!(reason(client.cancel(cancel).await), (Code::NotFound, "NOT_FOUND".into()));
     let run = v1::RunNowRequest { id: "missing".into(), ..Default::default() };
     assert_eq!(reason(client.run_now(run).await), (Code::NotFound, "NOT_FOUND".into()));
     client.schedule(after("c", "t", HOUR)).await.expect("scheduled");
@@ -94,7 +137,6 @@ async fn what_has_not_fired_can_be_cancelled_and_moved() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_requests_are_refused_with_the_field() {
-    use tonic_types::StatusExt;
     let one = One::start().await;
     let mut client = one.scheduler();
     let local = |date_time: &str, time_zone: &str, policy: v1::LocalTimePolicy| {
@@ -108,24 +150,40 @@ async fn wrong_requests_are_refused_with_the_field() {
     };
     let reject = v1::LocalTimePolicy::Reject;
     let far = prost_types::Timestamp { seconds: 9_000_000_000, nanos: 0 };
+    let good = || after("x", "t", HOUR);
+    let labels = (0..17).map(|number| (format!("k{number}"), String::new())).collect();
+    let retry = Some(v1::RetryPolicy { max_attempts: 101, ..Default::default() });
+    let late = Some(v1::LatePolicy { skip_when_later_than: Some(prost_types::Duration { seconds: 0, nanos: 1 }) });
     let cases = [
         (after("with space", "t", HOUR), "id", "INVALID_FIELD"),
+        (after(&"x".repeat(129), "t", HOUR), "id", "INVALID_FIELD"),
+        (after("탁구", "t", HOUR), "id", "INVALID_FIELD"),
         (after("x", "", HOUR), "topic", "INVALID_FIELD"),
+        (after("x", "a/b", HOUR), "topic", "INVALID_FIELD"),
+        (v1::ScheduleRequest { namespace: "Upper".into(), ..good() }, "namespace", "INVALID_FIELD"),
+        (v1::ScheduleRequest { shard_key: "k".repeat(129), ..good() }, "shard_key", "INVALID_FIELD"),
+        (v1::ScheduleRequest { labels, ..good() }, "labels", "INVALID_FIELD"),
+        (v1::ScheduleRequest { priority: 77, ..good() }, "priority", "INVALID_FIELD"),
+        (v1::ScheduleRequest { retry, ..good() }, "retry.max_attempts", "INVALID_FIELD"),
+        (v1::ScheduleRequest { late, ..good() }, "late.skip_when_later_than", "INVALID_FIELD"),
+        (v1::ScheduleRequest { when: Some(v1::When { when: None }), ..good() }, "when", "INVALID_FIELD"),
         (v1::ScheduleRequest { when: None, ..after("x", "t", HOUR) }, "when", "INVALID_FIELD"),
         (v1::ScheduleRequest { payload: vec![0; 65_537].into(), ..after("x", "t", HOUR) }, "payload", "INVALID_FIELD"),
         (local("2027-02-14T00:00", "KST", reject), "when.local.time_zone", "INVALID_FIELD"),
+        (local("2027-02-14T00:00", "Asia/Nowhere", reject), "when.local.time_zone", "INVALID_FIELD"),
+        (local("2027-02-30T00:00", "Asia/Seoul", reject), "when.local.date_time", "INVALID_FIELD"),
         (local("2027-03-14T02:30", "America/New_York", reject), "when.local.date_time", "INVALID_FIELD"),
         (local("2027-11-07T01:30", "America/New_York", reject), "when.local.date_time", "INVALID_FIELD"),
         (schedule("x", "t", v1::when::When::At(far)), "when", "BEYOND_HORIZON"),
         (after("x", "t", Duration::from_secs(400_000_000)), "when.after", "INVALID_FIELD"),
     ];
     for (request, field, expected) in cases {
-        let status = client.schedule(request).await.expect_err(field);
-        assert_eq!(status.code(), Code::InvalidArgument, "{field}");
-        assert_eq!(node::wire::status::reason_of(&status).as_deref(), Some(expected), "{field}");
-        let fields = status.get_details_bad_request().expect(field).field_violations;
-        assert_eq!(fields.iter().map(|one| one.field.as_str()).collect::<Vec<_>>(), [field]);
+        assert_invalid(client.schedule(request).await, field, expected);
     }
+    let list = v1::ListRequest { page_token: "nonsense".into(), ..Default::default() };
+    assert_invalid(client.list(list).await, "page_token", "INVALID_FIELD");
+    let cancel = v1::CancelRequest { id: "x".into(), request_id: "two words".into(), ..Default::default() };
+    assert_invalid(client.cancel(cancel).await, "request_id", "INVALID_FIELD");
     let year = year_ahead();
     let seoul = local(&format!("{year}-02-14T00:00"), "asia/seoul", reject);
     let answer = client.schedule(seoul).await.expect("scheduled").into_inner();
@@ -137,7 +195,6 @@ async fn wrong_requests_are_refused_with_the_field() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failing_trigger_is_retried_and_ends_in_the_dead_letters() {
-    use proto::v1::dead_letter_service_client::DeadLetterServiceClient;
     let one = One::start().await;
     let mut streams = one.work("worker-1", "fails").await;
     let request = v1::ScheduleRequest {
@@ -163,17 +220,7 @@ async fn a_failing_trigger_is_retried_and_ends_in_the_dead_letters() {
     assert!(tokens[1].counter > tokens[0].counter && tokens[1].term == tokens[0].term);
 
     let mut dead = DeadLetterServiceClient::new(one.channel.clone());
-    let mut found = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = v1::ListDeadLettersRequest { page_token, ..Default::default() };
-        let page = dead.list_dead_letters(request).await.expect("listed").into_inner();
-        found.extend(page.triggers);
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            break;
-        }
-    }
+    let found = dead_letters(&one).await;
     assert_eq!(found.len(), 1);
     assert_eq!((found[0].id.as_str(), found[0].last_error.as_str()), ("poison", "no luck"));
     let requeue = v1::RequeueDeadLetterRequest { id: "poison".into(), ..Default::default() };
@@ -209,7 +256,7 @@ async fn what_is_scheduled_as_a_term_begins_is_delivered() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_node_goes_on_in_a_new_term() {
     let one = One::start().await;
-    for partition in one.server.node().partitions() {
+    for partition in one.partitions() {
         let mut leadership = partition.group().leadership();
         let term = leadership.borrow().term;
         partition.group().end_term(term).await.expect("it serves");

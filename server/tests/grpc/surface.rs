@@ -280,8 +280,15 @@ async fn a_poll_that_is_given_up_leaves_nothing_behind() {
     let mut client = one.executor();
     let poll = tokio::spawn(async move { client.poll(request).await });
     let executors = async || {
-        let status = one.admin().status(admin::StatusRequest::default()).await.expect("a status").into_inner();
-        status.executors.len()
+        let mut sessions = 0;
+        // A node lists the executors of the partitions that it leads.
+        for partition in 0..2 {
+            let host = crate::support::channel(&one.host(partition).addresses().client.to_string());
+            let mut client = admin::cluster_service_client::ClusterServiceClient::new(host);
+            let status = client.status(admin::StatusRequest::default()).await.expect("a status").into_inner();
+            sessions += status.executors.len();
+        }
+        sessions
     };
     until(async || (executors().await == 2).then_some(())).await;
     poll.abort();
@@ -327,6 +334,10 @@ async fn a_poll_for_one_trigger_looks_into_every_partition() {
 async fn a_cursor_that_is_too_old_is_refused() {
     let one = One::start().await;
     let mut client = one.scheduler();
+    let mut events = within(client.watch(v1::WatchRequest::default())).await.expect("a stream").into_inner();
+    let synced = within(events.message()).await.expect("no error").expect("not ended");
+    assert_eq!(synced.kind(), v1::WatchEventKind::Synced);
+    drop(events);
     // Make more changes than the feed retains, all in one partition.
     for batch in 0..17 {
         let items = (0..1_000).map(|item| after(&format!("{{same}}-{batch}-{item}"), "seen", HOUR)).collect();
@@ -334,10 +345,12 @@ async fn a_cursor_that_is_too_old_is_refused() {
     }
     let cursor =
         ["00000000", "0000000000000000", "0000000000000000", "00000001", "0000000000000000", "0000000000000000"];
-    let watch = v1::WatchRequest { cursor: cursor.concat(), ..Default::default() };
-    let mut events = within(client.watch(watch)).await.expect("a stream").into_inner();
-    let refused = within(events.message()).await;
-    assert_eq!(reason(refused), (Code::OutOfRange, "STALE_CURSOR".into()));
+    for cursor in [synced.cursor, cursor.concat()] {
+        let watch = v1::WatchRequest { cursor, ..Default::default() };
+        let mut events = within(client.watch(watch)).await.expect("a stream").into_inner();
+        let refused = within(events.message()).await;
+        assert_eq!(reason(refused), (Code::OutOfRange, "STALE_CURSOR".into()));
+    }
     one.stop().await;
 }
 

@@ -27,14 +27,20 @@ struct Three {
 
 impl Three {
     async fn start(virtual_clock: bool) -> Three {
-        Three::open(tempfile::tempdir().expect("a directory"), virtual_clock).await
+        Three::with_replicas(1, virtual_clock).await
     }
 
-    async fn open(dir: tempfile::TempDir, virtual_clock: bool) -> Three {
+    /// With 0 replicas, the cluster has no replica count, and every node stores every partition.
+    async fn with_replicas(replicas: u32, virtual_clock: bool) -> Three {
+        Three::open(tempfile::tempdir().expect("a directory"), replicas, virtual_clock).await
+    }
+
+    async fn open(dir: tempfile::TempDir, replicas: u32, virtual_clock: bool) -> Three {
         let options = Options { nodes: 3, virtual_clock, data: dir.path().into(), port: 0 };
         let mut values = crate::support::cluster_values();
         values.set("storage.free_space_min", "0B".into(), Origin::Flag);
         values.set("cluster.partitions", "3".into(), Origin::Flag);
+        values.set("cluster.replicas", replicas.to_string(), Origin::Flag);
         let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
         within(cluster.ready()).await;
         let channels = cluster.servers().iter().map(|one| channel(&one.addresses().client.to_string())).collect();
@@ -82,7 +88,12 @@ async fn retried<T>(mut call: impl AsyncFnMut() -> Result<T, tonic::Status>) -> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_node_takes_any_call() {
-    let three = Three::start(false).await;
+    for replicas in [1, 0] {
+        takes_any_call(Three::with_replicas(replicas, false).await).await;
+    }
+}
+
+async fn takes_any_call(three: Three) {
     let mut partitions = std::collections::BTreeSet::new();
     for i in 0..12 {
         let id = format!("order-{i}");
@@ -138,6 +149,45 @@ async fn any_node_takes_any_call() {
         (count == 72).then_some(())
     })
     .await;
+    three.cluster.shutdown().await;
+}
+
+/// Fails if a poll delivers without a lease, so that the next node delivers the same trigger, or if a node returns
+/// another receipt than the completion did.
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_schedules_polls_and_completes_and_all_return_the_same_receipt() {
+    const TRIGGERS: usize = 18;
+    let three = Three::start(false).await;
+    let labels = || [("colour".to_owned(), "red".to_owned())].into();
+    for number in 0..TRIGGERS {
+        let request = v1::ScheduleRequest { labels: labels(), ..after(&format!("job-{number}"), "t", Duration::ZERO) };
+        retried(async || three.scheduler(number % 3).schedule(request.clone()).await).await;
+    }
+    let executor = |turn: usize| ExecutorServiceClient::new(three.channels[turn % 3].clone());
+    let wait = Some(prost_types::Duration { seconds: 10, nanos: 0 });
+    let poll = v1::PollRequest { executor: "w".into(), topics: vec!["t".into()], max: 1, wait, ..Default::default() };
+    let mut held = Vec::new();
+    for turn in 0..TRIGGERS {
+        let next =
+            async || retried(async || executor(turn).poll(poll.clone()).await).await.into_inner().deliveries.pop();
+        held.push(until(next).await);
+    }
+    assert_eq!(held.iter().map(|delivery| &delivery.id).collect::<BTreeSet<_>>().len(), TRIGGERS, "{held:?}");
+
+    for (turn, delivery) in held.iter().enumerate() {
+        assert_eq!((&delivery.payload[..], &delivery.labels, delivery.attempt), (&b"hello"[..], &labels(), 1));
+        let outcomes = vec![success(delivery)];
+        let complete = v1::CompleteRequest { executor: "w".into(), outcomes, omit_receipts: false };
+        let results = within(executor(turn).complete(complete)).await.expect("answered").into_inner().results;
+        let [result] = &results[..] else { panic!("{results:?}") };
+        assert_eq!(result.verdict(), v1::OutcomeVerdict::Accepted, "{result:?}");
+        let get = v1::GetRequest { id: delivery.id.clone(), ..Default::default() };
+        for node in 0..3 {
+            let found = retried(async || three.scheduler(node).get(get.clone()).await).await.into_inner();
+            let trigger = found.trigger.expect("a trigger");
+            assert_eq!((trigger.state(), &trigger.receipt), (v1::TriggerState::Completed, &result.receipt), "{node}");
+        }
+    }
     three.cluster.shutdown().await;
 }
 
@@ -256,7 +306,13 @@ async fn a_topic_is_paused_in_every_partition_and_can_still_be_cancelled() {
 /// Fails if peers or clients still use the old addresses after the nodes restart on other ports.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_moved_serves_its_data_and_says_where_it_is() {
-    let three = Three::start(false).await;
+    for replicas in [1, 0] {
+        moves_to_other_ports(replicas).await;
+    }
+}
+
+async fn moves_to_other_ports(replicas: u32) {
+    let three = Three::with_replicas(replicas, false).await;
     let mut client = three.scheduler(0);
     retried(async || client.schedule(after("kept", "t", HOUR)).await).await;
     let Three { cluster, dir, channels } = three;
@@ -265,7 +321,7 @@ async fn a_cluster_that_moved_serves_its_data_and_says_where_it_is() {
     cluster.shutdown().await;
 
     // The nodes get different free ports this time.
-    let three = Three::open(dir, false).await;
+    let three = Three::open(dir, replicas, false).await;
     let endpoints: BTreeSet<String> =
         three.cluster.servers().iter().map(|one| one.addresses().client.to_string()).collect();
     for node in 0..3 {
@@ -286,7 +342,7 @@ async fn a_cluster_that_moved_serves_its_data_and_says_where_it_is() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_moves_and_streams_are_told() {
-    let three = Three::start(false).await;
+    let three = Three::with_replicas(3, false).await;
     let leader = three.leader(0).await;
     let mut work = three.work("worker", "t", 0).await;
     let to = (leader + 1) % 3 + 1;
@@ -381,7 +437,12 @@ async fn days_pass_on_the_virtual_clock() {
 /// only the drained node itself knows about its drain.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_says_who_is_gone_and_who_is_drained() {
-    let three = Three::start(true).await;
+    for replicas in [3, 0] {
+        reports_drains_and_losses(Three::with_replicas(replicas, true).await).await;
+    }
+}
+
+async fn reports_drains_and_losses(three: Three) {
     let status =
         async |node: usize| three.admin(node).status(admin::StatusRequest {}).await.expect("told").into_inner();
     let drain = admin::DrainNodeRequest { node: 2, ..Default::default() };

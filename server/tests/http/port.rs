@@ -106,13 +106,19 @@ async fn a_deadline_is_kept() {
     .await;
     let http = Http::of(&one).await;
     let schedule = |id: &str, timeout: &str| http.posting(TRIGGERS, in_an_hour(id)).header("request-timeout", timeout);
-    let refused = http.send(schedule("x", "5ms")).await;
-    assert_eq!(refused.reason(), (503, "OUTCOME_UNKNOWN"));
-    assert_eq!(refused.header("retry-after"), "1");
-    assert!(refused.json["detail"].as_str().expect("text").contains("not answered within 5ms"), "{refused:?}");
-    // The first call may have taken effect. The retry is recognized as the same request.
-    let repeated = http.send(schedule("x", "10s")).await;
-    assert!([200, 201].contains(&repeated.status), "{repeated:?}");
+    for partition in 0..2 {
+        let mut ids = (0..).map(|number| format!("x-{number}"));
+        let id = ids.find(|id| one.partition_of(id).number() == partition).expect("an id");
+        let refused = http.send(schedule(&id, "5ms")).await;
+        assert_eq!(refused.reason(), (503, "OUTCOME_UNKNOWN"));
+        assert_eq!(refused.header("retry-after"), "1");
+        // The timeout of a forwarded call can also be noticed by the connection to the leader.
+        let detail = refused.json["detail"].as_str().expect("text");
+        assert!(partition > 0 || detail.contains("not answered within 5ms"), "{refused:?}");
+        // The first call may have taken effect. The retry is recognized as the same request.
+        let repeated = http.send(schedule(&id, "10s")).await;
+        assert!([200, 201].contains(&repeated.status), "{repeated:?}");
+    }
     one.stop().await;
 }
 

@@ -39,6 +39,15 @@ async fn pending(one: &One) -> u64 {
     update(&one.channel, Default::default()).await.pending
 }
 
+/// Waits until both nodes count this many pending triggers. The holder counts partition 0 in its copy, which may lag.
+async fn until_counted(one: &One, expected: u64) {
+    let query = PendingQuery { namespace: "default".into() };
+    for node in [one.host(0).node(), one.host(1).node()] {
+        let counts = async || node.at_all(&query, Call::within(HOUR)).await.ok();
+        until(async || (counts().await?.into_iter().sum::<u64>() == expected).then_some(())).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn quota_to_the_last() {
     let one = One::start_with(four_quiet_partitions).await;
@@ -48,7 +57,7 @@ async fn quota_to_the_last() {
     for number in 1..=100 {
         schedule(&one, request(number)).await.unwrap();
     }
-    let index = || replica(one.server.node().partition_of("default", "{tag}")).feed().progress().borrow().index;
+    let index = || replica(one.partition_of("{tag}")).feed().progress().borrow().index;
     let before = index();
     assert_eq!(exceeded(schedule(&one, request(101)).await), "pending_max: 100 of 100");
     assert_eq!(index(), before, "a refusal costs no entry");
@@ -61,9 +70,7 @@ async fn quota_to_the_last() {
     let mut namespaces = NamespaceServiceClient::new(one.channel.clone());
     namespaces.pause_namespace(v1::PauseNamespaceRequest::default()).await.unwrap();
     let one = One::open(one.stop().await, Clock::real(), four_quiet_partitions).await;
-    let (node, query) = (one.server.node(), PendingQuery { namespace: "default".into() });
-    let counts = async || node.at_all(&query, Call::within(HOUR)).await.unwrap();
-    until(async || (counts().await.into_iter().sum::<u64>() == 100).then_some(())).await;
+    until_counted(&one, 100).await;
     for number in 0..8 {
         let refused = schedule(&one, after(&format!("anywhere-{number}"), "t", HOUR)).await;
         assert_eq!(exceeded(refused), "pending_max: 100 of 100");
@@ -73,7 +80,10 @@ async fn quota_to_the_last() {
 
     // Duplicates in a batch do not use the quota that its new items need.
     assert!(update(&one.channel, pending_max(150)).await.pause.is_some());
-    let new = (0..80).map(|number| after(&format!("batch-{number}"), "t", HOUR));
+    // The quota is exact only if one node leads all partitions of the batch.
+    let leader = |id: &str| one.host(one.partition_of(id).number()).node().raft().id();
+    let ids = (0..).map(|number| format!("batch-{number}")).filter(|id| leader(id) == leader("{tag}"));
+    let new = ids.take(80).map(|id| after(&id, "t", HOUR));
     let batch = v1::BatchScheduleRequest { items: (2..=101).map(request).chain(new).collect() };
     let results = one.scheduler().batch_schedule(batch).await.unwrap().into_inner().results;
     let count = |replayed| {
@@ -81,6 +91,7 @@ async fn quota_to_the_last() {
     };
     assert_eq!((count(true), count(false), pending(&one).await), (100, 50, 150));
 
+    until_counted(&one, 150).await;
     let http = Http::of(&one).await;
     assert_eq!(http.post(TRIGGERS, in_an_hour("over-http")).await.reason(), (429, "QUOTA_EXCEEDED"));
     let too_fast = http.patch("/v1/namespaces/default", json!({"schedulesPerSecond": 1_000_001})).await;
@@ -125,7 +136,6 @@ async fn the_rate_is_one_for_all_leaders() {
     let cluster = within(Cluster::start(&options, &values)).await.unwrap();
     within(cluster.ready()).await;
     let nodes = || cluster.servers().iter().map(|server| server.node());
-    until(async || nodes().flat_map(|node| node.partitions()).all(|it| it.writes_at() >= 2).then_some(())).await;
     let channel = channel(&cluster.servers()[0].addresses().client.to_string());
     let schedule =
         async |id: String| SchedulerServiceClient::new(channel.clone()).schedule(after(&id, "t", HOUR)).await;

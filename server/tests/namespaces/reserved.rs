@@ -38,7 +38,15 @@ async fn no_call_puts_work_on_a_topic_that_gifts_use() {
         .await;
     assert_eq!(http.post(TRIGGERS, trigger("old", "notify.sms")).await.status, 201);
     world.put_product("coffee", 4_500).await;
-    until(async || is_reserved(&http, "default", "notify.sms").await.then_some(())).await;
+    // Each node remembers for a moment that the namespace had no product.
+    for partition in world.one.partitions() {
+        let mut ids = (0..).map(|number| format!("probe-{number}"));
+        until(async || {
+            let id = ids.find(|id| world.one.partition_of(id).number() == partition.number())?;
+            (http.post(TRIGGERS, trigger(&id, "notify.sms")).await.status == 400).then_some(())
+        })
+        .await;
+    }
     for topic in PAYMENT_TOPICS.into_iter().chain(MESSAGE_TOPICS) {
         assert!(is_reserved(&http, "default", topic).await, "{topic}");
         assert!(!is_reserved(&http, "jobs", topic).await, "{topic}");
@@ -133,8 +141,6 @@ async fn no_call_changes_or_imitates_the_trigger_of_a_gift() {
 #[tokio::test(flavor = "multi_thread")]
 async fn snoozed_work_goes_to_another_executor_without_using_an_attempt() {
     let one = One::start_with(|config| config.partitions = 1).await;
-    until(async || (one.server.node().partitions()[0].writes_at() >= scheduler::upgrade::LEVEL_CONTROL).then_some(()))
-        .await;
     let (mut a, mut b) = (one.work("a", "notify.sms").await.remove(0), one.work("b", "notify.sms").await.remove(0));
     one.scheduler().schedule(after("job", "notify.sms", Duration::ZERO)).await.unwrap();
     let (first, is_at_a) = tokio::select! {

@@ -14,7 +14,7 @@ use crate::support::{One, replica, until, within};
 /// node.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_asked_at_once_at_three_nodes_happens_once() {
-    let three = Three::selling(open(10)).await;
+    let three = Three::with_replicas(3, open(10)).await;
     let at = |number: usize| three.at(number).clone();
 
     let same = join_all((0..50).map(|number| async move { at(number).send(order("order-1", "kim")).await })).await;
@@ -83,11 +83,9 @@ async fn a_thousand_vouchers_end_together_without_a_word() {
         orders.await.into_iter().map(|answer| answer.expect("placed").order.expect("one")).collect();
     let code = |number: usize| orders[number].vouchers[0].code.clone();
 
-    let pending = |one: &One| {
-        one.server.node().partitions().iter().map(|partition| replica(partition).feed().pending()).sum::<u64>()
-    };
+    let pending = |one: &One| one.partitions().iter().map(|partition| replica(partition).feed().pending()).sum::<u64>();
     let indexes = |one: &One| -> Vec<u64> {
-        one.server.node().partitions().iter().map(|partition| partition.group().status().last_index).collect()
+        one.partitions().iter().map(|partition| partition.group().status().last_index).collect()
     };
     assert_eq!(pending(&one), 1, "only the sale has a trigger, a day after it has closed");
     let before = indexes(&one);

@@ -15,7 +15,7 @@ use crate::support::{until, within};
 async fn fifty_users_want_one_seat_of_a_big_hall() {
     let mut sale = open(0);
     sale["items"][0]["seats"] = json!([{ "section": "A", "rows": 1_000, "seatsPerRow": 100 }]);
-    let three = Three::selling(sale).await;
+    let three = Three::with_replicas(3, sale).await;
     let path = format!("{SALES}/spring/items/coupon/seats");
     let plan = three.http.get(&path).await;
     assert!(plan.json["seats"] == ".".repeat(100_000) && plan.json.to_string().len() <= 128 << 10);

@@ -24,7 +24,7 @@ const SITE: &str = "https://tickets.example";
 async fn a_user_has_one_place_and_polls_write_nothing() {
     let mut sale = open(10);
     (sale["opensAt"], sale["line"]) = ("2090-01-01T00:00:00Z".into(), json!({ "waitingMax": 1_000 }));
-    let three = Three::selling(sale).await;
+    let three = Three::with_replicas(3, sale).await;
     let join = |node, user: usize| {
         three.at(node).send(v1::JoinLineRequest {
             sale_id: "spring".into(),

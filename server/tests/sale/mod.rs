@@ -71,10 +71,17 @@ pub struct Three {
 impl Three {
     /// Starts the nodes, and creates `sale` with the id `spring`.
     pub async fn selling(sale: Value) -> Three {
+        Three::with_replicas(1, sale).await
+    }
+
+    /// Like [`selling`](Self::selling). With 3 replicas, the other nodes answer from followers, which may lag.
+    pub async fn with_replicas(replicas: u32, sale: Value) -> Three {
         let dir = tempfile::tempdir().expect("a directory");
         let options = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
         let mut values = crate::support::cluster_values();
         values.set("storage.free_space_min", "0B".into(), Origin::Flag);
+        values.set("cluster.partitions", "3".into(), Origin::Flag);
+        values.set("cluster.replicas", replicas.to_string(), Origin::Flag);
         values.set("canary.interval", "0ms".into(), Origin::Flag);
         // These tests count responses exactly, so a busy machine must not cause an election or a retry.
         values.set("raft.election_min", "4s".into(), Origin::Flag);

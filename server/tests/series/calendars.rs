@@ -135,14 +135,14 @@ async fn timers_of_all_partitions_follow_a_calendar_after_a_restart() {
         .await
         .expect("added");
     let due = Some(ms("2027-02-24T09:00+09:00"));
-    until(async || ids.iter().all(|id| stored_next(one.server.node(), id) == due).then_some(())).await;
+    let host = |id: &str| one.host(one.partition_of(id).number()).node();
+    until(async || ids.iter().all(|id| stored_next(host(id), id) == due).then_some(())).await;
     advance(&one, 11 * 86_400).await;
     for id in &ids {
         let job = until(async || work(&client, id).await.pop()).await;
         assert_eq!(job.id, format!("bosingak.series.{{{id}}}.2027-02-25T09:00"));
     }
-    let dir = one.stop().await;
-    assert!(server::verify::verify(&dir.path().join("data")).expect("verified").is_fine());
+    crate::support::assert_verified(&one.stop().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -165,8 +165,9 @@ async fn leaders_on_other_nodes_follow_a_calendar() {
     }
     let day = CalendarDay { date: format!("{year}-06-25"), ..Default::default() };
     three.at(1).send(office(vec![day])).await.expect("put");
-    let (node, due) = (three.cluster.servers()[0].node(), Some(ms(&format!("{year}-06-24T09:00Z"))));
-    until(async || ids.iter().all(|id| stored_next(node, id) == due).then_some(())).await;
+    let due = Some(ms(&format!("{year}-06-24T09:00Z")));
+    let has_moved = |id: &String| three.cluster.servers().iter().any(|server| stored_next(server.node(), id) == due);
+    until(async || ids.iter().all(has_moved).then_some(())).await;
     three.cluster.shutdown().await;
 }
 

@@ -56,7 +56,7 @@ async fn every_second_runs_on_the_second_and_goes_on_after_a_restart() {
     );
 
     let dir = one.stop().await;
-    assert!(server::verify::verify(&dir.path().join("data")).expect("looked at").is_fine());
+    crate::support::assert_verified(&dir).await;
     let clock = Clock::standing_at(Timestamp::from_millis(ms("2027-02-13T03:01:05Z")));
     let one = One::open(dir, clock, |config| config.canary_interval = None).await;
     let client = crate::sale::client(&one).await;
@@ -114,13 +114,14 @@ async fn a_series_lives_over_http() {
     assert_eq!(refused(client.send(forged).await), "INVALID_FIELD");
     let timer = CancelRequest { id: "bosingak.timer.{nightly}.1".into(), ..Default::default() };
     assert_eq!(refused(client.send(timer).await), "INVALID_FIELD");
-    let metrics = page(one.server.addresses().client, "/metrics").await;
+    let host = one.host(one.partition_of("nightly").number());
+    let metrics = page(host.addresses().client, "/metrics").await;
     let is_counted =
         |line: &str| line.starts_with("bosingak_series_not_run_total{") && line.ends_with("\"overlap\"} 1");
     assert!(metrics.lines().any(is_counted), "{metrics}");
 
-    let node = one.server.node();
-    let partition = &node.partition_of("default", "nightly").local().expect("a replica");
+    let partition = &one.partition_of("nightly").local().expect("a replica");
+    let node = host.node();
     assert!(!scheduling::series::recalculate(node, partition, "default", "nightly").await.expect("calculated"));
 
     assert_eq!(http.send(http.request(reqwest::Method::DELETE, &path)).await.json["deleted"], true);
@@ -168,7 +169,7 @@ async fn a_backfill_schedules_what_is_missing_and_bad_input_is_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn on_three_nodes_previews_write_nothing_and_a_put_counts_once() {
-    let three = Three::selling(open(1)).await;
+    let three = Three::with_replicas(3, open(1)).await;
     let mut answers = Vec::new();
     for turn in 0..100 {
         let answer = until(async || three.at(turn).send(put(job("0 0 29 2 *", "Asia/Seoul"))).await.ok()).await;
@@ -204,7 +205,7 @@ async fn on_three_nodes_previews_write_nothing_and_a_put_counts_once() {
 /// late.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_lists_what_was_just_put() {
-    let three = Three::selling(open(1)).await;
+    let three = Three::with_replicas(3, open(1)).await;
     for turn in 0..20 {
         for number in 0..4 {
             let series = v1::Series { id: format!("job-{turn}-{number}"), ..job("0 0 29 2 *", "Asia/Seoul") };
