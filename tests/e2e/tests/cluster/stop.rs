@@ -1,4 +1,5 @@
 //! An operator stops wrong work with the CLI: pauses, bulk changes and `trigger explain`. The cases share a cluster.
+//! Another test stops the nodes themselves.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -44,8 +45,8 @@ async fn schedule(scene: &Scene, topic: &str, numbers: std::ops::Range<i64>, due
             caller::scheduler(channel).batch_schedule(v1::BatchScheduleRequest { items: items.to_vec() }).await
         };
         wait::until("a batch", PATIENCE, || async {
-            let answer = format!("{:?}", scene.caller.call(call).await.unwrap());
-            if answer.contains("Error(") { Err(answer) } else { Ok(()) }
+            let mut results = scene.caller.call(call).await.unwrap().results.into_iter().map(|item| item.result);
+            results.find(|result| !matches!(result, Some(v1::batch_schedule_result::Result::Ok(_)))).map_or(Ok(()), Err)
         })
         .await
         .unwrap();
@@ -65,9 +66,26 @@ async fn an_operator_stops_wrong_work() {
     pauses_survive_a_restart_and_work_on_a_full_disk(&mut scene).await;
 }
 
+/// Fails if a node stops a Raft core while its peers, or its own tasks, still call it.
+#[tokio::test]
+async fn a_node_that_is_stopped_under_load_logs_no_error() {
+    let mut scene = Scene::with(Options::default().with("shutdown.grace", "\"2s\"")).await.unwrap();
+    let _worker = scene.worker("e1", "steady", |_| Act::Succeed).await.unwrap();
+    let start = in_ms(0);
+    schedule(&scene, "steady", 0..1_000, |number| start + number * 5).await;
+    scene.until("a completion", PATIENCE, |history| !history.completions.is_empty()).await.unwrap();
+    // The first node transfers its partitions, the second one takes the majority with it, and the last one has none.
+    for node in scene.cluster.ids() {
+        scene.cluster.terminate(node).unwrap();
+        let log = std::fs::read_to_string(scene.cluster.node(node).directory.join("log")).unwrap();
+        assert!(log.contains("stopped") && !log.contains("ERROR"), "node {node}:\n{log}");
+    }
+}
+
 async fn a_burst_is_paused_and_skipped(scene: &Scene) {
-    schedule(scene, "burst", 0..10_000, |_| in_ms(0) / 1_000 * 1_000).await;
-    expect(scene, "cluster status", 0, &["default/burst: 10000 due, and no executor", "executor run --topic burst"])
+    // Each partition keeps more triggers than the 500 of one page of a bulk change.
+    schedule(scene, "burst", 0..3_000, |_| in_ms(0) / 1_000 * 1_000).await;
+    expect(scene, "cluster status", 0, &["default/burst: 3000 due, and no executor", "executor run --topic burst"])
         .await;
     expect(scene, "trigger explain burst-7", 0, &["has been due since", "no executor is connected"]).await;
     // The executor completes 500 triggers and holds the rest, so the burst is partly done at the pause on any machine.
@@ -89,14 +107,14 @@ async fn a_burst_is_paused_and_skipped(scene: &Scene) {
     assert!(outstanding > 0);
     // Without the pause, this executor would get the remaining triggers.
     let _idle = scene.worker("e2", "burst", |_| Act::Succeed).await.unwrap();
-    expect(scene, "trigger explain burst-9999", 0, &["is paused since", ": wrong", "topic resume burst"]).await;
+    expect(scene, "trigger explain burst-2999", 0, &["is paused since", ": wrong", "topic resume burst"]).await;
     let skipped = json(scene, "bulk skip --topic burst --yes").await;
-    assert_eq!((number(&skipped["changed"]), number(&skipped["outstanding"])), (9_500 - outstanding, outstanding));
+    assert_eq!((number(&skipped["changed"]), number(&skipped["outstanding"])), (2_500 - outstanding, outstanding));
     delivered(scene).iter().for_each(|id| worker.finish(id, Act::Succeed));
     assert_eq!(number(&json(scene, "topic pause burst --wait").await["outstanding"]), 0);
     let counts = &json(scene, "topic resume burst").await["counts"];
     let counts = ["completedTotal", "deadLettered", "fired"].map(|name| number(&counts[name]));
-    assert_eq!(counts, [500 + outstanding, 9_500 - outstanding, 0]);
+    assert_eq!(counts, [500 + outstanding, 2_500 - outstanding, 0]);
     assert_eq!(delivered(scene).len() as u64, 500 + outstanding);
     until_said(scene, "trigger list --topic operator.alert -o json", "burst is a dead letter").await;
 }
