@@ -3,6 +3,7 @@
 mod bulk;
 mod canary;
 mod clock;
+mod delivery;
 pub mod keys;
 mod late;
 mod limits;

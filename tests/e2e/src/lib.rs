@@ -17,10 +17,12 @@
 
 pub mod journal;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use checkers::history::Key;
 use checkers::{History, Options as Allowed, Verdict};
 use futures::{StreamExt, stream};
 use harness::caller::Caller;
@@ -71,7 +73,7 @@ impl Scene {
     }
 
     /// Schedules `count` triggers with the ids `{topic}-0`, `{topic}-1` and so on, all due at `due_ms`, and records
-    /// every call. Panics if one is rejected.
+    /// every call. Panics if one is rejected, or is stored in the wrong partition.
     pub async fn schedule(&self, topic: &str, count: u64, due_ms: i64) {
         let calls = stream::iter(0..count).map(|number| async move {
             let request = record::request(format!("{topic}-{number}"), topic, due_ms);
@@ -79,7 +81,9 @@ impl Scene {
         });
         let answers: Vec<_> = calls.buffer_unordered(64).collect().await;
         for answer in answers {
-            answer.unwrap_or_else(|problem| panic!("schedule: {problem}"));
+            let answer = answer.unwrap_or_else(|problem| panic!("schedule: {problem}"));
+            let partition = answer.receipt.map(|receipt| receipt.partition);
+            assert_eq!(partition, Some(self.cluster.partition_of(&answer.id)), "the partition of {}", answer.id);
         }
     }
 
@@ -121,6 +125,27 @@ impl Scene {
     /// [`PATIENCE`].
     pub async fn finished(&self) -> Result<()> {
         self.until("completion of everything", PATIENCE, |history| record::unfinished(history) == 0).await
+    }
+
+    /// Waits until no trigger of the history is scheduled or fired. Unlike [`Self::finished`], it allows cancellations
+    /// and calls with an unknown outcome. Fails if one trigger takes longer than [`PATIENCE`].
+    pub async fn ended(&self) -> Result<()> {
+        let open: BTreeSet<Key> = self.recorder.look(|history| {
+            let completed = record::completed(history);
+            let triggers = history.operations.iter().map(|operation| &operation.trigger);
+            triggers.filter(|trigger| !completed.contains(trigger)).cloned().collect()
+        });
+        for trigger in &open {
+            let has_ended = || async {
+                match record::get(&self.caller, &trigger.namespace, &trigger.id).await.map(|found| found.state()) {
+                    Ok(state @ (v1::TriggerState::Scheduled | v1::TriggerState::Fired)) => Err(format!("{state:?}")),
+                    Err(problem) if problem.reason != "NOT_FOUND" => Err(problem.to_string()),
+                    _ => Ok(()),
+                }
+            };
+            wait::until(&format!("end of {trigger}"), PATIENCE, has_ended).await?;
+        }
+        Ok(())
     }
 
     /// Reads the final state of every trigger and runs all checkers.

@@ -210,6 +210,12 @@ impl Cluster {
         self.nodes.iter().map(|node| node.id).collect()
     }
 
+    /// Returns the partition of an id in the default namespace.
+    #[must_use]
+    pub fn partition_of(&self, id: &str) -> u32 {
+        crate::route::partition("default", id, self.options.partitions)
+    }
+
     /// Returns the directory that holds the files of all nodes.
     #[must_use]
     pub fn root(&self) -> &Path {

@@ -233,10 +233,10 @@ pub async fn final_reads(caller: &Caller, recorder: &Recorder) -> Result<(), Pro
     Ok(())
 }
 
-/// Counts the acknowledged schedule calls for whose trigger no executor has received a receipt of completion.
+/// Returns the triggers for which an executor has received a receipt of completion.
 #[must_use]
-pub fn unfinished(history: &History) -> usize {
-    let done: std::collections::BTreeSet<&Key> = history
+pub fn completed(history: &History) -> std::collections::BTreeSet<&Key> {
+    history
         .completions
         .iter()
         .filter(|completion| {
@@ -244,7 +244,13 @@ pub fn unfinished(history: &History) -> usize {
                 && completion.receipt.as_ref().is_some_and(|receipt| receipt.outcome == State::Completed)
         })
         .map(|completion| &completion.trigger)
-        .collect();
+        .collect()
+}
+
+/// Counts the acknowledged schedule calls whose trigger is not [`completed`].
+#[must_use]
+pub fn unfinished(history: &History) -> usize {
+    let done = completed(history);
     history
         .operations
         .iter()

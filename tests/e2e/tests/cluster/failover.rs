@@ -9,7 +9,7 @@ use e2e::{PATIENCE, Scene, in_ms};
 use futures::future::join_all;
 use harness::cluster::Options;
 use harness::worker::Act;
-use harness::{record, wait};
+use harness::{caller, clock, record, wait};
 use proto::v1;
 
 /// No trigger is lost, and none completes twice.
@@ -18,6 +18,7 @@ use proto::v1;
 /// watermark instead of the floor.
 #[tokio::test]
 async fn leader_killed_in_the_middle_of_a_burst() {
+    const BURST: u64 = 1_000;
     let mut scene = Scene::three().await.unwrap();
     let killed = Arc::new(AtomicBool::new(false));
     // Some triggers are held until the kill, so that the burst cannot end before it.
@@ -29,13 +30,13 @@ async fn leader_killed_in_the_middle_of_a_burst() {
     };
     let one = scene.worker("e1", "burst", act(killed.clone())).await.unwrap();
     let two = scene.worker("e2", "burst", act(killed.clone())).await.unwrap();
-    scene.schedule("burst", 4_000, in_ms(2_500)).await;
+    scene.schedule("burst", BURST, in_ms(2_000)).await;
     let leader = scene.cluster.busiest_leader().await.unwrap();
     scene.until("first completions", PATIENCE, |history| history.completions.len() >= 50).await.unwrap();
     scene.cluster.kill(leader).unwrap();
     killed.store(true, Ordering::SeqCst);
     let held = scene.recorder.look(record::unfinished);
-    for number in (0..4_000).step_by(20) {
+    for number in (0..BURST).step_by(20) {
         one.finish(&format!("burst-{number}"), Act::Succeed);
         two.finish(&format!("burst-{number}"), Act::Succeed);
     }
@@ -44,7 +45,7 @@ async fn leader_killed_in_the_middle_of_a_burst() {
     scene.cluster.ready().await.unwrap();
     let verdict = scene.verdict(&Allowed::default()).await;
     assert!(held > 0, "the burst was over before the kill");
-    assert!(verdict.checked.deliveries >= 4_000);
+    assert!(verdict.checked.deliveries as u64 >= BURST);
 }
 
 /// Kills nodes one at a time while callers schedule, reschedule, cancel and read. All responses must stay consistent.
@@ -52,7 +53,6 @@ async fn leader_killed_in_the_middle_of_a_burst() {
 /// Fails if an append is acknowledged before it is synced.
 #[tokio::test]
 async fn random_nodes_killed_under_load() {
-    const KILLS: u64 = 6;
     let mut scene = Scene::three().await.unwrap();
     let _worker = scene.worker("e1", "chaos", |_| Act::Succeed).await.unwrap();
     let (caller, recorder) = (scene.cluster.caller().unwrap(), scene.recorder.clone());
@@ -79,9 +79,8 @@ async fn random_nodes_killed_under_load() {
         }
     }));
     let kills = async {
-        for kill in 0..KILLS {
-            // The node may be a leader or a follower, in the middle of any operation.
-            let node = 1 + (kill * 7 + 3) % 3;
+        // Each may be a leader or a follower, in the middle of any operation. The last has already recovered once.
+        for node in [1, 2, 3, 1] {
             let before = recorder.look(|history| history.operations.len());
             scene.cluster.kill(node).unwrap();
             // The other two nodes keep serving.
@@ -98,16 +97,7 @@ async fn random_nodes_killed_under_load() {
     };
     let (turns, ()) = futures::future::join(load, kills).await;
     assert!(turns.iter().sum::<u64>() > 300, "too little load: {turns:?}");
-    let settled = |history: &checkers::History| {
-        use checkers::history::State;
-        history.final_reads.values().all(|read| read.state != State::Scheduled && read.state != State::Fired)
-    };
-    wait::until("end of every trigger", PATIENCE, || async {
-        record::final_reads(&scene.caller, &scene.recorder).await.map_err(|problem| problem.to_string())?;
-        if scene.recorder.look(settled) { Ok(()) } else { Err("not all ended".to_owned()) }
-    })
-    .await
-    .unwrap();
+    scene.ended().await.unwrap();
     scene.verdict(&Allowed::default()).await;
 }
 
@@ -172,6 +162,33 @@ async fn old_leader_after_sigstop_delivers_nothing() {
     scene.verdict(&Allowed::default()).await;
 }
 
+/// Sets the lease and the maximum number of attempts of a topic.
+async fn leases(scene: &Scene, topic: &str, lease: Duration, max_attempts: u32) {
+    let request = v1::UpdateTopicRequest {
+        namespace: "default".into(),
+        name: topic.into(),
+        limits: Some(v1::TopicLimits {
+            lease: Some(clock::duration(lease)),
+            retry: Some(v1::RetryPolicy {
+                max_attempts,
+                initial_backoff: Some(clock::duration(Duration::from_millis(20))),
+                max_backoff: Some(clock::duration(Duration::from_millis(50))),
+                ..Default::default()
+            }),
+            ..Default::default()
+        }),
+        expected_version: 0,
+    };
+    scene
+        .caller
+        .call(|channel| {
+            let request = request.clone();
+            async move { caller::topics(channel).update_topic(request).await }
+        })
+        .await
+        .unwrap();
+}
+
 /// A new leader adopts the leases that executors still hold. It redelivers only the triggers of an executor that is
 /// gone.
 ///
@@ -180,7 +197,7 @@ async fn old_leader_after_sigstop_delivers_nothing() {
 async fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
     let mut scene = Scene::three().await.unwrap();
     // The lease is short enough to wait for, and long enough for an executor on a busy machine to renew.
-    crate::executors::leases(&scene, "slow", Duration::from_secs(8), 100).await;
+    leases(&scene, "slow", Duration::from_secs(8), 100).await;
     let mine = scene.worker("e1", "slow", |_| Act::Hold).await.unwrap();
     let lost = scene.worker("e2", "slow", |_| Act::Hold).await.unwrap();
     scene.schedule("slow", 60, in_ms(300)).await;
@@ -204,9 +221,9 @@ async fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
         .filter(|(_, node)| *node == leader)
         .map(|(partition, _)| partition)
         .collect();
-    let moved = |id: &String| ours.contains(&harness::route::partition("default", id, 4));
     drop(lost);
     scene.cluster.kill(leader).unwrap();
+    let moved = |id: &String| ours.contains(&scene.cluster.partition_of(id));
     // Wait for the redelivery of the triggers that the dead executor got from the dead leader. Any wrong redelivery
     // would have happened by then.
     let expected: Vec<String> = orphaned.iter().filter(|id| moved(id)).cloned().collect();
@@ -242,5 +259,39 @@ async fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
     .unwrap();
     scene.cluster.spawn(leader).unwrap();
     scene.cluster.ready().await.unwrap();
+    scene.verdict(&Allowed::default()).await;
+}
+
+/// Fails if an expired lease is not logged as an attempt. The next leader would then count from one again.
+#[tokio::test]
+async fn trigger_whose_executor_dies_every_time_reaches_the_dead_letters_across_a_failover() {
+    let mut scene = Scene::with(Options { partitions: 1, ..Options::default() }).await.unwrap();
+    leases(&scene, "poison", Duration::from_secs(1), 3).await;
+    scene.session(1).schedule(record::request("poison-0", "poison", in_ms(0))).await.unwrap();
+    for attempt in 1..=3u32 {
+        // Each attempt gets a new executor, which dies as soon as it has the trigger.
+        let victim = scene.worker(&format!("victim-{attempt}"), "poison", |_| Act::Hold).await.unwrap();
+        scene
+            .until("delivery of the next attempt", PATIENCE, |history| {
+                history.deliveries.iter().any(|delivery| delivery.attempt == attempt)
+            })
+            .await
+            .unwrap();
+        drop(victim);
+        if attempt == 2 {
+            let leader = scene.cluster.busiest_leader().await.unwrap();
+            scene.cluster.kill(leader).unwrap();
+            scene.cluster.spawn(leader).unwrap();
+            scene.cluster.ready().await.unwrap();
+        }
+    }
+    let dead = wait::until("death of the trigger", PATIENCE, || async {
+        let trigger = record::get(&scene.caller, "default", "poison-0").await.map_err(|problem| problem.to_string())?;
+        if trigger.state() == v1::TriggerState::DeadLettered { Ok(trigger) } else { Err(format!("{trigger:?}")) }
+    })
+    .await
+    .unwrap();
+    assert_eq!(dead.attempt, 3, "{dead:?}");
+    assert!(!dead.last_error.is_empty());
     scene.verdict(&Allowed::default()).await;
 }

@@ -1,6 +1,7 @@
-//! End-to-end tests of the scheduler and its operation, with real processes.
+//! End-to-end tests of the scheduler and its operation, with real processes. A test that needs no signal, crash or
+//! program belongs in `server/tests`, where it costs less.
 //!
-//! - Triggers: `life`, `errors`, `races`, `pause`, `executors`, `series`.
+//! - Triggers: `races`, `series`.
 //! - Faults: `failover`, `restart`, `load_limits`, `data_directory`.
 //! - Monitoring: `health`, `canary`, `late`, `idle`, `top`.
 //! - Operations: `setup`, `membership`, `scaling`, `upgrade`, `migrate`, `reload`, `rerun`, `stop`.
@@ -10,20 +11,16 @@
 mod canary;
 mod cli;
 mod data_directory;
-mod errors;
-mod executors;
 mod failover;
 mod health;
 mod idle;
 mod late;
-mod life;
 mod load_limits;
 mod loadtest;
 mod manual;
 mod membership;
 mod migrate;
 mod output;
-mod pause;
 mod python;
 mod races;
 mod reload;

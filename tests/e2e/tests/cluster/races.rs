@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use checkers::Options as Allowed;
 use checkers::history::State;
-use e2e::{PATIENCE, Scene, in_ms};
+use e2e::{Scene, in_ms};
 use futures::future::join_all;
+use harness::record;
 use harness::worker::Act;
-use harness::{record, wait};
 
 /// The number of triggers in a round.
 const EACH: usize = 120;
@@ -50,16 +50,7 @@ async fn cancel_and_reschedule_race_with_the_due_time() {
     for (round, scale) in (0..).zip([1, 2, 4, 8, 16]) {
         let raced = (round + 1) * EACH;
         join_all((raced - EACH..raced).map(|number| one(number as u64, scale))).await;
-        let settled = |history: &checkers::History| {
-            history.final_reads.len() == raced
-                && history.final_reads.values().all(|read| !matches!(read.state, State::Scheduled | State::Fired))
-        };
-        wait::until("end of every trigger", PATIENCE, || async {
-            record::final_reads(&scene.caller, &scene.recorder).await.map_err(|problem| problem.to_string())?;
-            if scene.recorder.look(settled) { Ok(()) } else { Err("not all ended".to_owned()) }
-        })
-        .await
-        .unwrap();
+        scene.ended().await.unwrap();
         assert_eq!(scene.verdict(&Allowed::default()).await.checked.searched, raced);
         if count(State::Cancelled) > 0 && count(State::Completed) > 0 {
             return;

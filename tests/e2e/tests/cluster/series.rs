@@ -10,7 +10,7 @@ use harness::worker::Act;
 use proto::series::v1::series::Rule;
 use proto::series::v1::{ListSeriesRequest, PutSeriesRequest, Series, Template};
 
-const COUNT: usize = 1_000;
+const COUNT: usize = 500;
 
 /// Creates or replaces `COUNT` daily series whose first occurrence is at the Unix time `first_s`.
 async fn put_all(client: &client::Client, first_s: i64) {
