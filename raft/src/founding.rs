@@ -219,12 +219,15 @@ async fn start(node: &Arc<NodeInner>, group: &GroupInner, layout: &Layout) -> Re
     };
     let voters = &layout.voters[group.partition as usize];
     let fatal = |e: &dyn std::fmt::Display| Error::Raft(e.to_string());
-    // openraft logs an error if this call is cancelled.
-    let entered = replica.gate.enter().map_err(|e| fatal(&e))?;
-    if replica.raft.is_initialized().await.map_err(|e| fatal(&e))? {
+    // A signal cancels the bootstrap, and openraft logs an error if this call is cancelled. So it gets its own task.
+    let asked = replica.clone();
+    let is_initialized = tokio::spawn(async move {
+        let _entered = asked.gate.enter()?;
+        asked.raft.is_initialized().await
+    });
+    if is_initialized.await.map_err(|e| fatal(&e))?.map_err(|e| fatal(&e))? {
         return Ok(());
     }
-    drop(entered);
     let gathered = Instant::now() + GATHER;
     for member in layout.members.iter().filter(|member| voters.contains(&member.node)) {
         while Instant::now() < gathered {
