@@ -11,8 +11,7 @@ use crate::support::until;
 async fn any_node_erases_in_all_partitions_and_the_audit_log_has_no_address() {
     let nodes = Guarded::start(3, &[]).await;
     let partitions = || nodes.cluster.servers().iter().flat_map(|server| server.node().partitions());
-    let is_ready = |partition: &node::partition::Partition| partition.leads() && partition.writes_at() >= 3;
-    until(async || (partitions().filter(|partition| is_ready(partition)).count() == 3).then_some(())).await;
+    until(async || (partitions().filter(|partition| partition.leads()).count() == 3).then_some(())).await;
     let partition = |id: &String| node::replica::routing::partition("shop", id, 3);
     let ended = [0, 1, 2].map(|wanted| {
         (0..100).map(|number| format!("ended-{number}")).find(|id| partition(id) == wanted).expect("one")

@@ -75,9 +75,8 @@ impl Guarded {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let guarded = Guarded { cluster, http: reqwest::Client::new(), dir };
         let partitions = || guarded.cluster.servers().iter().flat_map(|server| server.node().partitions());
-        let is_upgraded =
-            |partition: &node::partition::Partition| partition.proposer().is_leading() && partition.writes_at() >= 2;
-        until(async || (partitions().filter(|partition| is_upgraded(partition)).count() == 3).then_some(())).await;
+        until(async || (partitions().filter(|partition| partition.proposer().is_leading()).count() == 3).then_some(()))
+            .await;
         guarded.ok("app.s", "PUT sales/spring", crate::sale::open(1_000)).await;
         guarded
             .ok(

@@ -1,6 +1,5 @@
 //! Notifications about gifts: listing them, and retrying failed ones.
 
-use proto::admin::v1 as admin;
 use proto::gift::v1 as gift;
 use proto::gift::v1::Channel;
 use proto::notification::v1 as notification;
@@ -9,7 +8,6 @@ use proto::notification::v1::{News, Notification, NotificationState};
 use proto::payment::v1::payment_outcome::Kind;
 use proto::v1;
 use proto::v1::dead_letter_service_client::DeadLetterServiceClient;
-use scheduler::upgrade::LEVEL_CORRECTED;
 
 use crate::support::{reason, until, within};
 use crate::world::{NOON_BEFORE, World, wish};
@@ -19,18 +17,6 @@ const HALF_A_DAY: i64 = 43_200;
 impl World {
     fn notifications(&self) -> NotificationServiceClient<tonic::transport::Channel> {
         NotificationServiceClient::new(self.one.channel.clone())
-    }
-
-    /// Waits until `LEVEL_CORRECTED` is active. A leader raises the level only after it has queried the members.
-    async fn until_corrected(&self) {
-        until(async || {
-            // Each entry carries its feature level. Advancing the clock makes the canaries write entries.
-            self.advance(10).await;
-            let status = within(self.one.admin().status(admin::StatusRequest {})).await.expect("answered").into_inner();
-            let is_in_force = |partition: &admin::PartitionStatus| partition.feature_level >= LEVEL_CORRECTED;
-            status.partitions.iter().all(is_in_force).then_some(())
-        })
-        .await;
     }
 
     async fn list(&self, gift_id: &str) -> Vec<Notification> {
@@ -120,7 +106,6 @@ async fn what_could_not_be_told_is_tried_again_when_somebody_says_so() {
 async fn a_gift_that_reached_nobody_is_given_to_another_address() {
     let world = World::start().await;
     world.work_on("gift.find").await;
-    world.until_corrected().await;
     within(world.gifts().reserve(wish("g"))).await.expect("reserved");
     world.script.lock().expect("not poisoned").undelivered.insert("message-1".into());
     world.untold(News::Arrived, Some("no channel takes it: CHANNEL_SMS: 3104"));

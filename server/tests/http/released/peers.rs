@@ -44,9 +44,12 @@ async fn the_nodes_of_release_3_get_the_same_responses() {
     nodes.stop().await;
 }
 
+/// The wire type and the bytes of one value of a protobuf field.
+type Field<'a> = (WireType, &'a [u8]);
+
 /// Returns whether `today` equals `kept`, apart from protobuf fields that were added at any depth.
 fn contains(today: &[u8], kept: &[u8]) -> bool {
-    let contains_value = |(today, kept): (&(WireType, &[u8]), &(WireType, &[u8]))| match (today, kept) {
+    let contains_value = |(today, kept): (&Field<'_>, &Field<'_>)| match (today, kept) {
         ((WireType::LengthDelimited, today), (WireType::LengthDelimited, kept)) => contains(today, kept),
         _ => today == kept,
     };
