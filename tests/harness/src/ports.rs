@@ -4,13 +4,15 @@
 //! choose the ports. A block of ports belongs to the process that holds the lock on its file. All blocks are below the
 //! range of ephemeral ports.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::os::unix::fs::PermissionsExt;
 
 use crate::{Error, Result};
 
 const FIRST: u16 = 12_000;
-const BLOCKS: u16 = 800;
+/// The blocks end below 27,300, where the nodes of the recorded releases listen.
+const BLOCKS: u16 = 600;
 
 /// The number of ports in a block, which is enough for eight nodes.
 pub const BLOCK: u16 = 24;
@@ -29,11 +31,14 @@ impl Ports {
     pub fn reserve() -> Result<Self> {
         let directory = std::env::temp_dir().join("bosingak-ports");
         fs::create_dir_all(&directory)?;
+        // All users share the ports, and so the locks. Only the folder's owner can change its mode.
+        let _ = fs::set_permissions(&directory, Permissions::from_mode(0o1777));
         // Parallel tests begin at different blocks, so that they seldom try the same one.
         let start = u16::try_from(std::process::id() % u32::from(BLOCKS)).unwrap_or(0);
         for turn in 0..BLOCKS {
             let block = (start + turn) % BLOCKS;
-            let lock = File::create(directory.join(block.to_string()))?;
+            let path = directory.join(block.to_string());
+            let lock = File::open(&path).or_else(|_| File::create(&path))?;
             if lock.try_lock().is_err() {
                 continue;
             }
