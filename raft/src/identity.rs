@@ -91,7 +91,7 @@ impl Identity {
     /// Checks that every group in the log has its replica. In a new directory, writes `NODE` instead.
     pub(crate) fn complete(&mut self, groups: &[u32]) -> Result<(), Error> {
         let Some(text) = &self.unwritten else {
-            return match self.missing(groups)? {
+            return match missing_state(&self.dir, self.partitions, groups)? {
                 Some(missing) => Err(incomplete(&self.dir, missing)),
                 None => Ok(()),
             };
@@ -107,22 +107,6 @@ impl Identity {
         write_atomic(&self.dir, NODE, text.as_bytes()).map_err(io("write NODE"))?;
         self.unwritten = None;
         Ok(())
-    }
-
-    /// Returns the first missing path under `state`. Every partition needs a directory, and every group in the log a
-    /// `CURRENT` file.
-    fn missing(&self, groups: &[u32]) -> Result<Option<String>, Error> {
-        for partition in 0..self.partitions {
-            let dir = self.state_dir(partition);
-            if !dir.is_dir() {
-                return Ok(Some(format!("state/{partition}")));
-            }
-            let in_log = groups.iter().any(|group| partition_of(*group) == partition);
-            if in_log && GroupDir::new(dir).read()?.is_none() {
-                return Ok(Some(format!("state/{partition}/CURRENT")));
-            }
-        }
-        Ok(None)
     }
 
     /// Returns the directory of a partition.
@@ -156,6 +140,23 @@ impl Identity {
         self.heard.write().unwrap_or_else(std::sync::PoisonError::into_inner).insert(replica);
         Ok(())
     }
+}
+
+/// Returns the first missing path under `state` of a data directory. Every partition needs a directory, and every group
+/// in the log a `CURRENT` file.
+pub(crate) fn missing_state(data: &Path, partitions: u32, groups: &[u32]) -> Result<Option<String>, Error> {
+    for partition in 0..partitions {
+        let name = format!("state/{partition}");
+        let dir = data.join(&name);
+        if !dir.is_dir() {
+            return Ok(Some(name));
+        }
+        let in_log = groups.iter().any(|group| partition_of(*group) == partition);
+        if in_log && GroupDir::new(dir).read()?.is_none() {
+            return Ok(Some(format!("{name}/CURRENT")));
+        }
+    }
+    Ok(None)
 }
 
 fn incomplete(dir: &Path, missing: impl Into<String>) -> Error {

@@ -98,6 +98,20 @@ async fn rows_and_log_must_meet() {
     assert!(found.iter().any(|finding| finding.what.contains("its votes are lost")), "{found:#?}");
 }
 
+/// Fails if `verify` passes a directory on which a node refuses to start.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_part_of_the_state_is_damage() {
+    let (_cluster, dir, _) = stopped().await;
+    fs::remove_dir_all(rows(&dir)).expect("removed");
+    fs::remove_file(dir.join("state/0/CURRENT")).expect("removed");
+    let missing = || look(&dir).into_iter().filter(|it| it.damage.is_some()).map(|it| it.path).collect::<Vec<_>>();
+    assert_eq!(missing(), [Path::new("state/0/CURRENT")]);
+    fs::remove_dir_all(dir.join("state/0")).expect("removed");
+    assert_eq!(missing(), [Path::new("state/0")]);
+    fs::remove_dir_all(dir.join("state")).expect("removed");
+    assert_eq!(missing(), [Path::new("state/0")]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_torn_end_is_harmless_and_damage_before_it_is_not() {
     let (_cluster, dir, _) = stopped().await;

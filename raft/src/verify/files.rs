@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::{Checker, Damage};
-use crate::identity::offline;
+use super::{Checker, Damage, Groups};
+use crate::identity::{missing_state, offline};
 use crate::replica::PARTITIONS_MAX;
 use crate::store::{Current, GroupDir};
 
@@ -32,6 +32,16 @@ impl Checker<'_> {
                 let what = if written { "left over from an interrupted write" } else { "not a Bosingak file" };
                 self.found(&entry.path(), None, what, None);
             }
+        }
+    }
+
+    /// Reports a path under `state` without which a node does not start.
+    pub(super) fn completeness(&mut self, groups: Option<&Groups>) {
+        let Some((_, _, partitions)) = self.summary.owner else { return };
+        let groups: Vec<u32> = groups.into_iter().flat_map(Groups::keys).copied().collect();
+        // `current` reports a file that cannot be read.
+        if let Ok(Some(missing)) = missing_state(self.dir, partitions, &groups) {
+            self.found(&self.dir.join(missing), None, "is missing", Some(Damage::Identity));
         }
     }
 

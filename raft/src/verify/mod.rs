@@ -141,6 +141,7 @@ pub fn directory(
     let mut look = Checker { dir, tell, summary: Summary::default() };
     look.owner();
     let groups = look.log();
+    look.completeness(groups.as_ref());
     for (number, place) in look.places() {
         look.partition(number, &place, groups.as_ref(), rows);
     }
