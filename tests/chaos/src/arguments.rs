@@ -64,10 +64,13 @@ pub struct Arguments {
     #[arg(long, value_name = "NAME", num_args = 0.., value_delimiter = ',', ignore_case = true)]
     #[arg(conflicts_with_all = ["minutes", "nodes", "moves", "seed", "only", "allow_skip", "crash_points", "lie_about_syncs", "report", "is_permitted"])]
     pub drill: Option<Vec<Runbook>>,
-    /// Disable fsync on the nodes, to show that a run can fail: a power cut must then violate a guarantee. Runs without
-    /// gifts and sales.
+    /// Disable fsync on the nodes, to show that a run can fail: a power cut must then violate a guarantee. Implies
+    /// --triggers-only.
     #[arg(long)]
     pub lie_about_syncs: bool,
+    /// Run without gifts and sales, which takes less processor time.
+    #[arg(long, conflicts_with = "drill")]
+    pub triggers_only: bool,
     /// Directory for disk images and logs. Needs about 2 GiB. The logs of a failed run stay there.
     #[arg(long, default_value = ".")]
     pub dir: PathBuf,
@@ -94,6 +97,12 @@ fn fault(text: &str) -> Result<Fault, String> {
 }
 
 impl Arguments {
+    /// Returns whether gifts and sales run beside the triggers.
+    #[must_use]
+    pub fn has_commerce(&self) -> bool {
+        !self.triggers_only && !self.lie_about_syncs
+    }
+
     /// Returns whether a partition has replicas on only some nodes.
     #[must_use]
     pub fn is_placed(&self) -> bool {

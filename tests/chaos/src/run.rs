@@ -182,14 +182,14 @@ async fn open(
 ) -> Result<(Cluster, Option<Falling>, Option<Selling>)> {
     let (key, behind) = gifts::behind();
     for node in cluster.ids() {
-        if arguments.lie_about_syncs {
-            cluster.spawn(node)?;
-        } else {
+        if arguments.has_commerce() {
             cluster.spawn_set(node, &[(key, &behind)])?;
+        } else {
+            cluster.spawn(node)?;
         }
     }
     cluster.ready_within(STARTED_WITHIN).await?;
-    if arguments.lie_about_syncs {
+    if !arguments.has_commerce() {
         return Ok((cluster, None, None));
     }
     let addresses: Vec<_> = cluster.nodes().iter().map(|node| node.client).collect();

@@ -71,13 +71,14 @@ fn nonsense_is_refused() {
     assert!(String::from_utf8_lossy(&nowhere.stderr).contains("nowhere: expected a directory that is there"));
 }
 
-/// Crashes and restarts a node at every crash point, with one of the two kinds of crash each.
+/// Crashes and restarts a node at every crash point, with one of the two kinds of crash each. The points are below the
+/// state machine, so the test leaves gifts and sales to the other runs.
 ///
 /// Fails if an entry is acknowledged before its sync, if the log is purged before a checkpoint is on disk, if a torn
 /// write is read as complete, or if a partly installed snapshot is used as state.
 #[test]
 fn a_death_at_every_place() {
-    let report = proven(&["--crash-points", "--minutes", "0", "--seed", "5"]);
+    let report = proven(&["--crash-points", "--triggers-only", "--minutes", "0", "--seed", "5"]);
     assert!(report["crashes"].as_object().unwrap().len() > 20, "{report:#}");
 }
 
