@@ -14,7 +14,7 @@ use node::replica::recount::Recounter;
 use node::time::clock::Clock;
 use prost::Message;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
-use proto::admin::v1::{StatusRequest, StatusResponse};
+use proto::admin::v1::{AddNodeRequest, StatusRequest, StatusResponse};
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use scheduler::command::{Command, Entry, Kind, Schedule, When};
@@ -71,6 +71,10 @@ impl Site {
     }
 
     async fn start_old(&self, node: u64) -> Old {
+        self.start_at_level(node, OLD_LEVEL).await
+    }
+
+    async fn start_at_level(&self, node: u64, level: u32) -> Old {
         let (Config { cluster, data, .. }, [_, peers]) = (self.config(node), self.listeners(node));
         let config = raft::Config {
             partitions: 1,
@@ -80,7 +84,7 @@ impl Site {
         let feed = Feed::new(0, Recounter::start().unwrap());
         let fed = feed.clone();
         let raft = raft::Node::open(config, peers, move |_| Adapter::new(fed.clone())).await.unwrap();
-        raft.set_call_handler(Arc::new(OldResponder));
+        raft.set_call_handler(Arc::new(OldResponder(level)));
         Old { raft, feed }
     }
 
@@ -106,11 +110,12 @@ impl Old {
     }
 }
 
-struct OldResponder;
+/// Reports this feature level.
+struct OldResponder(u32);
 
 impl raft::CallHandler for OldResponder {
     fn call(&self, _: u64, request: Bytes) -> Result<Bytes, String> {
-        if &request[..] == b"l" { Ok(OLD_LEVEL.to_be_bytes().to_vec().into()) } else { Err("unknown question".into()) }
+        if &request[..] == b"l" { Ok(self.0.to_be_bytes().to_vec().into()) } else { Err("unknown question".into()) }
     }
 }
 
@@ -176,6 +181,26 @@ async fn a_bootstrap_with_an_old_node_fails() {
         old.stop().await;
     }))
     .await;
+}
+
+/// Fails if a node that would halt becomes a member, or if the error leaves out the remedy.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_below_the_level_of_the_cluster_is_not_added() {
+    let site = Site::new();
+    let server = site.start(Config { members: vec![site.member(1)], ..site.config(1) }).await.unwrap();
+    until(async || (server.node().partitions()[0].writes_at() == FEATURE_LEVEL).then_some(())).await;
+    let mut client = ClusterServiceClient::new(channel(&server.addresses().client.to_string()));
+    for (node, level) in [(2, LEVEL_PREVIOUS), (3, OLD_LEVEL)] {
+        let old = site.start_at_level(node, level).await;
+        let raft::Member { endpoint, peer_endpoint, .. } = site.member(node);
+        let error = within(client.add_node(AddNodeRequest { node, endpoint, peer_endpoint })).await.unwrap_err();
+        assert_eq!(error.code(), tonic::Code::FailedPrecondition, "{error}");
+        assert!(error.message().contains(&format!("feature level {level}")), "{error}");
+        assert!(error.message().contains("start it with this release"), "{error}");
+        assert_eq!(server.node().raft().members().len(), 1);
+        old.stop().await;
+    }
+    server.stop().await;
 }
 
 /// Fails if a stopped cluster needs all members to start with this release, or if an old member that returns stops an

@@ -70,6 +70,10 @@ impl ClusterService for AdminHandler {
         let member =
             raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
         self.check_member_has_data(&member).await?;
+        let level = self.node.partitions().iter().map(Partition::writes_at).max().unwrap_or(0);
+        if let Some(reason) = self.node.levels().objection(self.node.raft(), &member, level).await {
+            return Err(wrong_state(0, reason).into());
+        }
         if self.node.layout().replicas().is_some() {
             self.members_changed(move |node| async move { node.raft().join(member).await }).await?;
             self.node.layout().publish(self.node.raft()).await;

@@ -1,5 +1,7 @@
 //! The operator's calls that move leaders: transfer, unpin and drain.
 
+use std::time::Duration;
+
 use node::call::Call;
 use node::cluster::wrong_state;
 use node::error::Error;
@@ -12,6 +14,9 @@ use tonic::Status;
 
 use super::AdminHandler;
 use super::cluster::change_error;
+
+/// How long an undrain waits for its node. It usually follows the node's restart at once.
+const RESTART_WITHIN: Duration = Duration::from_secs(10);
 
 impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
     async fn anywhere(
@@ -29,7 +34,7 @@ impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
         let target = target(&status, self.node.raft().id(), message.to, &survey)?;
         // A leader that starts a transfer to a dead node accepts no writes until the next election.
         if matches!(survey.get(&target), Some(Err(Missing::Unreachable))) {
-            self.check_reachable(partition.number(), target, "lead").await?;
+            self.check_reachable(partition.number(), target, "lead", report::PATIENT).await?;
         }
         // Transfer even if this node is the target: that confirms that it still leads.
         partition.group().transfer(target).await.map_err(|error| change_error(partition.number(), error))?;
@@ -68,7 +73,9 @@ impl AdminHandler {
         call: Call,
     ) -> Result<v1::DrainNodeResponse, Status> {
         let member = self.known(message.node)?;
-        self.check_reachable(0, message.node, if message.undo { "be undrained" } else { "be drained" }).await?;
+        let (action, within) =
+            if message.undo { ("be undrained", RESTART_WITHIN) } else { ("be drained", report::PATIENT) };
+        self.check_reachable(0, message.node, action, within).await?;
         if !message.undo && !message.force {
             self.check_drain(message.node).await?;
         }
@@ -107,8 +114,8 @@ impl AdminHandler {
     }
 
     /// Rejects a request about a node that does not answer. Clients do not retry this error.
-    async fn check_reachable(&self, partition: u32, node: u64, action: &str) -> Result<(), Error> {
-        if report::answers(&self.node, node).await {
+    async fn check_reachable(&self, partition: u32, node: u64, action: &str, within: Duration) -> Result<(), Error> {
+        if report::answers(&self.node, node, within).await {
             return Ok(());
         }
         let reason = format!("node {node} is unreachable, so it cannot {action}. Try again when it is up");

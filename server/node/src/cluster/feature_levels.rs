@@ -49,6 +49,18 @@ impl Levels {
         self.outdated(node).map(|problem| format!("{problem}. Stop node {node}, and start it with this release"))
     }
 
+    /// Returns the reason why a node cannot join a cluster that writes at `level`. Returns `None` also if the node does
+    /// not respond, because adding it then fails anyway.
+    pub async fn objection(&self, raft: &raft::Node<Adapter>, member: &raft::Member, level: u32) -> Option<String> {
+        let node = member.node;
+        let Ok(reply) = raft.call_at(member, self.request(), ASK_EVERY).await else { return self.alarm(node) };
+        let has = self.record(node, &reply).ok().filter(|has| *has < level)?;
+        Some(format!(
+            "node {node} supports feature level {has}, and the cluster is at level {level}. Stop node {node}, and start \
+             it with this release"
+        ))
+    }
+
     /// Describes the problem of a node that is running an outdated build.
     fn outdated(&self, node: u64) -> Option<String> {
         let Reported { level, at } = *lock(&self.0).get(&node)?;
@@ -70,7 +82,7 @@ impl Levels {
         let has_moved_on = in_force >= LEVEL_PREVIOUS || upgraded * 2 > others.len() + 1;
         (!has_moved_on).then(|| {
             format!(
-                "{problem}. Either start this node with its former release again, and upgrade the cluster in steps \
+                "{problem}. Either start this node with the release of that node, and upgrade the cluster in steps \
                  through {RELEASE_PREVIOUS}, or stop all nodes and start them with this release"
             )
         })

@@ -205,15 +205,15 @@ pub fn unreachable(node: &Node, survey: &Survey) -> Vec<u64> {
     missed.chain(node.unreachable()).collect::<BTreeSet<u64>>().into_iter().collect()
 }
 
-/// Returns whether a member answers within [`PATIENT`]. Unlike a survey, it also finds a node that has just restarted.
-pub async fn answers(node: &Node, member: u64) -> bool {
-    let ask = || node.raft().call(member, Bytes::from_static(&[ASK_LEVEL]), PATIENT);
+/// Returns whether a member answers in time. Unlike a survey, it also finds a node that has just restarted.
+pub async fn answers(node: &Node, member: u64, within: Duration) -> bool {
+    let ask = || node.raft().call(member, Bytes::from_static(&[ASK_LEVEL]), within);
     let answered = async {
         while let Err(raft::CallError::Unreachable(_)) = ask().await {
             tokio::time::sleep(ASK_AGAIN_AFTER).await;
         }
     };
-    tokio::time::timeout(PATIENT, answered).await.is_ok()
+    tokio::time::timeout(within, answered).await.is_ok()
 }
 
 #[cfg(test)]

@@ -256,8 +256,8 @@ async fn upgrade(terminal: &Terminal, scene: &mut Scene) {
             let [client, peers] = [scene.cluster.node(node).client, scene.cluster.node(node).peers]
                 .map(|address| format!("\"localhost:{}\"", address.port()));
             let moved = [("listen.advertise_client", &*client), ("listen.advertise_peers", &peers)];
+            // As in an operator's script, the next command does not wait for the node.
             scene.cluster.spawn_set(node, &moved).unwrap();
-            scene.cluster.ready().await.unwrap();
         }
     }
     let moved = || async {
