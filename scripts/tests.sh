@@ -148,9 +148,9 @@ test_quick() {
     TARGETS=("${packages[@]}" --tests)
     FILTER="default() & (${1:-all()})"
     prepare_tests "no quick test matches ${1:-}. For the other tests, add --slow"
-    run_tests
+    run_tests || die "failed: Rust tests"
     [ $# -eq 0 ] || return 0
-    run_doc_tests "${packages[@]}"
+    run_doc_tests "${packages[@]}" || die "failed: doc tests"
     say "the quick tests passed"
     UNCHECKED+=(
         "most end-to-end tests, simulation, chaos, browsers, Prometheus, Python and Java: ./dev test --slow"
@@ -165,12 +165,13 @@ test_slow() {
     FILTER="(not default()) & (${1:-all()})"
     prepare_tests "no slow test matches ${1:-}. For the quick tests, leave out --slow"
     [ $# -eq 0 ] || { run_tests; return; }
-    scripts/install-tools python
     if optional java "the Java tests"; then provide_databases && start_java_tests; fi
     run_tests || failed+=("Rust tests")
     run_doc_tests "${SLOW_PACKAGES[@]/#/--package=}" "${FEATURES[@]}" || failed+=("doc tests")
-    stage "tests of scripts" python3 -B -m unittest discover --quiet --start-directory loadtest/bench ||
-        failed+=("tests of scripts")
+    if optional python "the tests of scripts"; then
+        stage "tests of scripts" python3 -B -m unittest discover --quiet --start-directory loadtest/bench ||
+            failed+=("tests of scripts")
+    fi
     [ -z "$JAVA_TESTS" ] || wait_for_java_tests || failed+=("Java tests")
     [ ${#failed[@]} -eq 0 ] || die "failed: $(printf '%s, ' "${failed[@]}" | head -c -2)"
     say "the slow tests passed"
@@ -206,7 +207,10 @@ test_crate() {
     fi
     case "${1:-}" in
         --lib) only=(--lib) && shift ;;
-        --test) only=(--test "${2:?--test needs the name of a test program, such as all}") && shift 2 ;;
+        --test)
+            [ $# -gt 1 ] || die "--test needs the name of a test program, such as all"
+            only=(--test "$2") && shift 2
+            ;;
     esac
     [ ! -f "$crate/Cargo.toml" ] || crate=$(sed -n 's/^name = "\(.*\)"/\1/p' "$crate/Cargo.toml" | head -n 1)
     export BOSINGAK_BROWSER=${BOSINGAK_BROWSER:-skip} BOSINGAK_PROMETHEUS=${BOSINGAK_PROMETHEUS:-skip}
