@@ -47,7 +47,7 @@ impl Domain for Changed {
 /// can rise from any level.
 #[must_use]
 pub fn old(seed: u64) -> u32 {
-    LEVEL_PREVIOUS - ((seed / 8 + 1) % u64::from(LEVEL_PREVIOUS)) as u32
+    LEVEL_PREVIOUS - (seed / 8 % u64::from(LEVEL_PREVIOUS)) as u32
 }
 
 /// Returns the time of each node's upgrade (`None` for never), or `None` if the seed has no upgrade.
