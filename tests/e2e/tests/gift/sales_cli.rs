@@ -110,7 +110,7 @@ async fn a_gift_card_is_refunded_once_and_only_its_balance() {
     t.prints(0, &format!("{refund} --id a --reason delay --yes"), &["Refunds: 1,000 won", "used before"]).await;
     t.prints(0, &format!("{refund} --id b --reason late --yes"), &["Refunds: 2,000 won"]).await;
 
-    t.prints(2, "sale refund-all s --item card", &["1 used vouchers", "refunding 3,000 won"]).await;
+    t.prints(2, "sale refund-all s --item card", &["1 used voucher", "refunding 3,000 won"]).await;
     assert_eq!(t.json("sale refund-all s --item card --yes").await["refundWon"], 3_000);
     assert_eq!(t.json("order get s order-1").await["refundWon"], "5000");
     t.0.end().await.expect("ends");
@@ -163,7 +163,7 @@ async fn a_show_is_sold_checked_and_called_off_across_its_price_classes() {
     }
 
     t.prints(2, "sale refund-all s --item adult", &["--show sat"]).await;
-    t.prints(2, "sale refund-all s --show sat", &["2 orders", "1 used vouchers", "70,000 won"]).await;
+    t.prints(2, "sale refund-all s --show sat", &["2 orders", "1 used voucher", "70,000 won"]).await;
     t.prints(0, "sale refund-all s --show sat --yes", &["2 orders", "70,000 won"]).await;
     assert_eq!(t.json("order get s order-3").await["state"], "ORDER_STATE_COMPLETED");
     let listed = t.json("sale shows s --available").await;
