@@ -87,7 +87,8 @@ prepare_tests() {
     done
 }
 
-run_tests() { stage "tests: run" nextest run --cargo-quiet --filterset "$FILTER"; }
+# The subshell keeps the CPU time of the Java tests, which may end meanwhile, out of this stage.
+run_tests() (stage "tests: run" nextest run --cargo-quiet --filterset "$FILTER")
 
 run_doc_tests() { stage "doc tests" cargo test --profile "$PROFILE" --doc --quiet "$@"; }
 
@@ -119,7 +120,7 @@ wait_for_java_tests() {
     wait "$JAVA_TESTS" || code=$?
     JAVA_TESTS=
     [ "$code" -eq 0 ] || { cat "$JAVA_LOG" && return 1; }
-    grep --extended-regexp 'Tests run: .*Skipped: [0-9]+$|^    Java tests:' "$JAVA_LOG"
+    grep --extended-regexp 'Tests run: .*Skipped: [0-9]+$|    Java tests: ' "$JAVA_LOG"
 }
 
 stop_java_tests() {
