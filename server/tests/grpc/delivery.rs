@@ -1,4 +1,4 @@
-//! What an executor receives and when: past due times, failed attempts, paused topics and topics without executors.
+//! Deliveries to executors: past due times, failed attempts, paused topics and topics without executors.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
