@@ -10,7 +10,9 @@ use std::sync::mpsc;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::{Error, Result};
+use crate::{Error, Result, proc_stat};
+
+const STOPS_WITHIN: Duration = Duration::from_secs(30);
 
 /// A running child. Dropping it kills it and waits.
 #[derive(Debug)]
@@ -76,7 +78,7 @@ impl Process {
         Ok(self.exited)
     }
 
-    /// Sends a signal, unless the process has exited.
+    /// Sends a signal, unless the process has exited. With SIGSTOP, also waits until the process has stopped.
     pub fn signal(&mut self, signal: i32) -> Result<()> {
         if self.exited()?.is_some() {
             return Ok(());
@@ -87,10 +89,18 @@ impl Process {
             reason = "kill has no safe form in std; the child has not been waited for, so its id is its own"
         )]
         let sent = unsafe { libc::kill(pid, signal) };
-        if sent == 0 {
-            return Ok(());
+        if sent != 0 {
+            return Err(Error(format!("signal {signal} to {}: {}", self.name, std::io::Error::last_os_error())));
         }
-        Err(Error(format!("signal {signal} to {}: {}", self.name, std::io::Error::last_os_error())))
+        // One thread handles the signal and then stops the others, which can answer requests until then.
+        let deadline = Instant::now() + STOPS_WITHIN;
+        while signal == libc::SIGSTOP && self.exited()?.is_none() && !proc_stat::stands_still(self.pid())? {
+            if Instant::now() >= deadline {
+                return Err(Error(format!("{} was not paused within {STOPS_WITHIN:?}", self.name)));
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        Ok(())
     }
 
     /// Sends SIGKILL, and waits until the process has exited.
@@ -247,6 +257,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let mut process = sleeper(directory.path());
         process.signal(libc::SIGSTOP).unwrap();
+        assert!(proc_stat::stands_still(process.pid()).unwrap());
         process.kill().unwrap();
         assert!(!is_there(process.pid()));
         // Signalling a process that has exited does nothing.

@@ -30,7 +30,7 @@ impl Cluster {
         }
     }
 
-    /// Sends SIGSTOP, which simulates a long pause.
+    /// Stops a node's process, which simulates a long pause.
     pub fn pause(&mut self, id: u64) -> Result<()> {
         self.signal(id, libc::SIGSTOP)
     }
