@@ -1,5 +1,5 @@
 //! Address changes. A node that starts at a new address announces it, and leaders write it into their groups'
-//! memberships.
+//! memberships. An operator corrects the address of a node that announces none.
 //!
 //! Until then the memberships hold old addresses, possibly for every node. An announced address therefore overrides the
 //! stored one.
@@ -9,12 +9,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use openraft::ChangeMembers;
 
+use crate::error::ChangeError;
 use crate::group::GroupInner;
 use crate::host::NodeInner;
-use crate::membership;
-use crate::types::Member;
+use crate::membership::{self, AGREE};
+use crate::types::{Member, TypeConfig};
 use crate::wire::frame::Body;
 use crate::wire::{self, order};
 
@@ -89,6 +92,29 @@ impl NodeInner {
         self.links.addresses.tell(now, written);
     }
 
+    /// See [`Node::readdress`](crate::Node::readdress).
+    pub(crate) fn readdress(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
+        async move {
+            let order = order::Order::Readdress(member.clone().into());
+            // The member is asked first, and at its new address, so that its refusal leaves everything as it was.
+            let body = Body::Order(order.clone().into());
+            match self.ask(member.node, &member.peer_endpoint, 0, body, AGREE * 3).await {
+                Ok(Body::OrderReply(reply)) if reply.permanent => {
+                    return Err(ChangeError::Permanent(reply.reason));
+                }
+                Ok(_) => {}
+                Err(error) => {
+                    return Err(ChangeError::Unavailable(format!("node {} does not respond ({error})", member.node)));
+                }
+            }
+            // A group that needs the member's vote has no leader until its replicas know the address.
+            let members = self.members();
+            futures::future::join_all(members.iter().map(|to| self.send_order(to, 0, order.clone(), TELL))).await;
+            self.everywhere(order).await
+        }
+        .boxed()
+    }
+
     /// Returns the members as stored in the memberships of this node's groups, without duplicates.
     fn written(&self) -> Vec<Member> {
         let mut all: Vec<Member> = Vec::new();
@@ -143,6 +169,34 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             () = tokio::time::sleep(pause) => {}
             () = node.stop.cancelled() => return,
         }
+    }
+}
+
+/// Handles [`order::Order::Readdress`].
+pub(crate) async fn correct(node: &NodeInner, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
+    let own = &node.config.member;
+    if member.node != own.node {
+        node.note_address(member.clone());
+    } else if node.config.announce && member != *own {
+        let Member { node, endpoint, peer_endpoint } = own;
+        return Err(ChangeError::Permanent(format!(
+            "node {node} announces its own addresses, {endpoint} for clients and {peer_endpoint} for peers"
+        )));
+    }
+    let outdated = |raft_metrics: &openraft::RaftMetrics<TypeConfig>| -> BTreeMap<u64, Member> {
+        let replicas = raft_metrics.membership_config.nodes();
+        let replicas = replicas.filter(|(_, written)| written.node == member.node && **written != member);
+        replicas.map(|(id, _)| (*id, member.clone())).collect()
+    };
+    if outdated(&membership::led(group)?.1).is_empty() {
+        return Ok(());
+    }
+    let _turn = tokio::time::timeout(AGREE, group.changing.lock()).await.map_err(|_| ChangeError::Busy)?;
+    membership::leave_joint(group).await?;
+    let (replica, raft_metrics) = membership::led(group)?;
+    match outdated(&raft_metrics) {
+        moved if moved.is_empty() => Ok(()),
+        moved => membership::change(&replica, &raft_metrics, ChangeMembers::SetNodes(moved)).await,
     }
 }
 

@@ -10,25 +10,33 @@ use crate::types::Member;
 use crate::wire::order::Order;
 use crate::wire::order_reply::Result as Kind;
 use crate::wire::{self, OrderReply};
-use crate::{balance, founding, hints, membership, moves, placement, stale};
+use crate::{addresses, balance, founding, hints, membership, moves, placement, stale};
 
 fn reply(kind: Kind, reason: impl ToString) -> OrderReply {
-    OrderReply { result: kind.into(), reason: reason.to_string(), leader: None, group: None }
+    OrderReply { result: kind.into(), reason: reason.to_string(), ..OrderReply::default() }
 }
 
 /// Handles an admin request.
 pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, request: wire::Order) -> OrderReply {
+    // Read the id first: a reply that confirms leadership then has an id from before that confirmation.
+    let cluster_id = node.reported_cluster_id();
+    OrderReply { cluster_id, ..execute(node, partition, request).await }
+}
+
+async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::Order) -> OrderReply {
     let Some(order) = request.order else { return reply(Kind::Refused, "unknown request") };
     let Some(group) = node.groups.get(partition as usize).cloned() else {
         return reply(Kind::Refused, format!("there is no partition {partition} here"));
     };
     let yes_no = |yes: bool| reply(if yes { Kind::Ok } else { Kind::No }, "");
     match order {
-        Order::Heard(replica) => yes_no(node.identity.has_heard(replica)),
+        Order::Heard(replica) => yes_no(node.identity.has_heard_node(crate::types::node_of(replica))),
         Order::MayLead(_) => {
-            yes_no(!node.avoids_leadership() && group.replica().is_ok_and(|replica| replica.may_be_elected()))
+            // A leader serves nothing until it has applied its backlog.
+            let is_fit = !node.avoids_leadership() && group.behind().is_none_or(|entries| entries == 0);
+            yes_no(is_fit && group.replica().is_ok_and(|replica| replica.may_be_elected()))
         }
-        Order::Create(replica) => match node.create(&group, replica, request.term).await {
+        Order::Create(replica) => match node.create_for(request.cluster_id, &group, replica, request.term).await {
             Ok(()) => reply(Kind::Ok, ""),
             Err(e) => reply(Kind::Refused, e),
         },
@@ -43,6 +51,7 @@ pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, request: wire::
             let here = node.config.announce.then(|| node.config.member.clone().into());
             OrderReply { leader: here, ..reply(Kind::Ok, "") }
         }
+        Order::Readdress(member) => into_reply(addresses::correct(&node, &group, member.into()).await),
         Order::MaySkip(entry) => {
             group.skipped.check(entry.index, entry.digest).map_or_else(|reason| reply(Kind::Refused, reason), yes_no)
         }
@@ -77,6 +86,7 @@ fn into_reply(outcome: Result<(), ChangeError>) -> OrderReply {
         Err(ChangeError::Busy) => reply(Kind::Busy, ""),
         Err(ChangeError::UnknownNode(node)) => reply(Kind::UnknownNode, node),
         Err(ChangeError::Refused(reason)) => reply(Kind::Refused, reason),
+        Err(ChangeError::Permanent(reason)) => OrderReply { permanent: true, ..reply(Kind::Refused, reason) },
         Err(ChangeError::TimedOut(reason)) => reply(Kind::TimedOut, reason),
         Err(ChangeError::Unavailable(reason)) => reply(Kind::Unavailable, reason),
     }
@@ -94,6 +104,7 @@ pub(crate) fn outcome(reply: Result<OrderReply, CallError>) -> Result<(), Change
         Ok(Kind::UnknownNode) => Err(ChangeError::UnknownNode(reply.reason.parse().unwrap_or(0))),
         Ok(Kind::TimedOut) => Err(ChangeError::TimedOut(reply.reason)),
         Ok(Kind::Unavailable) => Err(ChangeError::Unavailable(reply.reason)),
+        Ok(Kind::Refused) if reply.permanent => Err(ChangeError::Permanent(reply.reason)),
         Ok(Kind::No | Kind::Refused) => Err(ChangeError::Refused(reply.reason)),
         Err(_) => Err(ChangeError::Refused(format!("unknown reply kind {}", reply.result))),
     }

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use openraft::RaftMetrics;
 
 use crate::error::ChangeError;
@@ -126,6 +128,48 @@ pub(crate) async fn transfer_all(node: &Arc<NodeInner>) -> Vec<u32> {
     left
 }
 
+/// See [`Node::hand_over`](crate::Node::hand_over).
+pub(crate) fn hand_over(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<u32>> {
+    async move {
+        node.set_draining(true);
+        let timing = &node.config.timing;
+        let (mut was_done, mut successor_seen) = (false, Instant::now());
+        loop {
+            let left = transfer_all(node).await;
+            let groups = left.iter().map(|partition| &*node.groups[*partition as usize]);
+            let shared: Vec<_> = groups.filter(|group| !other_voters(node, group).is_empty()).collect();
+            // An election may be finishing right now, so it takes two consecutive rounds to be done.
+            if shared.is_empty() && was_done {
+                return left;
+            }
+            was_done = shared.is_empty();
+            let successors = futures::future::join_all(shared.iter().map(|group| has_successor(node, group))).await;
+            if successors.contains(&true) {
+                successor_seen = Instant::now();
+            } else if successor_seen.elapsed() >= timing.election_max * 2 {
+                // That is long enough for a voter that has just started, or that was busy, to agree.
+                return left;
+            }
+            tokio::time::sleep(timing.heartbeat).await;
+        }
+    }
+    .boxed()
+}
+
+fn other_voters(node: &NodeInner, group: &GroupInner) -> Vec<Member> {
+    let Some(membership) = group.membership() else { return Vec::new() };
+    let voters = membership.voter_ids().filter_map(|id| membership.get_node(&id));
+    voters.filter(|member| member.node != node.me()).cloned().collect()
+}
+
+/// Returns whether another voter agrees to lead, and enough voters respond to elect it. It may still have to catch up.
+async fn has_successor(node: &Arc<NodeInner>, group: &GroupInner) -> bool {
+    let others = other_voters(node, group);
+    let asked = others.iter().map(|member| node.send_order(member, group.partition, Order::MayLead(true), ASK));
+    let replies: Vec<_> = futures::future::join_all(asked).await.into_iter().flatten().collect();
+    (replies.len() + 1) * 2 > others.len() + 1 && replies.iter().any(|reply| reply.result == i32::from(Kind::Ok))
+}
+
 /// Once a second until the node stops: updates gauges, finishes interrupted membership changes, moves leaders, and
 /// closes unused connections.
 pub(crate) async fn run(node: Arc<NodeInner>) {
@@ -180,8 +224,10 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 }
 
 fn report(group: &GroupInner, outcome: Result<(), ChangeError>) {
-    if let Err(error) = outcome {
-        tracing::warn!(partition = group.partition, %error, "cannot transfer leadership");
+    match outcome {
+        // Another transfer or an election was faster.
+        Ok(()) | Err(ChangeError::NotLeader { .. }) => {}
+        Err(error) => tracing::warn!(partition = group.partition, %error, "cannot transfer leadership"),
     }
 }
 

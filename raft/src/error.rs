@@ -94,6 +94,9 @@ pub enum ChangeError {
     /// The change is not possible in the current state. The text gives the reason.
     #[error("{0}")]
     Refused(String),
+    /// The change failed, and would fail again until an operator removes the cause. The text gives the reason.
+    #[error("{0}")]
+    Permanent(String),
     /// The change did not finish in time and may still take effect. Check the status and retry.
     #[error("timed out: {0}")]
     TimedOut(String),
@@ -139,11 +142,23 @@ pub enum Error {
     /// The data directory is empty, but this node was in the cluster before. Its votes and acknowledged entries are
     /// lost.
     #[error(
-        "this node's data directory is empty, but node {peer} knows it as an earlier member, so its data was lost; remove node {node} from the cluster and add it again"
+        "this node's data directory is empty, but node {peer} knows it as an earlier member, so its data was lost. Start it with cluster.join = true instead of cluster.members, and run `bosingak cluster replace-node {node} --endpoint HOST:PORT --peer-endpoint HOST:PORT`"
     )]
     Amnesia {
         node: u64,
         /// The peer that remembers this node's replica.
+        peer: u64,
+    },
+    /// This node began to bootstrap with an empty directory, but a cluster that its settings do not name counts it as a
+    /// member.
+    #[error(
+        "node {peer} counts this node as a member of a cluster that existed before its data directory {dir}, so its data was lost. Move that directory aside, start this node with cluster.join = true instead of cluster.members, and run `bosingak cluster replace-node {node} --endpoint HOST:PORT --peer-endpoint HOST:PORT`. Writes that this node has acknowledged since the loss are only in that directory. If node {peer} is instead left over from an abandoned cluster, stop it, delete the file CONFLICT in that directory, and start this node again",
+        dir = dir.display()
+    )]
+    Conflict {
+        dir: PathBuf,
+        node: u64,
+        /// The node that called.
         peer: u64,
     },
     /// Reading or writing the data directory failed.

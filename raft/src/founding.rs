@@ -4,9 +4,11 @@
 //! outdated, and a second group could form for a partition that has moved.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
+use futures::future::{BoxFuture, try_join_all};
 use openraft::EntryPayload;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::raft::AppendEntriesRequest;
@@ -16,12 +18,12 @@ use crate::group::GroupInner;
 use crate::host::NodeInner;
 use crate::progress::lock;
 use crate::replica::Replica;
-use crate::spread;
 use crate::status::Health;
 use crate::types::{Entry, FOUNDING, Member, Membership, TypeConfig, Vote, log_id, replica_id};
 use crate::wire::order::Order;
 use crate::wire::order_reply::Result as Kind;
 use crate::wire::{self, OrderReply};
+use crate::{cluster_id, spread};
 
 const ASK: Duration = Duration::from_secs(1);
 const AGAIN: Duration = Duration::from_millis(50);
@@ -63,8 +65,8 @@ pub(crate) async fn found(
     members: &[Member],
     voters: Option<Vec<Vec<u64>>>,
 ) -> Result<(), Error> {
+    node.check_conflict()?;
     let remember_founders = || *node.founders.write().unwrap_or_else(PoisonError::into_inner) = members.to_vec();
-    let is_placed = voters.is_some();
     let layout = match check(node, members).and_then(|members| check_voters(node, members, voters)) {
         Ok(layout) => layout,
         // For an existing cluster the list may be outdated. It then serves only to find the other nodes.
@@ -77,18 +79,16 @@ pub(crate) async fn found(
     remember_founders();
     *lock(&node.layout) = Some(layout.digest());
     let me = node.me();
-    // A deleted replica leaves its `CURRENT` file, so these groups never had one here.
-    let mut missing = Vec::new();
-    for group in &node.groups {
-        if node.place(group.partition).read()?.is_none() {
-            missing.push(group);
-        }
-    }
+    let mut missing = missing(node)?;
     if missing.len() == node.groups.len() {
-        remember(node, &layout.members).await?;
-        if is_placed {
-            agree(node, &layout).await?;
-        }
+        let waited = tokio::time::Instant::now() + node.config.founder_wait;
+        let known = remember(node, &layout.members).await?;
+        agree(node, &layout).await?;
+        // A cluster that has grown beyond the initial members can only be found by its calls.
+        node.stop.run_until_cancelled(tokio::time::sleep_until(waited)).await.ok_or_else(shutting_down)?;
+        let id = choose_id(node, &layout.members[0], &known).await?;
+        node.check_conflict()?;
+        node.cluster_id.set(id, true)?;
     }
     if missing.first().is_some_and(|group| group.partition == 0) {
         missing.rotate_left(1);
@@ -98,12 +98,35 @@ pub(crate) async fn found(
             }
         }
     }
+    node.cluster_id.is_founding.store(false, Ordering::SeqCst);
     for (group, starter) in node.groups.iter().zip(layout.starters()) {
         if starter == me {
             start(node, group, &layout).await?;
         }
     }
     Ok(())
+}
+
+/// See [`Node::check_founder`](crate::Node::check_founder).
+pub(crate) fn check_founder(node: Arc<NodeInner>, members: Vec<Member>) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(async move {
+        node.check_conflict()?;
+        if missing(&node)?.len() == node.groups.len() {
+            remember(&node, &check(&node, &members)?).await?;
+        }
+        Ok(())
+    })
+}
+
+/// Returns the groups that never had a replica here. A deleted replica leaves its `CURRENT` file.
+fn missing(node: &NodeInner) -> Result<Vec<&Arc<GroupInner>>, Error> {
+    let mut missing = Vec::new();
+    for group in &node.groups {
+        if node.place(group.partition).read()?.is_none() {
+            missing.push(group);
+        }
+    }
+    Ok(missing)
 }
 
 /// Returns whether partition 0 has a replica here that knows its members or has halted. Waits briefly for a core that
@@ -151,17 +174,49 @@ fn check(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Error> {
     Ok(members)
 }
 
-/// Asks every other member whether it knows this node's replica, and fails if one does: the empty disk then means that
-/// the node lost its data and its votes.
-async fn remember(node: &Arc<NodeInner>, members: &[Member]) -> Result<(), Error> {
+/// Asks all other members whether they know a replica of this node, and fails as soon as one does: the empty disk then
+/// means that the node lost its data and its votes. Returns the cluster id that each member has reported.
+///
+/// From now on, a call from any other node that counts this one as a member stops it too.
+async fn remember(node: &Arc<NodeInner>, members: &[Member]) -> Result<Vec<Option<u64>>, Error> {
     let me = node.me();
-    for member in members.iter().filter(|m| m.node != me) {
+    *node.founders.write().unwrap_or_else(PoisonError::into_inner) = members.to_vec();
+    node.cluster_id.is_founding.store(true, Ordering::SeqCst);
+    let asked = members.iter().filter(|m| m.node != me).map(|member| async move {
         let reply = ask(node, member, Order::Heard(replica_id(me, FOUNDING))).await?;
-        if reply.result != i32::from(Kind::No) {
-            return Err(Error::Amnesia { node: me, peer: member.node });
+        match reply.result == i32::from(Kind::No) {
+            true => Ok(reply.cluster_id),
+            false => Err(Error::Amnesia { node: me, peer: member.node }),
         }
+    });
+    try_join_all(asked).await
+}
+
+/// Returns the id of the cluster, which the `first` member chooses. `known` are the ids that the others have reported.
+/// Returns 0 if a member runs release 0.3.0; the cluster then gets its id after the upgrade.
+async fn choose_id(node: &Arc<NodeInner>, first: &Member, known: &[Option<u64>]) -> Result<u64, Error> {
+    if let Some(id) = known.iter().flatten().find(|id| **id != 0) {
+        return Ok(*id);
     }
-    Ok(())
+    if first.node == node.me() {
+        return Ok(match node.cluster_id.get() {
+            0 if !known.contains(&None) => cluster_id::random(),
+            // An interrupted bootstrap may have told this id to another member.
+            stored => stored,
+        });
+    }
+    loop {
+        let reply = ask(node, first, Order::HasReplica(replica_id(first.node, FOUNDING))).await?;
+        let id = reply.cluster_id.unwrap_or(0);
+        if id != 0 || reply.result == i32::from(Kind::Ok) {
+            return Ok(id);
+        }
+        node.stop.run_until_cancelled(tokio::time::sleep(AGAIN / 5)).await.ok_or_else(shutting_down)?;
+    }
+}
+
+fn shutting_down() -> Error {
+    Error::Raft("shutting down".into())
 }
 
 /// Checks that every other member bootstraps the same layout. Nodes that disagree, or new nodes that take themselves
@@ -204,10 +259,7 @@ async fn ask(node: &Arc<NodeInner>, member: &Member, order: Order) -> Result<Ord
         if !std::mem::replace(&mut warned, true) {
             tracing::info!(peer = member.node, %error, "bootstrap is waiting until every initial member is reachable");
         }
-        tokio::select! {
-            () = tokio::time::sleep(AGAIN) => {}
-            () = node.stop.cancelled() => return Err(Error::Raft("shutting down".into())),
-        }
+        node.stop.run_until_cancelled(tokio::time::sleep(AGAIN)).await.ok_or_else(shutting_down)?;
     }
 }
 

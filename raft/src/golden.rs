@@ -113,7 +113,7 @@ fn bodies() -> Vec<(&'static str, Body)> {
             result: answer.into(),
             reason: "no".into(),
             leader: Some(leader.clone()),
-            group: None,
+            ..Default::default()
         })
     };
     let order = |order: order::Order| Body::Order(order.into());
@@ -153,6 +153,10 @@ fn bodies() -> Vec<(&'static str, Body)> {
         ("order-is-member", order(order::Order::IsMember(5))),
         ("order-bootstrap", order(order::Order::Bootstrap(wire::Bootstrap { replica: 5, layout: 6 }))),
         ("order-reply-group", Body::OrderReply(wire::OrderReply { group: Some(view), ..Default::default() })),
+        ("order-cluster-id", Body::Order(wire::Order { cluster_id: 9, ..order::Order::Create(5).into() })),
+        ("order-reply-cluster-id", Body::OrderReply(wire::OrderReply { cluster_id: Some(0), ..Default::default() })),
+        ("order-reply-permanent", Body::OrderReply(wire::OrderReply { permanent: true, ..Default::default() })),
+        ("order-readdress", order(order::Order::Readdress(member.clone()))),
         ("order-here", order(order::Order::Here(member))),
         ("order-remove", order(order::Order::Remove(5))),
         ("order-transfer", order(order::Order::Transfer(5))),

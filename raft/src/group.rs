@@ -17,6 +17,7 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use openraft_rt::Instant as _;
 use tokio::sync::{oneshot, watch};
 
+use crate::copies::CopyStatus;
 use crate::error::{ChangeError, ProposeError, ReadError};
 use crate::hints::Hint;
 use crate::lease::Lease;
@@ -176,6 +177,11 @@ impl<M: StateMachine> Group<M> {
         self.inner.health() == Health::Vacant
     }
 
+    /// Returns the replicas that this leader is filling from a snapshot, or has failed to fill.
+    pub fn copies(&self) -> Vec<CopyStatus> {
+        self.inner.copies()
+    }
+
     /// Watches the last index applied on this node.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.inner.applied.subscribe()
@@ -200,6 +206,15 @@ impl<M: StateMachine> Group<M> {
     /// this node, or another leader contacted it.
     pub fn is_led(&self) -> bool {
         self.inner.is_led()
+    }
+
+    /// Returns the number of entries that the replica on this node has yet to apply, while it is catching up. It is
+    /// 0 until a leader has reported its commit index.
+    ///
+    /// A replica catches up after it starts, and after it has fallen ten seconds behind. One that is still being filled
+    /// does not count, nor does one whose group has no leader.
+    pub fn behind(&self) -> Option<u64> {
+        self.inner.behind()
     }
 
     /// Returns the group's status for operators.

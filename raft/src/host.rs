@@ -1,6 +1,6 @@
 //! The state behind a [`Node`](crate::Node): creating, opening and removing replicas, and sending requests to peers.
 
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::adapter::Rows;
 use crate::apply::Machine;
+use crate::cluster_id::ClusterId;
 use crate::error::{CallError, Error};
 use crate::group::GroupInner;
 use crate::identity::Identity;
@@ -21,7 +22,7 @@ use crate::log::Log;
 use crate::net::client::Network;
 use crate::net::link::Links;
 use crate::net::pacer::Pacer;
-use crate::net::{Host, Lane};
+use crate::net::{Caller, Host, Lane};
 use crate::node::{CallHandler, Config};
 use crate::progress::lock;
 use crate::replica::{Replica, Start, log_group, open_rows};
@@ -45,6 +46,7 @@ pub(crate) struct NodeInner {
     pub(crate) threads: Threads,
     pub(crate) config: Config,
     pub(crate) identity: Identity,
+    pub(crate) cluster_id: Arc<ClusterId>,
     pub(crate) shared: Shared,
     pub(crate) links: Arc<Links>,
     pub(crate) groups: Vec<Arc<GroupInner>>,
@@ -57,8 +59,12 @@ pub(crate) struct NodeInner {
     pub(crate) draining: AtomicBool,
     /// See [`Node::set_full`](crate::Node::set_full).
     pub(crate) full: AtomicBool,
+    /// See [`Node::set_spare_bytes`](crate::Node::set_spare_bytes).
+    pub(crate) spare_bytes: AtomicU64,
     /// See [`Node::set_unhealthy`](crate::Node::set_unhealthy).
     pub(crate) unhealthy: AtomicBool,
+    /// Whether another node has reported a membership without this one. See `removal`.
+    pub(crate) removed: AtomicBool,
     /// The node to which each partition is pinned, or 0.
     pub(crate) pinned: Vec<AtomicU64>,
     pub(crate) stop: CancellationToken,
@@ -97,10 +103,10 @@ impl NodeInner {
 
     /// Signals that the process must exit. The first reason is kept.
     pub(crate) fn die(&self, reason: String) {
-        tracing::error!(reason, "fatal error; this node must stop");
         self.fatal.send_if_modified(|known| {
             let first = known.is_none();
             if first {
+                tracing::error!(reason, "fatal error; this node must stop");
                 *known = Some(reason);
             }
             first
@@ -121,6 +127,7 @@ impl NodeInner {
             partition: group.partition,
             me,
             acks: Arc::default(),
+            copies: Arc::default(),
             silent: Arc::default(),
             gate: Arc::default(),
         };
@@ -177,6 +184,21 @@ impl NodeInner {
     /// Returns the directory of a group.
     pub(crate) fn place(&self, partition: u32) -> GroupDir {
         GroupDir::new(self.identity.state_dir(partition))
+    }
+
+    /// Like [`create`](Self::create), for a leader of the cluster with this id.
+    pub(crate) async fn create_for(
+        self: &Arc<Self>,
+        cluster_id: u64,
+        group: &Arc<GroupInner>,
+        replica: u64,
+        term: u64,
+    ) -> Result<(), String> {
+        if node_of(replica) == self.me() {
+            let _turn = self.opening.lock().await;
+            self.attach(cluster_id)?;
+        }
+        self.create(group, replica, term).await.map_err(|error| error.to_string())
     }
 
     /// Creates an empty replica, replacing any older one. `term` is that of the leader that asks, or 0 if unknown.
@@ -307,7 +329,7 @@ impl NodeInner {
         order: impl Into<wire::Order>,
         deadline: Duration,
     ) -> Result<OrderReply, CallError> {
-        let order = order.into();
+        let order = wire::Order { cluster_id: self.cluster_id.get(), ..order.into() };
         if to.node == self.me() {
             return Ok(self.clone().order(partition, order).await);
         }
@@ -359,8 +381,13 @@ impl Host for NodeInner {
         &self.config.cluster
     }
 
-    fn admit(&self, node: u64) -> Result<(), String> {
-        self.config.admission.as_ref().map_or(Ok(()), |admission| admission.check_sender(node))
+    fn member(&self) -> &Member {
+        &self.config.member
+    }
+
+    fn admit(&self, caller: Caller) -> Result<(), String> {
+        self.check_cluster(caller)?;
+        self.config.admission.as_ref().map_or(Ok(()), |admission| admission.check_sender(caller.node))
     }
 
     fn replica(&self, partition: u32, to: u64) -> Result<Arc<Replica>, String> {
@@ -391,6 +418,10 @@ impl Host for NodeInner {
         // A voter that has fallen behind weakens the majority, so it is not slowed down.
         let membership = self.groups.get(partition as usize)?.membership()?;
         self.pacer.as_ref().filter(|_| membership.voter_ids().all(|voter| voter != to))
+    }
+
+    fn spare_bytes(&self) -> u64 {
+        self.spare_bytes.load(Ordering::Relaxed)
     }
 
     fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String> {

@@ -126,6 +126,12 @@ impl Identity {
         self.heard.read().unwrap_or_else(std::sync::PoisonError::into_inner).contains(&replica)
     }
 
+    /// Returns whether this node has ever received a message from any replica of `node`.
+    pub(crate) fn has_heard_node(&self, node: u64) -> bool {
+        let heard = self.heard.read().unwrap_or_else(std::sync::PoisonError::into_inner);
+        heard.iter().any(|replica| crate::types::node_of(*replica) == node)
+    }
+
     /// Records durably that `replica` sent a message. Only the first call for a replica syncs.
     pub(crate) fn hear(&self, replica: u64) -> io::Result<()> {
         if self.has_heard(replica) {
@@ -165,7 +171,7 @@ fn incomplete(dir: &Path, missing: impl Into<String>) -> Error {
 
 /// Reads a text file, or returns `None` if it does not exist. Invalid UTF-8 is replaced and then fails like any other
 /// bad content.
-fn read_text(path: &Path) -> io::Result<Option<String>> {
+pub(crate) fn read_text(path: &Path) -> io::Result<Option<String>> {
     match fs::read(path) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),

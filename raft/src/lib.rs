@@ -37,6 +37,8 @@
 //!
 //! ```text
 //! NODE                 format, node id, partition count and cluster name
+//! CLUSTER              the random id of the cluster
+//! CONFLICT             present if another cluster has counted this node as its member
 //! HEARD                the replicas that this node has had contact with
 //! LOCK                 locked while a node runs
 //! log/segment-N.log    the log of all groups
@@ -53,17 +55,19 @@
 //! 2. Storage: [`log`](mod@log) (the shared log), [`store`] (a group's rows), `identity` (the directory's owner),
 //!    `checksummed` (lines of small files).
 //! 3. One replica: `replica` (start, stop and voting), `gate` (calls into its core), `adapter` and `apply` (from
-//!    committed entries to rows), `progress` (its checkpoints), `purge` (when to cut the log), `supervisor` (rebuilds
-//!    and halts).
+//!    committed entries to rows), `progress` (its checkpoints), `copies` (the snapshots that it sends), `purge` (when
+//!    to cut the log), `supervisor` (rebuilds and halts).
 //! 4. The node: `running` (start and shutdown), `host` (shared state), `threads` (its runtime), `ticker` (aligned
-//!    timers), [`metrics`](mod@metrics).
+//!    timers), `budgets` (each store's memory and files), [`metrics`](mod@metrics).
 //! 5. Peers: `net` (lanes and snapshot transfer), `wire` (messages), `admin` (requests between nodes), `addresses`
 //!    (nodes that moved).
 //! 6. Leadership: `acks`, `lease` and `barrier` (leases and linearizable reads), `contact` and `elections` (detecting a
-//!    dead leader), `balance` (transfer and drain), `spread` (even leaders in a placed cluster). The timeouts are in the
-//!    crate `raft-tuning`.
-//! 7. Membership: `founding` (bootstrap), `membership` (adding and removing nodes), `placement` and `hints` (where the
-//!    replicas and leaders are), `moves` (moving replicas), `stale` (deleting those that missed their removal).
+//!    dead leader), `balance` (transfer and drain), `spread` (even leaders in a placed cluster), `lag` (replicas that
+//!    are behind). The timeouts are in the crate `raft-tuning`.
+//! 7. Membership: `founding` (bootstrap), `cluster_id` (telling clusters apart),
+//!    `membership` (adding and removing nodes), `placement` and `hints` (where the
+//!    replicas and leaders are), `moves` (moving replicas), `stale` (deleting those that missed their removal),
+//!    `removal` (a node that missed its own).
 //! 8. Operations: [`backup`], [`restore`], [`verify`], `skip` and `skipped` (skipping an entry).
 //! 9. Test support: [`crash`] (crash points), `fuzzing`, `golden`.
 
@@ -75,8 +79,11 @@ mod apply;
 pub mod backup;
 mod balance;
 mod barrier;
+mod budgets;
 mod checksummed;
+mod cluster_id;
 mod contact;
+mod copies;
 pub mod crash;
 mod elections;
 pub mod error;
@@ -91,6 +98,7 @@ pub mod group;
 mod hints;
 mod host;
 mod identity;
+mod lag;
 mod lease;
 pub mod log;
 pub mod machine;
@@ -102,6 +110,7 @@ pub mod node;
 mod placement;
 mod progress;
 mod purge;
+mod removal;
 mod replica;
 pub mod restore;
 mod running;
@@ -118,6 +127,7 @@ pub mod types;
 pub mod verify;
 mod wire;
 
+pub use copies::CopyStatus;
 pub use error::{CallError, ChangeError, Error, ProposeError, ReadError, StoreError};
 pub use group::{Group, Leader, Leadership, Pending, Proposed};
 pub use log::LogConfig;

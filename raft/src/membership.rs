@@ -16,9 +16,6 @@ use crate::types::{Member, TypeConfig, node_of, replica_id};
 use crate::wire::order::Order;
 use crate::{admin, balance, crash, metrics, wire};
 
-/// How long a new replica may take to catch up, including a snapshot.
-pub(crate) const CATCH_UP: Duration = Duration::from_secs(600);
-
 /// Timeout for committing one membership entry.
 pub(crate) const AGREE: Duration = Duration::from_secs(10);
 
@@ -132,7 +129,7 @@ pub(crate) fn has_caught_up(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> 
 /// Adds a node as a learner, waits until it has caught up, and promotes it to voter. This node must lead the group.
 pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
     let _turn = group.changing.try_lock().map_err(|_| ChangeError::Busy)?;
-    let (replica, raft_metrics) = led(group)?;
+    let (_, raft_metrics) = led(group)?;
     let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
@@ -146,9 +143,7 @@ pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Membe
             add_learner(node, group, &member).await?
         }
     };
-    let wait = replica.raft.wait(Some(CATCH_UP));
-    let caught_up = wait.metrics(|m| !leads(m) || has_caught_up(m, id), "a learner catches up");
-    caught_up.await.map_err(|e| ChangeError::TimedOut(e.to_string()))?;
+    crate::moves::catch_up(node, group, &member, id).await?;
     let (replica, raft_metrics) = led(group)?;
     change(&replica, &raft_metrics, ChangeMembers::AddVoterIds([id].into())).await?;
     tracing::info!(partition = group.partition, node = member.node, "promoted a node to voter");
@@ -169,7 +164,7 @@ pub(crate) async fn add_learner(
     let (replica, raft_metrics) = led(group)?;
     let sequence = (raft_metrics.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
     let id = replica_id(member.node, sequence as u32);
-    let create = wire::Order { order: Some(Order::Create(id)), term: raft_metrics.current_term };
+    let create = wire::Order { term: raft_metrics.current_term, ..Order::Create(id).into() };
     let reply = node.send_order(member, group.partition, create, AGREE).await;
     let reply =
         reply.map_err(|error| ChangeError::Unavailable(format!("node {} does not respond ({error})", member.node)))?;

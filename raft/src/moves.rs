@@ -16,7 +16,7 @@ use tokio::sync::MutexGuard;
 use crate::error::ChangeError;
 use crate::group::{GroupInner, Leader, leads};
 use crate::host::NodeInner;
-use crate::membership::{self, AGREE, CATCH_UP, is_alive, led};
+use crate::membership::{self, AGREE, is_alive, led};
 use crate::types::{Member, TypeConfig, node_of};
 use crate::wire::order::Order;
 use crate::wire::order_reply::Result as Kind;
@@ -24,6 +24,9 @@ use crate::{admin, balance, crash, metrics, wire};
 
 /// Timeout of a small request, and the interval at which the leader checks that a new replica still exists.
 const ASK: Duration = Duration::from_secs(2);
+
+/// How long one request waits for a new replica. The copy continues after that, and so does a repeated request.
+const CATCH_UP: Duration = Duration::from_secs(600);
 
 /// How long a node may take to delete a stale replica that is in the way of a new one.
 const CLEAN_UP: Duration = Duration::from_secs(5);
@@ -183,8 +186,16 @@ async fn has_replica(node: &Arc<NodeInner>, group: &GroupInner, member: &Member,
 }
 
 /// Waits until a learner has almost all entries. Returns at once for a voter.
-async fn catch_up(node: &Arc<NodeInner>, group: &GroupInner, member: &Member, id: u64) -> Result<(), ChangeError> {
+///
+/// If its copy fails, the learner is deleted, except in partition 0, which lists the members of the cluster.
+pub(crate) async fn catch_up(
+    node: &Arc<NodeInner>,
+    group: &GroupInner,
+    member: &Member,
+    id: u64,
+) -> Result<(), ChangeError> {
     let (begun, mut responded) = (Instant::now(), Instant::now());
+    led(group)?.0.copies.retry(id);
     let is_done =
         |m: &RaftMetrics<TypeConfig>| is_voter(m, id) || (membership::has_caught_up(m, id) && is_alive(group, m, id));
     loop {
@@ -197,9 +208,15 @@ async fn catch_up(node: &Arc<NodeInner>, group: &GroupInner, member: &Member, id
             return led(group).map(drop);
         }
         let of = format!("the new replica of partition {} on node {}", group.partition, member.node);
+        if let Some(reason) = replica.copies.failure(id) {
+            if group.partition != 0 {
+                change(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
+            }
+            return Err(ChangeError::Permanent(format!("{of} cannot be filled: {reason}")));
+        }
         match has_replica(node, group, member, id).await {
             Ok(true) => responded = Instant::now(),
-            Ok(false) => return Err(ChangeError::Refused(format!("{of} has halted or is gone"))),
+            Ok(false) => return Err(ChangeError::Permanent(format!("{of} has halted or is gone"))),
             Err(_) if responded.elapsed() < AGREE => {}
             Err(_) => return Err(ChangeError::TimedOut(format!("{of} has not responded for {AGREE:?}"))),
         }

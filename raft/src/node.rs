@@ -57,6 +57,9 @@ pub struct Config {
     /// The most bytes per second of all snapshots that this node sends to learners, such as the new replicas of a move.
     /// Default 0, which means no limit; otherwise at least 64 KiB.
     pub snapshot_bytes_per_second: u64,
+    /// How long an initial member with an empty directory waits for a call from a cluster that counts it as a member
+    /// already, before it bootstraps. Default 0.
+    pub founder_wait: Duration,
     /// The transport for peer connections. Default: plain TCP.
     pub transport: Arc<dyn Transport>,
     /// The check of peers. Default: none, so every node of the cluster is accepted.
@@ -79,6 +82,7 @@ impl Config {
             store: StoreConfig::default(),
             balance: true,
             snapshot_bytes_per_second: 0,
+            founder_wait: Duration::ZERO,
             transport: Arc::new(Plain),
             admission: None,
         }
@@ -146,7 +150,8 @@ pub struct Checkpoints {
     pub log_bytes: u64,
     /// Write a checkpoint this long after the last one, if anything was applied. Default 5 min.
     pub age: Duration,
-    /// Above this size, a group's log is purged up to the checkpoint even if a follower still needs it. Default 1 GiB.
+    /// Above this size, a group's log is purged up to the checkpoint even if a follower still needs it, unless that
+    /// follower is catching up from a snapshot. Default 1 GiB.
     pub log_bytes_max: u64,
     /// How long the log is kept for a follower that does not respond. Default 10 min.
     pub follower_patience: Duration,
@@ -232,7 +237,7 @@ impl<M: StateMachine> Node<M> {
     /// Bootstraps the cluster with `members`, which must include this node. Call it on every member with the same list.
     ///
     /// Does nothing if this node was bootstrapped before. Otherwise it waits until every other member has confirmed
-    /// that it never had contact with this node's replica.
+    /// that it never had contact with this node's replica, and for [`Config::founder_wait`].
     pub async fn init(&self, members: &[Member]) -> Result<(), Error> {
         self.within(self.inner.clone().found(members.to_vec(), None)).await
     }
@@ -246,8 +251,20 @@ impl<M: StateMachine> Node<M> {
         self.within(self.inner.clone().found(members.to_vec(), Some(voters.to_vec()))).await
     }
 
+    /// Makes the first check of [`init`](Self::init) alone, for a caller that needs the other members before it can
+    /// call that. Fails as soon as one of them knows that this node has lost its data, even if others are down.
+    pub async fn check_founder(&self, members: &[Member]) -> Result<(), Error> {
+        self.within(crate::founding::check_founder(self.inner.clone(), members.to_vec())).await
+    }
+
     pub fn id(&self) -> u64 {
         self.inner.me()
+    }
+
+    /// Returns the random id of the cluster. It is `None` on a node without replicas, and until all members of a
+    /// restored or upgraded cluster have agreed on one.
+    pub fn cluster_id(&self) -> Option<u64> {
+        Some(self.inner.cluster_id.get()).filter(|id| *id != 0 && !self.inner.is_unattached())
     }
 
     /// Returns the group of a partition, or `None` if there is no such partition.
@@ -271,6 +288,22 @@ impl<M: StateMachine> Node<M> {
         self.inner.is_placed()
     }
 
+    /// Returns whether this node has learned that it was removed from the cluster, although it still has replicas.
+    pub fn is_removed(&self) -> bool {
+        self.inner.is_removed()
+    }
+
+    /// Brings [`is_removed`](Self::is_removed) up to date. If this node knows no leader, it asks the other nodes, and
+    /// waits briefly for them. The node also does this periodically.
+    pub async fn refresh_is_removed(&self) {
+        self.within(self.inner.refresh_is_removed()).await;
+    }
+
+    /// Returns how many files the local replicas may keep open: at least a quarter of the process's limit.
+    pub fn store_files_max(&self) -> u64 {
+        self.inner.shared.files_of(self.inner.local_replicas())
+    }
+
     /// Asks the leaders of all partitions where their replicas are. The result is indexed by partition, and has an
     /// error for each partition whose leader does not respond within a few election timeouts.
     pub async fn placement(&self) -> Vec<Result<Placement, ChangeError>> {
@@ -282,6 +315,11 @@ impl<M: StateMachine> Node<M> {
     pub fn silences(&self) -> BTreeMap<u64, Duration> {
         let others = self.members().into_iter().filter(|member| member.node != self.id());
         others.map(|member| (member.node, self.inner.links.silence(member.node, &member.peer_endpoint))).collect()
+    }
+
+    /// Returns the reason why the latest connection to a member was rejected, such as another cluster or certificate.
+    pub fn rejection(&self, node: u64) -> Option<String> {
+        self.inner.links.dialer().rejection(node)
     }
 
     /// Sets the handler of other nodes' [`call`](Self::call)s. Until then, calls are rejected.
@@ -299,6 +337,12 @@ impl<M: StateMachine> Node<M> {
     /// Like [`call`](Self::call), to another node that need not be a member yet.
     pub async fn call_at(&self, to: &Member, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
         self.within(self.inner.call_at(to, request, deadline)).await
+    }
+
+    /// Opens a new connection to a node that need not be a member yet, and runs the [`Admission`] on it. Fails with
+    /// [`CallError::Refused`] if one side rejects the other, which a retry would not change.
+    pub async fn probe(&self, to: &Member, deadline: Duration) -> Result<(), CallError> {
+        self.within(crate::net::link::probe(self.inner.links.dialer(), to, deadline)).await
     }
 
     /// Sends a request to [`CallHandler::query`] of another node, over a connection that heartbeats do not use. The
@@ -338,6 +382,12 @@ impl<M: StateMachine> Node<M> {
         self.within(self.inner.drain()).await
     }
 
+    /// Like [`drain`](Self::drain), for a node that is about to stop. It waits only while another voter may still take
+    /// over, but without a timeout. Returns the partitions that this node still leads.
+    pub async fn hand_over(&self) -> Vec<u32> {
+        self.within(crate::balance::hand_over(&self.inner)).await
+    }
+
     /// Starts a [`drain`](Self::drain) without waiting for it, or ends one.
     pub fn set_draining(&self, draining: bool) {
         self.inner.set_draining(draining);
@@ -362,6 +412,12 @@ impl<M: StateMachine> Node<M> {
         self.inner.full.store(full, Ordering::Relaxed);
     }
 
+    /// Reports how much more disk space this node may use. That limits the log that it keeps for a copy, and the
+    /// snapshots that it accepts for a new replica. Default: no limit.
+    pub fn set_spare_bytes(&self, bytes: u64) {
+        self.inner.spare_bytes.store(bytes, Ordering::Relaxed);
+    }
+
     /// Adds a node to every group, first as a learner and, once it has caught up, as a voter. Works on any node. After
     /// an error, call it again to continue.
     pub async fn add_node(&self, member: Member) -> Result<(), ChangeError> {
@@ -382,6 +438,12 @@ impl<M: StateMachine> Node<M> {
     /// [`ChangeError::TimedOut`] and goes on.
     pub async fn place(&self, partition: u32, voters: &[u64]) -> Result<(), ChangeError> {
         self.within(self.inner.place_voters(partition, voters)).await
+    }
+
+    /// Changes the addresses of a member in every group. The member must respond at the new ones, and no node may run
+    /// release 0.3.0. Fails with [`ChangeError::Permanent`] if the member announces other addresses. Works on any node.
+    pub async fn readdress(&self, member: Member) -> Result<(), ChangeError> {
+        self.within(self.inner.readdress(member)).await
     }
 
     /// Removes a node from every group. Works on any node. After an error, call it again to continue.

@@ -72,7 +72,7 @@ impl TryFrom<wire::GroupView> for View {
 
 impl GroupInner {
     /// Returns the membership that the replica on this node has, even if it is halted or outdated.
-    fn own_membership(&self) -> Option<Arc<StoredMembership>> {
+    pub(crate) fn own_membership(&self) -> Option<Arc<StoredMembership>> {
         let membership = match self.replica() {
             Ok(replica) => replica.raft.server_metrics().borrow_watched().membership_config.clone(),
             Err(_) => self.skipped.poison()?.membership,

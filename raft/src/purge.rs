@@ -1,5 +1,9 @@
 //! Log purging. An entry is purged when a durable checkpoint contains it and no recently active follower needs it.
+//!
+//! For a follower, the log is kept up to a configured size. For a [copy](crate::copies), which would have to start
+//! again, it is kept as long as the disk allows.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -7,10 +11,18 @@ use openraft::RaftMetrics;
 
 use crate::group::{GroupInner, leads, since};
 use crate::host::NodeInner;
+use crate::membership::{has_caught_up, is_alive};
+use crate::net::Host;
 use crate::node::Checkpoints;
 use crate::progress::{Progress, lock};
-use crate::replica::log_group;
-use crate::types::TypeConfig;
+use crate::replica::{Replica, log_group};
+use crate::types::{TypeConfig, node_of};
+
+/// The most log that a group keeps for a copy, however large the disk is. A restart reads all of it.
+const COPY_LOG_BYTES_MAX: u64 = 16 << 30;
+
+/// How long the log is kept for the receiver of a copy that has stopped responding.
+const COPY_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Triggers checkpoints and purges until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
@@ -48,17 +60,68 @@ async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64,
         return;
     }
     let incarnation = lock(&replica.rows.current).incarnation;
-    let pinned = node.log().map_or(0, |log| {
-        let stats = log.stats();
-        let of = log_group(group.partition, incarnation);
-        stats.pinned_bytes.get(&of).copied().unwrap_or(0)
-    });
+    let Ok(stats) = node.log().map(|log| log.stats()) else { return };
+    let pinned = stats.pinned_bytes.get(&log_group(group.partition, incarnation)).copied().unwrap_or(0);
     let led_for = led.map(|(_, since)| since.elapsed());
-    let upto = floor(&raft_metrics, progress, limits, pinned, led_for);
+    let durable = progress.durable_mark().applied.map_or(0, |id| id.index);
+    replica.copies.forget(|id| {
+        let is_member = raft_metrics.membership_config.get_node(&id).is_some();
+        let is_active = led_for.is_some_and(|led_for| silence(&raft_metrics, id, led_for) < COPY_PATIENCE);
+        !is_member || !is_active || (matched(&raft_metrics, id) >= durable && has_caught_up(&raft_metrics, id))
+    });
+    if led_for.is_some() && is_too_long(limits, pinned, stats.bytes, node.spare_bytes()) {
+        abandon(node, group, &replica, durable, pinned);
+    }
+    let upto = floor(&raft_metrics, progress, limits, pinned, led_for, &replica.copies.indexes());
     if upto > raft_metrics.purged.map_or(0, |id| id.index) {
         // This fails only if the core is stopping or has died, which the supervisor handles.
         let _ = replica.gate.call(replica.raft.trigger().purge_log(upto)).await;
     }
+}
+
+/// Returns whether a group must release its log, whoever needs it. `log_bytes` is the size of the log of all groups,
+/// because one group's entries keep whole segments. It may take half of the space that the node has left for it.
+fn is_too_long(limits: &Checkpoints, pinned_bytes: u64, log_bytes: u64, spare_bytes: u64) -> bool {
+    pinned_bytes > limits.log_bytes_max && (log_bytes > spare_bytes || pinned_bytes > COPY_LOG_BYTES_MAX)
+}
+
+/// Fails the copies that need entries up to `durable`. A follower that reads them from the log more slowly than the log
+/// grows is treated the same.
+fn abandon(node: &NodeInner, group: &GroupInner, replica: &Replica, durable: u64, pinned_bytes: u64) {
+    let (raft_metrics, copies, now) = (replica.raft_metrics(), replica.copies.indexes(), Instant::now());
+    for id in raft_metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != raft_metrics.id) {
+        // A follower that lacks purged entries waits for a snapshot, and reads no log.
+        let reads_log = matched(&raft_metrics, id) >= raft_metrics.purged.map_or(1, |id| id.index)
+            && is_alive(group, &raft_metrics, id)
+            && !has_caught_up(&raft_metrics, id)
+            && !replica.copies.is_paused(id, now);
+        if (reads_log || copies.contains_key(&id)) && position(&raft_metrics, &copies, id) < durable {
+            let reason = format!(
+                "writes outran the copy, and node {} cannot keep more than {} MiB of log for it. Free disk space \
+                 there, raise rebalance.bandwidth, or wait for fewer writes",
+                node.me(),
+                pinned_bytes.div_ceil(1 << 20)
+            );
+            tracing::warn!(partition = group.partition, node = node_of(id), reason, "a copy has failed");
+            replica.copies.fail(id, reason, now);
+        }
+    }
+}
+
+/// Returns the last index that a follower is known to have.
+fn matched(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> u64 {
+    raft_metrics.replication.as_ref().and_then(|all| *all.get(&id)?).map_or(0, |matched| matched.index)
+}
+
+/// Returns the index after which a follower needs the log. `copies` has the index of each snapshot.
+fn position(raft_metrics: &RaftMetrics<TypeConfig>, copies: &BTreeMap<u64, u64>, id: u64) -> u64 {
+    matched(raft_metrics, id).max(copies.get(&id).copied().unwrap_or(0))
+}
+
+/// Returns the time since a follower's last reply. If it never replied to this leader, it may have been active until
+/// just before this term.
+fn silence(raft_metrics: &RaftMetrics<TypeConfig>, id: u64, led_for: Duration) -> Duration {
+    raft_metrics.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref()).map_or(led_for, since)
 }
 
 /// Returns the last index that may be purged. `led_for` is how long this replica has been the leader, if it is.
@@ -68,24 +131,18 @@ fn floor(
     limits: &Checkpoints,
     pinned_bytes: u64,
     led_for: Option<Duration>,
+    copies: &BTreeMap<u64, u64>,
 ) -> u64 {
     let durable = progress.durable_mark().applied.map_or(0, |id| id.index);
+    let mut upto = copies.keys().map(|id| position(raft_metrics, copies, *id)).fold(durable, u64::min);
     if pinned_bytes > limits.log_bytes_max {
         // A follower that needs older entries gets a snapshot. A full disk would stop every group.
-        return durable;
+        return upto;
     }
-    let mut upto = durable;
     if let Some(led_for) = led_for {
         for (id, _) in raft_metrics.membership_config.membership().nodes() {
-            if *id == raft_metrics.id {
-                continue;
-            }
-            let matched = raft_metrics.replication.as_ref().and_then(|all| *all.get(id)?);
-            let heard = raft_metrics.heartbeat.as_ref().and_then(|all| all.get(id)?.as_ref());
-            // A follower that never replied to this leader may have been active until just before this term.
-            let silent = heard.map_or(led_for, since);
-            if silent < limits.follower_patience {
-                upto = upto.min(matched.map_or(0, |m| m.index));
+            if *id != raft_metrics.id && silence(raft_metrics, *id, led_for) < limits.follower_patience {
+                upto = upto.min(position(raft_metrics, copies, *id));
             }
         }
     } else {
@@ -101,7 +158,6 @@ fn floor(
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::sync::Arc;
 
     use super::*;
@@ -109,6 +165,7 @@ mod tests {
     use crate::types::{Member, Membership, StoredMembership, log_id};
 
     const PATIENCE: Duration = Duration::from_secs(60);
+    const NO_COPIES: &BTreeMap<u64, u64> = &BTreeMap::new();
 
     fn limits() -> Checkpoints {
         Checkpoints { follower_patience: PATIENCE, ..Checkpoints::default() }
@@ -135,23 +192,23 @@ mod tests {
     #[test]
     fn a_leader_keeps_what_a_live_follower_lacks() {
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&raft_metrics(true), &progress(), &limits(), 0, led_for), 40);
+        assert_eq!(floor(&raft_metrics(true), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
     }
 
     #[test]
     fn a_follower_that_was_silent_for_too_long_holds_nothing() {
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&raft_metrics(false), &progress(), &limits(), 0, led_for), 90);
+        assert_eq!(floor(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 90);
         // A new leader cannot know how long a follower has been silent.
         let led_for = Some(Duration::from_secs(1));
-        assert_eq!(floor(&raft_metrics(false), &progress(), &limits(), 0, led_for), 40);
+        assert_eq!(floor(&raft_metrics(false), &progress(), &limits(), 0, led_for, NO_COPIES), 40);
     }
 
     #[test]
     fn a_follower_keeps_what_is_young() {
-        assert_eq!(floor(&raft_metrics(true), &progress(), &limits(), 0, None), 0);
+        assert_eq!(floor(&raft_metrics(true), &progress(), &limits(), 0, None, NO_COPIES), 0);
         let hasty = Checkpoints { follower_patience: Duration::ZERO, ..limits() };
-        assert_eq!(floor(&raft_metrics(true), &progress(), &hasty, 0, None), 90);
+        assert_eq!(floor(&raft_metrics(true), &progress(), &hasty, 0, None, NO_COPIES), 90);
     }
 
     #[test]
@@ -159,15 +216,33 @@ mod tests {
         let progress = progress();
         let _hold = progress.hold(20);
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, led_for), 20);
+        assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 20);
     }
 
     /// Fails if the size of the log is ignored.
     #[test]
-    fn a_log_over_its_limit_is_cut_at_the_checkpoint_whoever_needs_it() {
+    fn a_log_over_its_limit_is_kept_only_for_a_copy() {
         let limits = limits();
         let led_for = Some(Duration::from_secs(600));
         let pinned = limits.log_bytes_max + 1;
-        assert_eq!(floor(&raft_metrics(true), &progress(), &limits, pinned, led_for), 90);
+        assert_eq!(floor(&raft_metrics(true), &progress(), &limits, pinned, led_for, NO_COPIES), 90);
+        for (snapshot, expected) in [(70, 70), (20, 40)] {
+            let copies = [(3, snapshot)].into();
+            assert_eq!(floor(&raft_metrics(true), &progress(), &limits, pinned, led_for, &copies), expected);
+        }
+    }
+
+    #[test]
+    fn the_log_of_a_copy_is_limited_by_the_disk() {
+        const GIB: u64 = 1 << 30;
+        for (pinned, log, spare, expected) in
+            [(1, 9, 0, false), (2, 9, 9, false), (2, 9, 8, true), (16, 16, 900, false), (17, 17, 900, true)]
+        {
+            assert_eq!(
+                is_too_long(&limits(), pinned * GIB, log * GIB, spare * GIB),
+                expected,
+                "{pinned} {log} {spare}"
+            );
+        }
     }
 }

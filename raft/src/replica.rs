@@ -15,9 +15,12 @@ use crate::adapter::{Adapter, FilterSlot, Rows};
 use crate::apply::{Applier, Failure, Machine};
 use crate::barrier::Barrier;
 use crate::contact::Contact;
+use crate::copies::Copies;
 use crate::elections::reluctance;
 use crate::error::Error;
 use crate::gate::Gate;
+use crate::group::leads;
+use crate::lag::Lag;
 use crate::log::Log;
 use crate::machine::Halt;
 use crate::net::client::Network;
@@ -69,9 +72,13 @@ pub(crate) struct Replica {
     pub(crate) rows: Arc<Rows>,
     pub(crate) barrier: Barrier,
     pub(crate) acks: Arc<Acks>,
+    pub(crate) copies: Arc<Copies>,
     /// Whether this leader has paused its appends. See `elections`.
     pub(crate) silent: Arc<AtomicBool>,
     pub(crate) contact: Arc<Contact>,
+    pub(crate) lag: Arc<Lag>,
+    /// Whether it ran before, and was not created just now.
+    is_reopened: bool,
     /// Whether it has applied the entry that made it a full member, or was one from the start.
     is_filled: AtomicBool,
     /// Whether a leader has reported a later membership without it.
@@ -140,7 +147,7 @@ impl Replica {
         }
         let adapter = Adapter::new(rows.clone(), applier);
         let (acks, silent) = (start.network.acks.clone(), start.network.silent.clone());
-        let gate = start.network.gate.clone();
+        let (gate, copies) = (start.network.gate.clone(), start.network.copies.clone());
         let raft =
             Raft::build(current.replica, start.raft_config, start.network, log, adapter).await.map_err(|fatal| {
                 match rows.progress.failure() {
@@ -164,8 +171,11 @@ impl Replica {
             rows,
             barrier: Barrier::default(),
             acks,
+            copies,
             silent,
             contact: Arc::default(),
+            lag: Arc::new(Lag::new(promised)),
+            is_reopened: promised,
             is_filled: AtomicBool::new(is_filled),
             is_removed: AtomicBool::new(false),
             is_in_doubt: AtomicBool::new(false),
@@ -192,6 +202,28 @@ impl Replica {
         }
         // A core that has just started reports no membership.
         effective.log_id().is_none() || counts(effective)
+    }
+
+    /// See [`Group::behind`](crate::Group::behind). `is_led` is whether the group has a live leader.
+    pub(crate) fn behind(&self, applied: u64, is_led: bool, timing: &Timing) -> Option<u64> {
+        let (raft_metrics, now) = (self.raft_metrics(), Instant::now());
+        if leads(&raft_metrics) {
+            // A leader counts its uncommitted entries too, so it is behind when it cannot commit.
+            self.lag.note(raft_metrics.vote.leader_id.term, raft_metrics.last_log_index.unwrap_or(0), true, now);
+        }
+        // After a restart, the rows may be older than the entry that made it a member.
+        let is_member = self.is_complete(applied)
+            || (self.is_reopened && is_full_member(&raft_metrics.membership_config, self.rows.partition, self.id));
+        if !is_member || self.is_removed.load(Ordering::Relaxed) {
+            return None;
+        }
+        // A follower applies entries before they are on its disk, but acknowledges them only afterwards.
+        let flushed = self.raft.watch_log_progress().get().and_then(|flushed| flushed.last_log_id);
+        // The position is unknown until the first sync after a start or a vote.
+        let stored = flushed.or_else(|| self.rows.progress.durable_mark().applied).map_or(0, |id| id.index);
+        let done = if leads(&raft_metrics) { applied } else { applied.min(stored) };
+        // A leader needs a moment to find a restarted replica.
+        self.lag.behind(done, now).filter(|_| is_led || self.opened.elapsed() < timing.election_max * 4)
     }
 
     /// Enables or disables elections for this replica, depending on its contact with the leader.

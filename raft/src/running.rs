@@ -12,6 +12,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::cluster_id::{self, ClusterId};
 use crate::error::{ChangeError, Error};
 use crate::group::{GroupInner, Leader};
 use crate::host::{Machines, NodeInner};
@@ -31,7 +32,7 @@ use crate::ticker::Ticker;
 use crate::types::Member;
 use crate::wire::OrderReply;
 use crate::wire::order::Order;
-use crate::{addresses, admin, balance, elections, founding, hints, purge, stale};
+use crate::{addresses, admin, balance, budgets, elections, founding, hints, purge, removal, stale};
 
 /// How long shutdown waits for readers to release the stores.
 const READERS_END: Duration = Duration::from_secs(5);
@@ -72,12 +73,14 @@ impl NodeInner {
             let (identity, log, shared) = opening.await.map_err(|e| Error::Raft(e.to_string()))??;
 
             let stop = CancellationToken::new();
-            let dialer = Dialer::new(&config.cluster, config.member.node, config.transport.clone())
-                .with_admission(config.admission.clone());
             let entry_bytes_max = config.log.entry_bytes_max().min(crate::net::MESSAGE_BYTES_MAX / 4);
-            let groups = (0..config.partitions)
+            let groups: Vec<_> = (0..config.partitions)
                 .map(|p| Arc::new(GroupInner::new(p, config.timing.clone(), entry_bytes_max)))
                 .collect();
+            let cluster_id = Arc::new(ClusterId::open(&config.dir, &groups[0])?);
+            let dialer = Dialer::new(&config.cluster, config.member.node, config.transport.clone())
+                .with_cluster_id(cluster_id.clone())
+                .with_admission(config.admission.clone());
             let pinned = (0..config.partitions).map(|_| AtomicU64::new(0)).collect();
             let log_failed = log.failed();
             let inner = Arc::new(NodeInner {
@@ -86,6 +89,7 @@ impl NodeInner {
                 pacer: Pacer::new(config.snapshot_bytes_per_second),
                 config,
                 identity,
+                cluster_id,
                 shared,
                 links: Arc::new(Links::new(dialer, stop.clone())),
                 groups,
@@ -97,7 +101,9 @@ impl NodeInner {
                 fatal: watch::Sender::default(),
                 draining: AtomicBool::new(false),
                 full: AtomicBool::new(false),
+                spare_bytes: AtomicU64::new(u64::MAX),
                 unhealthy: AtomicBool::new(false),
+                removed: AtomicBool::new(false),
                 pinned,
                 stop,
                 tasks: TaskTracker::new(),
@@ -120,6 +126,10 @@ impl NodeInner {
         mut log_failed: watch::Receiver<Option<Arc<crate::log::Error>>>,
     ) -> Result<(), Error> {
         let node = self;
+        if !node.log()?.group_ids().is_empty() {
+            // Without data the node may still join the cluster, but not bootstrap one.
+            node.check_conflict()?;
+        }
         node.open_replicas().await?;
         // Move the listener from the caller's runtime to the node's own.
         let listener = listener.into_std().and_then(TcpListener::from_std);
@@ -160,6 +170,9 @@ impl NodeInner {
         node.tasks.spawn(purge::run(node.clone()));
         node.tasks.spawn(hints::run(node.clone()));
         node.tasks.spawn(stale::run(node.clone()));
+        node.tasks.spawn(removal::run(node.clone()));
+        node.tasks.spawn(budgets::run(node.clone()));
+        node.tasks.spawn(cluster_id::agreement::run(node.clone()));
         Ok(())
     }
 

@@ -52,6 +52,8 @@ pub struct GroupStatus {
     pub committed_index: u64,
     /// The last entry applied here.
     pub applied_index: u64,
+    /// See [`Group::behind`](crate::Group::behind).
+    pub behind: Option<u64>,
     /// The last entry in the newest durable checkpoint.
     pub checkpoint_index: u64,
     /// Time since that checkpoint, or since the replica was opened if that is later. `None` if no replica runs here.
@@ -76,6 +78,12 @@ impl GroupInner {
     pub(crate) fn is_led(&self) -> bool {
         let follows_hints = || matches!(self.health(), Health::Vacant | Health::Running) && !self.is_local();
         self.has_contact() || (self.fresh_hint().is_some() && follows_hints())
+    }
+
+    /// See [`Group::behind`](crate::Group::behind).
+    pub(crate) fn behind(&self) -> Option<u64> {
+        let applied = *self.applied.borrow();
+        self.replica().ok()?.behind(applied, self.is_led(), &self.timing)
     }
 
     /// Returns whether the replica on this node leads with a majority, or has recent contact with a leader.
@@ -106,6 +114,7 @@ impl GroupInner {
             last_index: 0,
             committed_index: 0,
             applied_index,
+            behind: self.behind(),
             checkpoint_index: 0,
             checkpoint_age: None,
             purged_index: 0,

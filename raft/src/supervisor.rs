@@ -410,7 +410,8 @@ mod tests {
         group.propose(term, Bytes::from_static(b"kept")).await.unwrap();
 
         let links = links();
-        let create = |term| wire::Order { order: Some(Order::Create(crate::types::replica_id(1, 100))), term };
+        let (order, cluster_id) = (Order::Create(crate::types::replica_id(1, 100)), node.cluster_id().unwrap());
+        let create = |term| wire::Order { order: Some(order.clone()), term, cluster_id };
         let Some(Body::OrderReply(refused)) = ask(&member, &links, create(deposed)).await else { panic!("no reply") };
         assert!(refused.reason.contains("has entries of a later term"), "{refused:?}");
         assert_eq!(group.store().unwrap().get(b"last").unwrap().unwrap(), "kept");

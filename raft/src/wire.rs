@@ -25,7 +25,7 @@ pub struct Malformed(pub &'static str);
 
 impl From<order::Order> for Order {
     fn from(order: order::Order) -> Self {
-        Order { order: Some(order), term: 0 }
+        Order { order: Some(order), ..Order::default() }
     }
 }
 

@@ -237,12 +237,21 @@ async fn a_panic_in_apply_halts_and_names_the_entry() {
 async fn a_node_whose_disk_was_lost_is_not_founded_again() {
     let mut cluster = Cluster::new(3, 1).await;
     cluster.propose(0, "add a 1").await;
+    // Followers do not hear from each other.
+    cluster.node(0).transfer(0, 2).await.unwrap();
+    cluster.propose(0, "add a 1").await;
     cluster.settle(0).await;
     cluster.stop(2).await;
     std::fs::remove_dir_all(cluster.dir(2)).unwrap();
     cluster.start(2).await;
     let refused = cluster.node(2).init(&cluster.members).await;
     assert!(matches!(refused, Err(Error::Amnesia { node: 3, .. })), "{refused:?}");
+    // One member that remembers is enough, even if the first in the list is down.
+    cluster.stop(0).await;
+    for refused in [cluster.node(2).check_founder(&cluster.members).await, cluster.node(2).init(&cluster.members).await]
+    {
+        assert!(matches!(refused, Err(Error::Amnesia { node: 3, peer: 2 })), "{refused:?}");
+    }
     cluster.down().await;
 }
 

@@ -1,6 +1,7 @@
 //! All integration tests of this crate, in one binary because linking is slow.
 
 mod cluster;
+mod cluster_id;
 mod cluster_support;
 mod log_groups;
 mod log_kill;

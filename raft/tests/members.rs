@@ -55,6 +55,40 @@ async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
     cluster.down().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopping_node_hands_over_unless_no_voter_can_take_over() {
+    let mut cluster = Cluster::new(3, 2).await;
+    let (first, _) = cluster.leader(0).await;
+    cluster.settle(1).await;
+    let (second, last) = ((first + 1) % 3, (first + 2) % 3);
+    let left = futures::future::join_all([first, second].map(|at| cluster.node(at).hand_over())).await;
+    assert!(left.concat().is_empty(), "{left:?}");
+    for partition in 0..2 {
+        leadership(&cluster.group(last, partition), |it| it.we_lead).await;
+    }
+    cluster.stop(first).await;
+    let left = tokio::time::timeout(LIMIT, cluster.node(last).hand_over()).await;
+    assert!(!left.expect("it gives up").is_empty());
+    cluster.down().await;
+}
+
+/// Fails if the stores divide the write buffers by the number of partitions, or keep their share when replicas move.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_write_buffers_follow_the_local_replicas() {
+    let cluster = Cluster::placed(2, &[vec![1], vec![2], vec![2], vec![2]], raft::Checkpoints::default()).await;
+    let memtable_bytes = || {
+        let files = std::fs::read_dir(cluster.dir(0).join("state/0/rows-1")).ok()?.flatten().map(|file| file.path());
+        let options = files.filter(|file| file.extension().is_none() && file.to_string_lossy().contains("OPTIONS-"));
+        let text = std::fs::read_to_string(options.max()?).ok()?;
+        text.lines().find_map(|line| line.trim().strip_prefix("write_buffer_size=")?.parse::<usize>().ok())
+    };
+    let all = cluster.config(0).store.write_buffer_bytes / 12;
+    until("all for one replica", || (memtable_bytes() == Some(all)).then_some(())).await;
+    cluster.node(0).place(1, &[1]).await.unwrap();
+    until("half for each of two", || (memtable_bytes() == Some(all / 2)).then_some(())).await;
+    cluster.down().await;
+}
+
 /// Fails if a live majority elects no leader because all of its nodes are drained.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drained_node_leads_when_nobody_else_can() {

@@ -213,6 +213,84 @@ async fn an_unfinished_copy_is_not_usable_and_can_be_undone() {
     cluster.down().await;
 }
 
+/// Starts two nodes that keep next to no log for a follower, and fills partition 1 on the first.
+async fn short_of_log(snapshot_bytes_per_second: u64) -> Cluster {
+    let mut cluster = Cluster::unfounded(0, 2, false, Checkpoints { log_bytes_max: 1, ..eager() }).await;
+    cluster.snapshot_bytes_per_second = snapshot_bytes_per_second;
+    for _ in 0..2 {
+        cluster.open_next().await;
+    }
+    cluster.found(&[vec![1], vec![1]]).await;
+    fill(&cluster, 1, 2).await;
+    cluster
+}
+
+/// Moves partition 1 to both nodes during continuous writes. Calls `watch` after each write.
+async fn copy_under_writes(cluster: &Cluster, mut watch: impl FnMut()) -> Result<(), ChangeError> {
+    let writes = async {
+        loop {
+            cluster.propose(1, "add a 1").await;
+            watch();
+        }
+    };
+    tokio::select! {
+        // The order goes through the second node, so that the result crosses the network.
+        moved = tokio::time::timeout(LIMIT, cluster.node(1).place(1, &[1, 2])) => moved.expect("the move ends"),
+        never = writes => never,
+    }
+}
+
+/// Fails if the log after the snapshot is purged: the move would repeat its snapshot.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_under_writes_needs_one_snapshot_and_then_releases_the_log() {
+    let cluster = short_of_log(1 << 20).await;
+    let (leader, mut seen) = (cluster.group(0, 1), Vec::new());
+    copy_under_writes(&cluster, || seen.extend(leader.copies())).await.unwrap();
+    assert!(seen.iter().any(|copy| copy.node == 2 && (1..copy.total_bytes).contains(&copy.sent_bytes)));
+    assert!(seen.iter().all(|copy| copy.total_bytes == seen[0].total_bytes && copy.failure.is_none()));
+    assert!(seen.is_sorted_by_key(|copy| copy.sent_bytes));
+    let index = cluster.propose(1, "add a 1").await;
+    cluster.settle(1).await;
+    until("the log to be purged", || (leader.status().purged_index >= index).then_some(())).await;
+    assert_eq!(leader.copies(), []);
+    cluster.down().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_without_room_fails_with_the_reason_and_leaves_nothing() {
+    let cluster = short_of_log(64 << 10).await;
+    for (full, reason) in [(0, "writes outran the copy, and node 1"), (1, "the receiver has room for 0 MiB")] {
+        (0..2).for_each(|at| cluster.node(at).set_spare_bytes(if at == full { 0 } else { u64::MAX }));
+        let failed = copy_under_writes(&cluster, || ()).await;
+        assert!(matches!(&failed, Err(ChangeError::Permanent(text)) if text.contains(reason)), "{failed:?}");
+        assert_eq!(placed(&cluster, 0, 1).await, (vec![1], vec![]));
+        deleted(&cluster, 1, 1).await;
+    }
+    cluster.down().await;
+}
+
+/// Fails if a voter's copy is given up for good, or fails without a trace.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_failed_copy_of_a_follower_is_reported_and_starts_again() {
+    let mut cluster = Cluster::with(3, 1, false, eager()).await;
+    let behind = (cluster.leader(0).await.0 + 1) % 3;
+    cluster.stop(behind).await;
+    // A dangling link keeps the follower from creating the directory of a snapshot.
+    let obstacle = cluster.dir(behind).join("state/0/incoming");
+    std::os::unix::fs::symlink("no/such/directory", &obstacle).unwrap();
+    let index = cluster.propose(0, "add a 1").await;
+    let is_purged = |node: &&Node<Counters>| node.status()[0].purged_index >= index;
+    until("the log to be purged", || cluster.live().iter().all(is_purged).then_some(())).await;
+    cluster.start(behind).await;
+    let copies = || cluster.live().into_iter().flat_map(|node| node.groups()[0].copies());
+    let failure = until("a failure", || copies().find_map(|copy| copy.failure)).await;
+    assert!(failure.contains("prepare for a snapshot"), "{failure}");
+    std::fs::remove_file(obstacle).unwrap();
+    serves(&cluster, behind, 0, 1).await;
+    until("the copy to end", || copies().next().is_none().then_some(())).await;
+    cluster.down().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bootstrap_that_could_split_a_partition_is_rejected() {
     let mut cluster = Cluster::unfounded(2, 2, false, Checkpoints::default()).await;

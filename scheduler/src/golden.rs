@@ -65,6 +65,7 @@ fn settings() -> TopicSettings {
         pause: None,
         target_ms: 0,
         max_run_ms: 0,
+        pause_stamp: 0,
     }
 }
 
@@ -354,7 +355,7 @@ fn pauses(golden: &mut Golden) {
     use crate::command::{Pause, SetNamespace, Skip};
     use crate::record::Namespace;
     let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, key: "kim".into() });
-    let row = Namespace { namespace: "shop".into(), version: 3, pause: pause.clone(), settings: None };
+    let row = Namespace { namespace: "shop".into(), version: 3, pause: pause.clone(), settings: None, pause_stamp: 0 };
     golden.value("namespace", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
     let settings = TopicSettings { pause: pause.clone(), target_ms: 60_000, ..settings() };
     let (id, namespace, name, lanes) = (TopicId(7), "shop".into(), "mail".into(), Default::default());
@@ -362,7 +363,7 @@ fn pauses(golden: &mut Golden) {
         Topic { id, namespace, name, settings, version: 4, idle: false, namespace_paused: true, share: None, lanes };
     golden.value("topic-paused", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
     let kinds = [
-        Kind::SetNamespace(SetNamespace { namespace: "*".into(), version: 3, pause, settings: None }),
+        Kind::SetNamespace(SetNamespace { namespace: "*".into(), version: 3, pause, settings: None, pause_stamp: 0 }),
         Kind::Skip(Skip { namespace: "shop".into(), id: "a".into(), generation: 4_097 }),
     ];
     let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 2 };
@@ -413,7 +414,7 @@ fn quotas(golden: &mut Golden) {
     use crate::record::Namespace;
     let settings =
         Some(NamespaceSettings { pending_max: 5_000_000, schedules_per_second: 2_000, key_hash: vec![7; 16] });
-    let row = Namespace { namespace: "shop".into(), version: 4, pause: None, settings };
+    let row = Namespace { namespace: "shop".into(), version: 4, pause: None, settings, pause_stamp: 0 };
     let commands = vec![Command { kind: Some(Kind::SetNamespace(row.clone().into())) }];
     golden.value("namespace-quotas", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
     let entry = Entry { time: 5_000, commands, level: 2 };
@@ -493,6 +494,22 @@ fn shares(golden: &mut Golden) {
     golden.value("share-order", order, Order::encode_to_vec, |kept: Bytes| Order::decode(kept).unwrap());
 }
 
+fn stamps(golden: &mut Golden) {
+    use crate::command::{Pause, SetPause};
+    use crate::record::Namespace;
+    let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, key: "kim".into() });
+    let row = Namespace { namespace: "shop".into(), version: 4, pause_stamp: 10_002, ..Namespace::default() };
+    let settings = Some(TopicSettings { pause_stamp: 10_004, ..settings() });
+    let kinds = [
+        Kind::SetPause(SetPause { namespace: "shop".into(), topic: "mail".into(), stamp: 10_001, pause }),
+        Kind::SetNamespace(row.clone().into()),
+        Kind::SetTopic(SetTopic { settings, ..SetTopic::default() }),
+    ];
+    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 4 };
+    golden.value("entry-pause-stamps", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
+    golden.value("namespace-stamped", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
+}
+
 /// Fails if any field of a record, key or command changes its position, number or width.
 #[test]
 fn what_was_written_is_read_and_written_the_same() {
@@ -505,5 +522,6 @@ fn what_was_written_is_read_and_written_the_same() {
     quotas(&mut golden);
     control(&mut golden);
     shares(&mut golden);
+    stamps(&mut golden);
     golden.done();
 }

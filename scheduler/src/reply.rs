@@ -48,7 +48,7 @@ pub enum Reply {
         /// The positions that did not count, for example because they had already ended. Sorted.
         rejected: Vec<Position>,
     },
-    /// To Release, RaiseFloor, Clear, SetTopic, SetNamespace, SetShare.
+    /// To Release, RaiseFloor, Clear, SetTopic, SetNamespace, SetShare, SetPause.
     Done,
     /// To Business, in the domain's own schema.
     Business(bytes::Bytes),

@@ -23,7 +23,8 @@ pub const LEVEL_CORRECTED: u32 = 2;
 /// lets partitions lend each other their shares of a topic's limits.
 pub const LEVEL_CONTROL: u32 = 3;
 
-/// The level of release 0.4.0. It has no changes yet.
+/// The level of release 0.4.0. Pauses and resumes have stamps, so that they work without partition 0. An audit entry
+/// that is stored late keeps the time of its call.
 pub const LEVEL_FOURTH: u32 = 4;
 
 /// The highest level of this release. A node uses [`build_level`].

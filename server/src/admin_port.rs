@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use metrics_exporter_prometheus::PrometheusHandle;
 use node::Node;
+use node::cluster::partition_list;
 use node::health::alarms;
 use rpc::listener;
 use tokio::net::TcpListener;
@@ -22,8 +23,8 @@ struct Admin {
 ///
 /// - `/metrics`: the metrics for Prometheus.
 /// - `/healthz`: succeeds while the process runs.
-/// - `/readyz`: succeeds if the node is not drained, and every partition is open on it and has a leader. Otherwise it
-///   returns 503 with the reasons.
+/// - `/readyz`: succeeds if the node is not drained, every partition has a leader, and its replicas have caught up.
+///   Otherwise it returns 503 with the reasons.
 /// - `/canaryz`: succeeds if no canary is overdue, as far as this node knows. Otherwise it returns 503 with the
 ///   partitions. It is for monitoring, not for orchestrators, because neither a restart nor another node would help.
 pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle, closing: CancellationToken) {
@@ -92,7 +93,10 @@ async fn ready_page(State(admin): State<Admin>) -> Response {
     if admin.node.is_available() {
         return "ready\n".into_response();
     }
-    let mut text = alarms::of(&admin.node).join("\n");
-    text.push_str("\nnot ready\n");
+    let (mut reasons, awaited) = (alarms::of(&admin.node), admin.node.awaited_replicas());
+    if admin.node.is_member() && !awaited.is_empty() {
+        reasons.push(format!("this node is new, and does not vote in {} yet", partition_list(&awaited)));
+    }
+    let text = reasons.join("\n") + "\nnot ready\n";
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }

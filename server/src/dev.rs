@@ -76,6 +76,8 @@ impl Cluster {
                 (config.cache_bytes, config.write_buffer_bytes) =
                     (share(config.cache_bytes), share(config.write_buffer_bytes));
             }
+            // Every node of the cluster is an initial member.
+            config.founder_wait = std::time::Duration::ZERO;
             config.trial_page = true;
             config.loopback_hosts_only = true;
             config.wallet_enabled |= values.is_default("wallet.enabled");

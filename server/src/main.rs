@@ -105,7 +105,8 @@ enum Command {
     ///
     /// Exits with 1 if a source is damaged, 2 if the command is rejected, and 78 if the gift key is missing or wrong.
     Restore {
-        /// A backup, or the data directory of a stopped node. Repeat it for each surviving node.
+        /// A backup, or the data directory of a stopped node. Repeat it for each surviving node, and for one backup:
+        /// each partition is restored from its newest copy.
         #[arg(long, value_name = "DIR", required = true)]
         from: Vec<PathBuf>,
         /// The new data directory. It must be empty or not exist.
@@ -298,9 +299,8 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     }
     tokio::select! {
         () = signals.until_stop(std::slice::from_ref(&server)) => {}
-        reason = server.fatal() => {
-            tracing::error!(reason, "fatal error; exiting");
-            // Exit at once: any further response of this process could be wrong.
+        _ = server.fatal() => {
+            // The reason is in the log already. Exit at once: any further response of this process could be wrong.
             std::process::exit(1);
         }
     }

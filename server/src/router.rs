@@ -29,7 +29,9 @@ pub(crate) fn router(
     metrics: PrometheusHandle,
     sockets: TaskTracker,
 ) -> Router {
-    let admin = AdminHandler { node: node.clone(), fences: commerce.fences(), mover: Mover::new(&scheduling.calls()) };
+    admin::executors::serve(node);
+    let admin =
+        AdminHandler { node: node.clone(), fences: commerce.fences(), mover: Mover::new(node, &scheduling.calls()) };
     let calls = [scheduling.calls(), commerce.calls(), admin.calls()].concat();
     let gateway = Gateway::new(node.clone(), commerce.customers(), calls);
 
@@ -50,6 +52,7 @@ pub(crate) fn router(
         .into_axum_router()
         .merge(reflection::router())
         .merge(grpc::router(&gateway))
+        .merge(admin::identity_route(node))
         .merge(scheduling.work_route())
         .merge(commerce.grpc())
         .merge(http::router(api, by_hand, document, commerce.pages()))

@@ -107,6 +107,7 @@ impl Server {
                 server.stop().await;
                 anyhow::bail!(reason);
             }
+            node.end_bootstrap();
         }
         Ok(server)
     }
@@ -141,16 +142,18 @@ impl Server {
     }
 
     /// Transfers leadership, rejects new commands, finishes the calls in flight, and closes the log. The transfer and
-    /// the calls may each take up to `shutdown.grace`.
+    /// the calls may each take up to `shutdown.grace`, but neither waits for nodes that are down or stopping too.
     pub async fn shutdown(self) {
         let grace = self.node.config().shutdown_grace;
         self.node.begin_leaving();
         tracing::info!("stopping: transferring leadership");
         let alone = self.node.raft().members().len() <= 1;
         if !alone && !grace.is_zero() {
-            match tokio::time::timeout(grace, self.node.raft().drain()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "cannot transfer leadership"),
+            match tokio::time::timeout(grace, self.node.raft().hand_over()).await {
+                Ok(partitions) if partitions.is_empty() => {}
+                Ok(partitions) => {
+                    tracing::info!(?partitions, "no other voter can take over")
+                }
                 Err(_) => tracing::warn!("leadership was not transferred within shutdown.grace"),
             }
         }
@@ -165,11 +168,24 @@ impl Server {
         for (what, (tasks, closing)) in [("calls", &self.serving), ("tasks", &self.working)] {
             tasks.close();
             closing.cancel();
-            if tokio::time::timeout(grace, tasks.wait()).await.is_err() {
-                tracing::info!("{what} were still running after shutdown.grace");
+            tokio::select! {
+                () = tasks.wait() => {}
+                () = tokio::time::sleep(grace) => tracing::info!("{what} were still running after shutdown.grace"),
+                () = self.majority_lost() => tracing::info!("{what} cannot finish without a majority"),
             }
         }
         self.node.raft().shutdown().await;
         tracing::info!("stopped");
+    }
+
+    /// Resolves when this node leads a partition without a majority, in which writes would wait until their deadline.
+    /// Other calls get at least one election timeout to finish.
+    async fn majority_lost(&self) {
+        loop {
+            tokio::time::sleep(self.node.config().election_max).await;
+            if self.node.raft().status().iter().any(|group| group.leadership.we_lead && !group.led) {
+                return;
+            }
+        }
     }
 }

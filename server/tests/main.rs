@@ -9,9 +9,12 @@
 //!
 //! - `grpc`, `http`: the two APIs, and compatibility with earlier releases.
 //! - `remote_reads`: reads through a node that lacks the partitions.
+//! - `pauses`: pauses, audit entries and partial results while a partition has no leader.
 //! - `series`, `zone_moves`: recurring schedules, and updates of time zone data.
 //! - `gift`, `sale`: the business domains.
 //! - `access`, `secure`, `namespaces`: API keys and users, TLS, quotas and encrypted payloads.
+//! - `members`: adding and removing nodes, their addresses, and stopping them.
+//! - `health`: readiness, alarms and drains with a lagging replica or a failing client port.
 //! - `placement`: replica counts and rebalancing.
 //! - `placed`: the businesses and backups on nodes that have only some partitions.
 //! - `upgrade`: nodes of a release that is too old for a rolling upgrade.
@@ -21,8 +24,11 @@ mod access;
 mod gift;
 mod golden;
 mod grpc;
+mod health;
 mod http;
+mod members;
 mod namespaces;
+mod pauses;
 mod placed;
 mod placement;
 mod reference;

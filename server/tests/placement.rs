@@ -6,8 +6,10 @@ use client::Client;
 use node::config::Config;
 use node::time::clock::Clock;
 use proto::admin::v1::{
-    PlanRebalanceRequest, RebalanceRequest, RemoveNodeRequest, ReplicaHealth, StatusResponse, TransferLeaderRequest,
+    DrainNodeRequest, PlanRebalanceRequest, RebalanceRequest, RemoveNodeRequest, ReplicaHealth, StatusResponse,
+    TransferLeaderRequest,
 };
+use proto::v1::{PauseTopicRequest, ResumeTopicRequest};
 use server::dev::Cluster;
 use server::start::{Listeners, Server};
 
@@ -18,12 +20,15 @@ fn client(cluster: &Cluster, node: usize) -> Client {
     Client::builder().endpoints([endpoint]).timeout(PATIENCE).attempt_timeout(PATIENCE).connect_lazy().expect("valid")
 }
 
-/// Waits until the cluster has no alarm and no warning, and every partition has this many voters.
+/// Waits until the cluster has no alarm, and every partition has this many voters. The only warning must be the one
+/// about fewer than three replicas.
 async fn sound(client: &Client, voters: usize) -> StatusResponse {
     until(async || {
         let status = client.cluster_status().await.ok()?;
         let is_placed = status.partitions.iter().all(|partition| partition.voters.len() == voters);
-        (is_placed && status.alarms.is_empty() && status.warnings.is_empty()).then_some(status)
+        let is_warned = status.warnings.len() == usize::from(voters < 3)
+            && status.warnings.iter().all(|text| text.starts_with(&format!("the replica count is {voters}")));
+        (is_placed && status.alarms.is_empty() && is_warned).then_some(status)
     })
     .await
 }
@@ -88,6 +93,44 @@ async fn an_existing_cluster_changes_only_by_a_rebalance_and_not_before_a_peak()
     rebalance(&second, RebalanceRequest { replicas: 3, ..forced }).await;
     assert_rejected(first.remove_node(RemoveNodeRequest { node: 3 }).await, "fewer than 3 nodes could store");
     assert_eq!(sound(&first, 3).await.replicas, 3);
+    nodes.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_move_neither_during_a_backlog_nor_to_an_unfit_node() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = cluster(dir.path(), 3, &["cluster.partitions=3", "rebalance.peak_per_minute=6"]).await;
+    let client = client(&nodes, 1);
+    sound(&client, 1).await;
+    let grow = RebalanceRequest { replicas: 3, ..Default::default() };
+    let plan = async || client.send(PlanRebalanceRequest { replicas: 3, ..Default::default() }).await.expect("a plan");
+    let fire =
+        async |number: u32| client.send(after(&format!("t-{number}"), "mail", Duration::ZERO)).await.expect("new");
+    client.send(after("later", "mail", Duration::from_secs(3 * 3_600))).await.expect("new");
+    for number in 1..6 {
+        fire(number).await;
+    }
+    assert_eq!(plan().await.objection, "");
+    fire(6).await;
+    let in_progress = "a peak is in progress: 6 triggers";
+    let is_peak = async || plan().await.objection.starts_with(in_progress).then_some(());
+    until(&is_peak).await;
+    assert_rejected(client.send(grow).await, in_progress);
+    assert_rejected(client.remove_node(RemoveNodeRequest { node: 3 }).await, in_progress);
+
+    client.pause_topic(PauseTopicRequest { name: "mail".into(), ..Default::default() }).await.expect("paused");
+    until(async || plan().await.objection.is_empty().then_some(())).await;
+    client.resume_topic(ResumeTopicRequest { name: "mail".into(), ..Default::default() }).await.expect("resumed");
+    until(&is_peak).await;
+
+    // A node that is the only voter of a partition cannot be drained.
+    let forced = RebalanceRequest { force: true, ..grow };
+    rebalance(&client, RebalanceRequest { replicas: 2, ..forced }).await;
+    client.drain_node(DrainNodeRequest { node: 3, undo: false, force: true }).await.expect("drained");
+    let obstacle = plan().await.obstacle;
+    assert!(obstacle.starts_with("node 3 cannot take") && obstacle.ends_with("it is drained"), "{obstacle}");
+    assert_rejected(client.send(forced).await, &obstacle);
+    assert_eq!(client.cluster_status().await.expect("a status").replicas, 2);
     nodes.shutdown().await;
 }
 

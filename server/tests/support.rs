@@ -162,7 +162,7 @@ fn config(dir: &tempfile::TempDir, change: impl FnOnce(&mut Config)) -> Config {
 }
 
 /// Waits until no node has a data directory open. A stopped node keeps its lock until its last connection has closed.
-async fn unlocked(data: &std::path::Path) {
+pub async fn unlocked(data: &std::path::Path) {
     if let Ok(lock) = std::fs::File::open(data.join("LOCK")) {
         until(async || lock.try_lock().ok()).await;
     }

@@ -25,7 +25,7 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 80 << 20;
 ///
 /// A mutating call carries an idempotency key (a request id, or the trigger's id) that is fixed before the first
 /// attempt. A retry after an unknown outcome therefore returns the first result. `Ok` means that the change is durable
-/// on a majority of nodes. Dropping a call's future leaves its outcome unknown.
+/// on a majority of a partition's replicas. Dropping a call's future leaves its outcome unknown.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,

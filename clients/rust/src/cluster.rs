@@ -16,9 +16,18 @@ fn service(channel: Connection) -> ClusterServiceClient<Connection> {
 }
 
 impl Client {
-    /// Returns the state of the cluster, with the alarms of all nodes. It works without a quorum.
+    /// Returns the state of the cluster, with the alarms of all nodes. It works without a quorum. The response has
+    /// `not_member` only if no member responds at any of the configured endpoints.
     pub async fn cluster_status(&self) -> Result<StatusResponse, Error> {
-        self.send(StatusRequest {}).await
+        let first = self.send(StatusRequest {}).await?;
+        if first.not_member {
+            for endpoint in self.endpoints() {
+                if let Some(status) = self.cluster_status_of(endpoint).await.ok().filter(|status| !status.not_member) {
+                    return Ok(status);
+                }
+            }
+        }
+        Ok(first)
     }
 
     /// Lists the most recent late triggers and their causes, from one node or all nodes.

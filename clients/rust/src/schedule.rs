@@ -169,7 +169,7 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// Schedules the trigger. `Ok` means that it is durable on a majority of nodes.
+    /// Schedules the trigger. `Ok` means that it is durable on a majority of its partition's replicas.
     ///
     /// If the id was used before, check the `state` of the response: the trigger may have run or been cancelled since.
     /// [`IfExists::Restart`] starts a new trigger in that case.

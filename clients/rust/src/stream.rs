@@ -40,7 +40,7 @@ impl Default for StreamOptions {
 }
 
 /// A scheduler that multiplexes concurrent `schedule` calls over streams. Each item is acknowledged separately, and
-/// `Ok` means that it is durable on a majority of nodes.
+/// `Ok` means that it is durable on a majority of its partition's replicas.
 ///
 /// A broken stream is reopened at the current leader, and its unacknowledged items are sent again. Each item has the
 /// client's call timeout. The scheduler is cheap to clone. Its streams close when the last clone is dropped and every

@@ -2,6 +2,7 @@
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use crate::business::{Answered, Business};
 use crate::context::Context;
@@ -9,6 +10,8 @@ use crate::{keys, stored};
 
 /// The most expired entries that one new entry deletes.
 const DELETED_MAX: usize = 100;
+/// The most entries of one millisecond that are searched for an earlier copy of a late entry.
+const COMPARED_MAX: usize = 100;
 
 /// The business of the audit log.
 #[derive(Clone, Copy, Debug)]
@@ -17,7 +20,7 @@ pub struct Audit;
 /// One audited call. `bosingak.admin.v1.AuditEntry` describes the fields in more detail.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Entry {
-    /// The start of the call, in replicated time.
+    /// The start of the call, in replicated time. For an entry that was stored late, it is the time of its node.
     #[prost(uint64, tag = "1")]
     pub time: u64,
     /// The number of the command that added the entry; 0 for an entry that is not stored yet.
@@ -49,6 +52,9 @@ pub struct Entry {
 }
 
 /// Adds an entry, or sets the outcome of a stored entry if `entry.number` is not 0.
+///
+/// From feature level 4, a new entry that has a time is **late**, and keeps that time. Writing it again only sets its
+/// outcome.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Write {
     #[prost(message, required, tag = "1")]
@@ -69,21 +75,34 @@ impl Business for Audit {
         Write { entry, retention_ms }: Write,
     ) -> Result<Answered<Entry>, DomainError> {
         let now = cx.now().as_millis();
-        let entry = if entry.number == 0 {
-            let kept_from = keys::audit(now.saturating_sub(retention_ms), 0);
-            for old in stored::scan::<Entry>(cx, "audit", &[keys::AUDIT], &kept_from, DELETED_MAX)? {
-                cx.delete(&keys::audit(old.time, old.number))?;
+        let is_late = entry.number == 0 && entry.time > 0 && cx.level() >= LEVEL_FOURTH;
+        let begun = match entry.number {
+            0 if is_late => earlier_copy(cx, &entry)?,
+            0 => None,
+            number => cx.get::<Entry>("audit", &keys::audit(entry.time, number))?,
+        };
+        let entry = match begun {
+            Some(begun) if begun.outcome.is_empty() => Entry { outcome: entry.outcome, ..begun },
+            None if entry.number == 0 => {
+                let kept_from = keys::audit(now.saturating_sub(retention_ms), 0);
+                for old in stored::scan::<Entry>(cx, "audit", &[keys::AUDIT], &kept_from, DELETED_MAX)? {
+                    cx.delete(&keys::audit(old.time, old.number))?;
+                }
+                Entry { time: if is_late { entry.time } else { now }, number: cx.generation().number(), ..entry }
             }
-            Entry { time: now, number: cx.generation().number(), ..entry }
-        } else {
-            match cx.get::<Entry>("audit", &keys::audit(entry.time, entry.number))? {
-                Some(begun) if begun.outcome.is_empty() => Entry { outcome: entry.outcome, ..begun },
-                _ => return Ok(Answered::again(entry)),
-            }
+            _ => return Ok(Answered::again(entry)),
         };
         cx.put(&keys::audit(entry.time, entry.number), &entry)?;
         Ok(Answered::now(entry))
     }
+}
+
+/// Returns the stored entry for the same call as a late one.
+fn earlier_copy(rows: &dyn Read, late: &Entry) -> Result<Option<Entry>, StoreError> {
+    let (from, to) = (keys::audit(late.time, 0), keys::audit(late.time, u64::MAX));
+    let call = |entry: &Entry| Entry { number: 0, outcome: String::new(), ..entry.clone() };
+    let found = stored::scan::<Entry>(rows, "audit", &from, &to, COMPARED_MAX)?;
+    Ok(found.into_iter().find(|stored| call(stored) == call(late)))
 }
 
 /// Returns at most `max` entries from this time and number on, oldest first.

@@ -104,6 +104,11 @@ pub(crate) fn identity(idempotency_key: &str) -> &str {
     idempotency_key.match_indices('/').nth(2).map_or(idempotency_key, |(end, _)| &idempotency_key[..end])
 }
 
+/// Returns the id under which a wallet stores the debit of this payment.
+pub fn debit_id(namespace: &str, payment: &Payment) -> String {
+    identity(&work(namespace, payment).idempotency_key).to_owned()
+}
+
 pub(crate) fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Payment, DomainError> {
     let found = cx.get("payment", &keys::payment(cx.namespace(), id))?;
     Ok(found.ok_or_else(|| Refusal::not_found("payment"))?)

@@ -143,6 +143,11 @@ impl Payment {
         if self.part == 0 && self.refund() == RefundState::Done { self.captured_won } else { self.parts_won }
     }
 
+    /// Returns the sum of the refunds that are owed and not complete.
+    pub fn refunding_won(&self) -> u64 {
+        if self.is_refunding() { self.refund_won() + self.next_part_won } else { 0 }
+    }
+
     /// Returns the amount of the newest refund.
     pub(super) fn refund_won(&self) -> u64 {
         if self.part == 0 { self.captured_won } else { self.part_won }

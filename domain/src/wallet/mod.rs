@@ -6,6 +6,8 @@
 mod history;
 mod record;
 
+use std::ops::ControlFlow;
+
 pub use history::{Cursor, history};
 pub use record::{Answer, Command, Kind, Movement, Wallet};
 
@@ -155,6 +157,29 @@ fn book(cx: &mut Context<'_, '_, '_, '_>, wallet: &mut Wallet, movement: &Moveme
 pub fn get(rows: &dyn Read, namespace: &str, user: &str) -> Result<Wallet, StoreError> {
     let found = stored::read(rows, "wallet", &keys::wallet(namespace, user))?;
     Ok(found.unwrap_or_else(|| Wallet { user: user.to_owned(), ..Wallet::default() }))
+}
+
+/// Returns the debit with this id, unless it was rejected.
+pub fn debit(rows: &dyn Read, namespace: &str, user: &str, id: &str) -> Result<Option<Movement>, StoreError> {
+    let command = Command { user: user.to_owned(), id: id.to_owned(), ..Command::default() };
+    let found: Option<Movement> = stored::read(rows, "movement", &key(namespace, &command, Kind::Debit, 0))?;
+    Ok(found.filter(|debit| !debit.refused))
+}
+
+/// Visits the debits and refunds of all wallets, each with its namespace, its user and the id of the debit.
+pub fn each_step(rows: &dyn Read, mut visit: impl FnMut(String, String, String, Movement)) -> Result<(), StoreError> {
+    let mut result = Ok(());
+    rows.scan(&[keys::WALLET_MOVEMENT], &[keys::WALLET_MOVEMENT + 1], &mut |key, value| {
+        result = stored::decode("movement", value).map(|movement: Movement| {
+            if matches!(movement.kind(), Kind::Debit | Kind::Refund) {
+                let (user, name) = keys::pair_of(key);
+                let id = name.splitn(3, ' ').nth(2).unwrap_or_default().to_owned();
+                visit(keys::namespace_of(key), user, id, movement);
+            }
+        });
+        if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    result
 }
 
 /// Returns the total balance of a partition's wallets, by namespace.

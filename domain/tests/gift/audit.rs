@@ -25,3 +25,17 @@ fn an_entry_gets_one_outcome_and_is_deleted_after_its_retention() {
     let third = write(&mut world, Entry::default());
     assert_eq!(list(&world), [second, third]);
 }
+
+#[test]
+fn a_late_entry_keeps_its_time_and_is_stored_once() {
+    let mut world = World::default();
+    let first = write(&mut world, Entry::default());
+    let late = Entry { time: first.time - 500, method: "PauseTopic".into(), ..Entry::default() };
+    let number = write(&mut world, late.clone()).number;
+    for outcome in ["", "OK", "OK", ""] {
+        write(&mut world, Entry { outcome: outcome.into(), ..late.clone() });
+    }
+    let other = write(&mut world, Entry { node: 2, ..late.clone() });
+    let expected = [Entry { number, outcome: "OK".into(), ..late }, other, first];
+    assert_eq!(audit::list(&world.store, (0, 0), 10).expect("read"), expected);
+}

@@ -153,7 +153,8 @@ fn a_round_ends_when_it_is_cancelled_and_at_max_wait_in_a_pause() {
     let mut world = World::default();
     let id = debounce::trigger_id("doc-42", call(&mut world, 0, "a").number);
     let cancel = Cancel { namespace: SHOP.into(), id, ..Cancel::default() };
-    let pause = SetNamespace { namespace: SHOP.into(), version: 1, pause: Some(Pause::default()), settings: None };
+    let pause =
+        SetNamespace { namespace: SHOP.into(), version: 1, pause: Some(Pause::default()), ..Default::default() };
     world.apply(vec![Proposed::Cancel(cancel), Proposed::SetNamespace(pause)]).expect("applied");
     let rounds = [1_000, 30_000, 61_000].map(|at| call(&mut world, at, "b"));
     assert_eq!(rounds.each_ref().map(|round| round.calls), [1, 2, 1]);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::Instant;
 
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
@@ -17,9 +17,11 @@ use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
 use super::link::{Link, Links, OnReply, OpenLink, Unreachable};
+use super::snapshot::SendError;
 use super::{APPEND_DEADLINE, Host, Lane};
 use crate::acks::Acks;
 use crate::adapter::SnapshotData;
+use crate::copies::Copies;
 use crate::gate::Gate;
 use crate::lease::BootTime;
 use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
@@ -32,6 +34,8 @@ type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, Member, SnapshotData>
 /// Most appends of one session in flight. It is below the 64 that openraft's receiver buffers.
 const PIPELINE: usize = 32;
 
+const PAUSED: &str = "the copy to this replica has failed, and will start again later";
+
 /// Creates the clients of one replica.
 pub(crate) struct Network {
     pub(crate) host: Arc<dyn Host>,
@@ -39,6 +43,7 @@ pub(crate) struct Network {
     pub(crate) partition: u32,
     pub(crate) me: u64,
     pub(crate) acks: Arc<Acks>,
+    pub(crate) copies: Arc<Copies>,
     /// While set, no appends are sent. See [`elections`](crate::elections).
     pub(crate) silent: Arc<AtomicBool>,
     pub(crate) gate: Arc<Gate>,
@@ -54,6 +59,7 @@ impl Network {
             partition: self.partition,
             me: self.me,
             acks: self.acks.clone(),
+            copies: self.copies.clone(),
             silent: self.silent.clone(),
             gate: self.gate.clone(),
             target,
@@ -91,6 +97,7 @@ pub(crate) struct Client {
     pub(super) partition: u32,
     pub(super) me: u64,
     acks: Arc<Acks>,
+    copies: Arc<Copies>,
     silent: Arc<AtomicBool>,
     gate: Arc<Gate>,
     pub(super) target: u64,
@@ -231,6 +238,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
                     };
                     let begun = match self.silent.load(Ordering::Relaxed) {
                         true => Err(Unreachable("this leader has no majority and has paused its appends".into())),
+                        // openraft purges no entry that a running stream needs, so the stream must end.
+                        false if self.lane == Lane::Log && self.copies.is_paused(self.target, Instant::now()) => {
+                            Err(Unreachable(PAUSED.into()))
+                        }
                         false => begun,
                     };
                     // Take the send time before sending. If the process stalled in between, the leader's lease would
@@ -303,35 +314,39 @@ impl RaftNetworkV2<TypeConfig> for Client {
         vote: Vote,
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         self.follow();
         let SnapshotData::Own { rows, hold } = snapshot.snapshot else {
             return Err(StreamingError::Network(NetworkError::from_string("only a replica's own rows can be sent")));
         };
-        let host = self.host.clone();
-        let pacer = host.pacer(self.partition, self.target);
-        // At a limited rate, the size of the rows decides how long a transfer takes.
-        let limit = if pacer.is_some() { Duration::MAX } else { option.hard_ttl() };
+        let failed = |reason: &str| StreamingError::Unreachable(RaftUnreachable::from_string(reason));
+        if self.copies.is_paused(self.target, Instant::now()) {
+            return Err(failed(PAUSED));
+        }
+        let pacer = self.host.pacer(self.partition, self.target);
+        let transfer = self.copies.begin(self.target, snapshot.meta.last_log_id.map_or(0, |id| id.index));
+        // Only the steps have timeouts. One for the whole transfer would restart a large snapshot forever.
         let sent = tokio::select! {
             closed = cancel => return Err(closed.into()),
-            sent = tokio::time::timeout(limit, super::snapshot::send(self, vote, rows, pacer)) => sent,
+            () = transfer.abandoned() => return Err(failed(PAUSED)),
+            sent = super::snapshot::send(self, vote, rows, pacer, &transfer) => sent,
         };
         drop(hold);
-        match sent {
-            Ok(Ok(vote)) => Ok(SnapshotResponse::new(vote)),
-            Ok(Err(reason)) => {
-                crate::metrics::snapshot_failed(self.partition);
-                tracing::warn!(partition = self.partition, peer = self.address, reason, "cannot send a snapshot");
-                Err(StreamingError::Unreachable(RaftUnreachable::from_string(reason)))
+        let reason = match sent {
+            Ok(vote) => {
+                transfer.installed();
+                return Ok(SnapshotResponse::new(vote));
             }
-            Err(_) => Err(StreamingError::Timeout(Timeout {
-                action: RPCTypes::InstallSnapshot,
-                id: self.me,
-                target: self.target,
-                timeout: option.hard_ttl(),
-            })),
-        }
+            Err(SendError::NotBegun(reason)) => reason,
+            Err(SendError::Broken(reason)) => {
+                transfer.broke(&reason, Instant::now());
+                reason
+            }
+        };
+        crate::metrics::snapshot_failed(self.partition);
+        tracing::warn!(partition = self.partition, peer = self.address, reason, "cannot send a snapshot");
+        Err(failed(&reason))
     }
 
     async fn transfer_leader(
@@ -348,6 +363,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use futures::stream;
 
     use super::super::link::Dialer;
@@ -362,7 +379,11 @@ mod tests {
             "test"
         }
 
-        fn admit(&self, _: u64) -> Result<(), String> {
+        fn member(&self) -> &Member {
+            unreachable!("only the peer server asks")
+        }
+
+        fn admit(&self, _: super::super::Caller) -> Result<(), String> {
             Ok(())
         }
 
@@ -378,6 +399,10 @@ mod tests {
 
         fn pacer(&self, _: u32, _: u64) -> Option<&super::super::pacer::Pacer> {
             None
+        }
+
+        fn spare_bytes(&self) -> u64 {
+            0
         }
 
         fn call(&self, _: u64, _: bytes::Bytes) -> Result<bytes::Bytes, String> {
@@ -403,6 +428,7 @@ mod tests {
             partition: 0,
             me: 1,
             acks: Arc::default(),
+            copies: Arc::default(),
             silent: Arc::default(),
             gate: Arc::default(),
         };

@@ -6,21 +6,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
-use tonic::Request;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Request};
 
 use super::admission::Admission;
 use super::throttle::Throttle;
 use super::transport::{Connection, Transport};
 use super::{Lane, MESSAGE_BYTES_MAX};
 use crate::addresses::Addresses;
+use crate::cluster_id::ClusterId;
+use crate::error::CallError;
 use crate::progress::lock;
+use crate::types::Member;
 use crate::wire::frame::Body;
 use crate::wire::peer_client::PeerClient;
 use crate::wire::{Call, CallReply, Frame, call_reply};
@@ -28,6 +32,9 @@ use crate::wire::{Call, CallReply, Frame, call_reply};
 /// Metadata keys sent at the start of every stream.
 pub(super) const CLUSTER: &str = "bosingak-cluster-bin";
 pub(super) const NODE: &str = "bosingak-node";
+pub(super) const CLUSTER_ID: &str = "bosingak-cluster-id";
+/// The called node as the caller's membership lists it, if it does. See [`claim`].
+pub(super) const MEMBER: &str = "bosingak-member-bin";
 
 const CONNECT_DEADLINE: Duration = Duration::from_secs(1);
 
@@ -39,14 +46,34 @@ const REST: Duration = Duration::from_millis(50);
 pub(crate) struct Dialer {
     pub(crate) cluster: String,
     pub(crate) node: u64,
+    cluster_id: Arc<ClusterId>,
     transport: Arc<dyn Transport>,
     admission: Option<Arc<dyn Admission>>,
     refusals: Arc<Throttle>,
+    /// For each peer, the reason why it has rejected the latest connection.
+    rejections: Arc<Mutex<HashMap<u64, String>>>,
 }
 
 impl Dialer {
     pub(crate) fn new(cluster: &str, node: u64, transport: Arc<dyn Transport>) -> Self {
-        Dialer { cluster: cluster.into(), node, transport, admission: None, refusals: Arc::default() }
+        Dialer {
+            cluster: cluster.into(),
+            node,
+            cluster_id: Arc::default(),
+            transport,
+            admission: None,
+            refusals: Arc::default(),
+            rejections: Arc::default(),
+        }
+    }
+
+    pub(crate) fn with_cluster_id(self, cluster_id: Arc<ClusterId>) -> Self {
+        Dialer { cluster_id, ..self }
+    }
+
+    /// See [`Node::rejection`](crate::Node::rejection).
+    pub(crate) fn rejection(&self, peer: u64) -> Option<String> {
+        lock(&self.rejections).get(&peer).cloned()
     }
 
     pub(crate) fn with_admission(self, admission: Option<Arc<dyn Admission>>) -> Self {
@@ -54,17 +81,29 @@ impl Dialer {
     }
 
     /// Makes the first call on a new connection, and checks the reply. See [`Admission`].
-    async fn admit(&self, peer: u64, client: &mut PeerClient<Channel>) -> Result<(), String> {
+    async fn admit(&self, peer: u64, client: &mut PeerClient<Channel>) -> Result<(), ConnectError> {
         let Some(admission) = &self.admission else { return Ok(()) };
         let call = Frame { seq: 1, body: Some(Body::Call(Call { request: admission.request() })), ..Frame::default() };
-        let failed = |status: tonic::Status| status.message().to_owned();
-        let mut replies = client.control(self.request(tokio_stream::once(call))).await.map_err(failed)?.into_inner();
+        // A peer that rejects this node's certificate, or that expects TLS, closes the connection without a status.
+        let failed = |status: tonic::Status| match std::error::Error::source(&status) {
+            // A peer port rejects a caller only with these codes.
+            None if matches!(status.code(), Code::FailedPrecondition | Code::PermissionDenied) => {
+                ConnectError::Refused(status.message().to_owned())
+            }
+            None => ConnectError::Refused(format!("that is not a peer port; see listen.peers ({})", status.code())),
+            Some(cause) => ConnectError::Refused(format!(
+                "the peer ended the connection ({}); check that this is its peer port, and both nodes' TLS settings",
+                chain(cause)
+            )),
+        };
+        let mut replies =
+            client.control(self.request(peer, tokio_stream::once(call))).await.map_err(failed)?.into_inner();
         match replies.message().await.map_err(failed)?.and_then(|frame| frame.body) {
             Some(Body::CallReply(CallReply { outcome: Some(outcome) })) => match outcome {
-                call_reply::Outcome::Reply(reply) => admission.check_reply(peer, &reply),
-                call_reply::Outcome::Refused(reason) => Err(reason),
+                call_reply::Outcome::Reply(reply) => admission.check_reply(peer, &reply).map_err(ConnectError::Refused),
+                call_reply::Outcome::Refused(reason) => Err(ConnectError::Unreachable(reason)),
             },
-            _ => Err("the peer did not reply to the first call".into()),
+            _ => Err(ConnectError::Unreachable("the peer did not reply to the first call".into())),
         }
     }
 
@@ -76,13 +115,23 @@ impl Dialer {
         })
     }
 
-    pub(super) fn request<T>(&self, message: T) -> Request<T> {
+    pub(super) fn request<T>(&self, peer: u64, message: T) -> Request<T> {
         let mut request = Request::new(message);
         let metadata = request.metadata_mut();
         metadata.insert_bin(CLUSTER, MetadataValue::from_bytes(self.cluster.as_bytes()));
         metadata.insert(NODE, MetadataValue::from(self.node));
+        metadata.insert(CLUSTER_ID, MetadataValue::from(self.cluster_id.get()));
+        if let Some(member) = self.cluster_id.member(peer) {
+            metadata.insert_bin(MEMBER, MetadataValue::from_bytes(claim(&member).as_bytes()));
+        }
         request
     }
+}
+
+/// Names a member to itself. The address tells it from a node with the same id in another cluster, which a caller may
+/// reach by mistake.
+pub(super) fn claim(member: &Member) -> String {
+    format!("{}={}", member.node, member.peer_endpoint)
 }
 
 /// The connections of a node, by peer, address and lane.
@@ -166,6 +215,8 @@ pub(crate) struct Link {
 #[derive(Default)]
 struct State {
     live: Option<OpenLink>,
+    /// The id that the cluster had when `live` was opened.
+    cluster_id: u64,
     failed: Option<(Instant, String)>,
 }
 
@@ -265,6 +316,11 @@ impl Link {
     /// Returns the current connection, or starts a new one. Frames are queued until it is established.
     pub(crate) fn open(self: &Arc<Self>) -> Result<OpenLink, Unreachable> {
         let mut state = lock(&self.state);
+        let cluster_id = self.dialer.cluster_id.get();
+        if std::mem::replace(&mut state.cluster_id, cluster_id) != cluster_id {
+            // The peer learns the id only from a new connection. The old one ends after its last reply.
+            state.live = None;
+        }
         if let Some(live) = &state.live {
             match live.waiting.reason() {
                 None => return Ok(live.clone()),
@@ -312,8 +368,39 @@ impl Link {
     }
 }
 
+/// Why a new connection cannot be used.
+pub(super) enum ConnectError {
+    /// One side rejected the other, for example for its cluster, its certificate or its release.
+    Refused(String),
+    /// The peer is down, starting or stopping.
+    Unreachable(String),
+}
+
+impl From<ConnectError> for String {
+    fn from(error: ConnectError) -> String {
+        let (ConnectError::Refused(reason) | ConnectError::Unreachable(reason)) = error;
+        reason
+    }
+}
+
+/// See [`Node::probe`](crate::Node::probe).
+pub(crate) fn probe<'a>(
+    dialer: &'a Dialer,
+    to: &'a Member,
+    deadline: Duration,
+) -> BoxFuture<'a, Result<(), CallError>> {
+    Box::pin(async move {
+        match tokio::time::timeout(deadline, connect(dialer, to.node, &to.peer_endpoint)).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(ConnectError::Refused(reason))) => Err(CallError::Refused(reason)),
+            Ok(Err(ConnectError::Unreachable(reason))) => Err(CallError::Unreachable(reason)),
+            Err(_) => Err(CallError::Unreachable(format!("no answer within {deadline:?}"))),
+        }
+    })
+}
+
 /// Connects to a peer, and checks its admission.
-pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result<PeerClient<Channel>, String> {
+pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result<PeerClient<Channel>, ConnectError> {
     // The channel must not reconnect by itself: it could reach a process that was never checked.
     let mut first = Some((dialer.clone(), address.to_owned()));
     let connector = tower::service_fn(move |_| {
@@ -325,8 +412,17 @@ pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result
             }
         }
     });
-    let channel = endpoint(address)?.connect_with_connector(connector).await;
-    let mut client = channel.map(client).map_err(|e| format!("connect to {address}: {}", chain(&e)))?;
+    let channel = endpoint(address).map_err(ConnectError::Refused)?.connect_with_connector(connector).await;
+    let mut client = channel.map(client).map_err(|error| {
+        let reason = format!("connect to {address}: {}", chain(&error));
+        let mut causes = std::iter::successors(std::error::Error::source(&error), |cause| cause.source());
+        match causes
+            .any(|cause| cause.downcast_ref::<io::Error>().is_some_and(|it| it.kind() == io::ErrorKind::InvalidData))
+        {
+            true => ConnectError::Refused(reason),
+            false => ConnectError::Unreachable(reason),
+        }
+    })?;
     dialer.admit(node, &mut client).await?;
     Ok(client)
 }
@@ -364,8 +460,13 @@ async fn run(
     frames: mpsc::UnboundedReceiver<Frame>,
     (waiting, answered): (&Waiting, &Mutex<Instant>),
 ) -> Result<(), String> {
-    let mut client = connect(dialer, node, address).await?;
-    let request = dialer.request(UnboundedReceiverStream::new(frames));
+    let connected = connect(dialer, node, address).await;
+    match &connected {
+        Err(ConnectError::Refused(reason)) => lock(&dialer.rejections).insert(node, reason.clone()),
+        _ => lock(&dialer.rejections).remove(&node),
+    };
+    let mut client = connected?;
+    let request = dialer.request(node, UnboundedReceiverStream::new(frames));
     let response = match lane {
         Lane::Log => client.log(request).await,
         Lane::Control => client.control(request).await,

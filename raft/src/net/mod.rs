@@ -40,13 +40,34 @@ pub(crate) enum Lane {
     Control,
 }
 
+/// What a peer says about itself when it connects.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Caller {
+    pub(crate) node: u64,
+    /// The id of its cluster, or 0 if it has none.
+    pub(crate) cluster_id: u64,
+    /// Whether it counts this node, at its address, as a member of its cluster.
+    pub(crate) counts_us: bool,
+}
+
+impl Caller {
+    /// Returns the caller as the sender of `frame`. Only a member's replica gets Raft messages, so these prove the
+    /// claim that release 0.3.0 does not make.
+    fn sending(self, frame: &wire::Frame, me: u64) -> Caller {
+        Caller { counts_us: self.counts_us || crate::types::node_of(frame.to) == me, ..self }
+    }
+}
+
 /// The node's interface to the network code.
 pub(crate) trait Host: Send + Sync + 'static {
     /// Returns the cluster name.
     fn cluster(&self) -> &str;
 
-    /// Accepts the messages of `node`, or returns the reason for closing its connections.
-    fn admit(&self, node: u64) -> Result<(), String>;
+    /// Returns this node's id and addresses.
+    fn member(&self) -> &crate::types::Member;
+
+    /// Accepts the messages of a caller, or returns the reason for closing its connections.
+    fn admit(&self, caller: Caller) -> Result<(), String>;
 
     /// Returns the local replica of a partition if its id is `to`, or the reason why it is unavailable.
     fn replica(&self, partition: u32, to: u64) -> Result<Arc<Replica>, String>;
@@ -59,6 +80,9 @@ pub(crate) trait Host: Send + Sync + 'static {
 
     /// Returns the bandwidth limit for a snapshot to the replica `to`, if it has one.
     fn pacer(&self, partition: u32, to: u64) -> Option<&Pacer>;
+
+    /// Returns how much more disk space this node may use.
+    fn spare_bytes(&self) -> u64;
 
     /// Passes a request to the call handler.
     fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;

@@ -14,7 +14,7 @@ use crate::wire::QueryBody;
 pub(crate) fn send(links: &Links, to: Member, body: Bytes) -> BoxFuture<'_, Result<Bytes, CallError>> {
     async move {
         let mut client = links.query_client(to.node, &to.peer_endpoint).map_err(CallError::Unreachable)?;
-        match client.query(links.dialer().request(QueryBody { body })).await {
+        match client.query(links.dialer().request(to.node, QueryBody { body })).await {
             Ok(response) => Ok(response.into_inner().body),
             Err(status) => Err(CallError::Unreachable(status.message().to_owned())),
         }

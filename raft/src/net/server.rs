@@ -17,8 +17,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::incoming::Proven;
 use super::throttle::Throttle;
-use super::{Host, MESSAGE_BYTES_MAX, check_sender, link};
+use super::{Caller, Host, MESSAGE_BYTES_MAX, check_sender, link};
 use crate::contact::Contact;
+use crate::lag::Lag;
 use crate::types::TypeConfig;
 use crate::wire::frame::Body;
 use crate::wire::peer_server::{Peer, PeerServer};
@@ -44,9 +45,9 @@ impl<H: Host> Server<H> {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Returns the caller's node id. Rejects a caller from another cluster, one whose certificate names another node,
+    /// Returns the caller. Rejects a caller from another cluster, one whose certificate names another node,
     /// and one that the host does not admit.
-    fn admit<T>(&self, request: &Request<T>) -> Result<u64, Status> {
+    fn admit<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
         let cluster = request.metadata().get_bin(link::CLUSTER).and_then(|v| v.to_bytes().ok()).unwrap_or_default();
         if cluster != self.host.cluster().as_bytes() {
             return Err(Status::failed_precondition(format!(
@@ -55,11 +56,11 @@ impl<H: Host> Server<H> {
                 String::from_utf8_lossy(&cluster)
             )));
         }
-        let node = request
-            .metadata()
-            .get(link::NODE)
-            .and_then(|v| v.to_str().ok()?.parse().ok())
-            .ok_or_else(|| Status::invalid_argument("the caller sent no node id"))?;
+        let number = |key: &str| request.metadata().get(key).and_then(|v| v.to_str().ok()?.parse::<u64>().ok());
+        let node = number(link::NODE).ok_or_else(|| Status::invalid_argument("the caller sent no node id"))?;
+        let claimed = request.metadata().get_bin(link::MEMBER).and_then(|v| v.to_bytes().ok());
+        let counts_us = claimed.is_some_and(|claimed| claimed == link::claim(self.host.member()));
+        let caller = Caller { node, cluster_id: number(link::CLUSTER_ID).unwrap_or(0), counts_us };
         match request.extensions().get() {
             Some(&Proven(Some(proven))) if proven != node => {
                 let reason = format!("the caller has the certificate of node {proven} but claims to be node {node}");
@@ -68,7 +69,7 @@ impl<H: Host> Server<H> {
                 }
                 Err(Status::permission_denied(reason))
             }
-            _ => self.host.admit(node).map(|()| node).map_err(Status::failed_precondition),
+            _ => self.host.admit(caller).map(|()| caller).map_err(Status::failed_precondition),
         }
     }
 
@@ -110,16 +111,16 @@ impl<H: Host> Peer for Server<H> {
     type SnapshotStream = BoxStream<'static, Result<SnapshotFrame, Status>>;
 
     async fn log(&self, request: Request<Streaming<Frame>>) -> Result<Response<Self::LogStream>, Status> {
-        let node = self.admit(&request)?;
+        let caller = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(256);
-        let work = log(self.host.clone(), node, request.into_inner(), out, self.stop.clone());
+        let work = log(self.host.clone(), caller, request.into_inner(), out, self.stop.clone());
         Ok(self.run(outgoing, work))
     }
 
     async fn control(&self, request: Request<Streaming<Frame>>) -> Result<Response<Self::ControlStream>, Status> {
-        let node = self.admit(&request)?;
+        let caller = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(256);
-        let work = control(self.host.clone(), node, request.into_inner(), out);
+        let work = control(self.host.clone(), caller, request.into_inner(), out);
         Ok(self.run(outgoing, work))
     }
 
@@ -127,7 +128,7 @@ impl<H: Host> Peer for Server<H> {
         &self,
         request: Request<Streaming<SnapshotFrame>>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let node = self.admit(&request)?;
+        let node = self.admit(&request)?.node;
         let (out, outgoing) = mpsc::channel(4);
         let host = self.host.clone();
         let work = super::snapshot::receive(host, node, request.into_inner(), out);
@@ -144,15 +145,23 @@ impl<H: Host> Peer for Server<H> {
 
 struct Session {
     contact: Arc<Contact>,
+    lag: Arc<Lag>,
     requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
     frames: mpsc::UnboundedSender<Frame>,
 }
 
 /// Serves the log lane. The requests of a session reach the core in order, and sessions do not block each other.
-async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out: Outgoing, stop: CancellationToken) {
+async fn log<H: Host>(
+    host: Arc<H>,
+    caller: Caller,
+    mut frames: Streaming<Frame>,
+    out: Outgoing,
+    stop: CancellationToken,
+) {
+    let node = caller.node;
     let mut sessions: HashMap<(u32, u64, u64), Session> = HashMap::new();
     while let Some(Ok(mut frame)) = frames.next().await
-        && host.admit(node).is_ok()
+        && host.admit(caller.sending(&frame, host.member().node)).is_ok()
     {
         if let Err(reason) = check_sender(node, frame.from) {
             let _ = out.send(Ok(answer(&frame, refusal(reason)))).await;
@@ -178,7 +187,11 @@ async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out
             }
         };
         let session = match sessions.entry(key) {
-            Entry::Occupied(found) => found.into_mut(),
+            Entry::Occupied(found) => {
+                // The first request of a session is left out. It may have been built while this node was down.
+                found.get().lag.note_request(&request);
+                found.into_mut()
+            }
             Entry::Vacant(room) => match begin(&host, &frame, &out, &stop) {
                 Ok(session) => room.insert(session),
                 Err(reason) => {
@@ -213,7 +226,7 @@ async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out
 fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &CancellationToken) -> Result<Session, String> {
     let replica = host.replica(frame.group, frame.to)?;
     host.heard(frame.from)?;
-    let contact = replica.contact.clone();
+    let (contact, lag) = (replica.contact.clone(), replica.lag.clone());
     let (requests, inbox) = mpsc::channel(SESSION_BACKLOG);
     let (frames, mut asked) = mpsc::unbounded_channel::<Frame>();
     let (out, stop) = (out.clone(), stop.clone());
@@ -255,14 +268,15 @@ fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &Cancellat
             }
         }
     });
-    Ok(Session { contact, requests, frames })
+    Ok(Session { contact, lag, requests, frames })
 }
 
 /// Serves the control lane, with one task per request.
-async fn control<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out: Outgoing) {
+async fn control<H: Host>(host: Arc<H>, caller: Caller, mut frames: Streaming<Frame>, out: Outgoing) {
+    let node = caller.node;
     let room = Arc::new(Semaphore::new(CONTROL_CONCURRENCY));
     while let Some(Ok(mut frame)) = frames.next().await
-        && host.admit(node).is_ok()
+        && host.admit(caller.sending(&frame, host.member().node)).is_ok()
     {
         let Ok(permit) = room.clone().acquire_owned().await else {
             return;
@@ -293,6 +307,7 @@ async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Bo
         Some(Body::Append(append)) => {
             let request: AppendEntriesRequest<TypeConfig> = append.try_into().map_err(odd)?;
             let replica = replica()?;
+            replica.lag.note_request(&request);
             replica.contact.note(request.vote.leader_id.term, node);
             let response = replica.gate.call(replica.raft.append_entries(request)).await;
             let response = response.map_err(|e| e.to_string())?;

@@ -10,7 +10,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -22,6 +22,7 @@ use super::client::Client;
 use super::pacer::Pacer;
 use super::{Host, link};
 use crate::adapter::{MarkedCheckpoint, Rows, SnapshotData};
+use crate::copies::Transfer;
 use crate::crash;
 use crate::metrics;
 use crate::replica::Replica;
@@ -39,15 +40,37 @@ const FILES_MAX: usize = 100_000;
 /// How long either side waits for the next frame.
 const IDLE: Duration = Duration::from_secs(30);
 
-/// How long the receiver may take to verify and install the files.
+/// How long the receiver may take to verify the files of an earlier attempt, or to verify and install all files.
 const INSTALL: Duration = Duration::from_secs(600);
+
+/// The reason for rejecting a second transfer. The sender recognizes this text, so it must not change.
+const BUSY: &str = "another snapshot is being received";
+
+/// Why a snapshot was not installed.
+pub(super) enum SendError {
+    /// The receiver is unreachable or busy, which does not count against the copy.
+    NotBegun(String),
+    Broken(String),
+}
+
+impl<T: Into<String>> From<T> for SendError {
+    fn from(reason: T) -> Self {
+        SendError::Broken(reason.into())
+    }
+}
 
 fn frame(body: Body) -> SnapshotFrame {
     SnapshotFrame { body: Some(body) }
 }
 
 /// Sends the current rows, and returns the receiver's vote once it has installed them.
-pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>, pacer: Option<&Pacer>) -> Result<Vote, String> {
+pub(super) async fn send(
+    client: &Client,
+    vote: Vote,
+    rows: Arc<Rows>,
+    pacer: Option<&Pacer>,
+    transfer: &Transfer<'_>,
+) -> Result<Vote, SendError> {
     let partition = client.partition;
     let made = tokio::task::spawn_blocking(move || {
         let made = rows.checkpoint()?;
@@ -75,37 +98,48 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>, pacer: Op
         files: files.clone(),
     };
     push(&out, Body::Begin(begin)).await?;
-    let mut peer = link::connect(client.links.dialer(), node_of(client.target), &client.address).await?;
-    let request = client.links.dialer().request(ReceiverStream::new(frames));
-    let mut answers = peer.snapshot(request).await.map_err(|e| e.message().to_owned())?.into_inner();
+    let connecting = async {
+        let mut peer = link::connect(client.links.dialer(), node_of(client.target), &client.address).await?;
+        let request = client.links.dialer().request(node_of(client.target), ReceiverStream::new(frames));
+        let answers = peer.snapshot(request).await.map_err(|e| e.message().to_owned())?.into_inner();
+        Ok::<_, String>((peer, answers))
+    };
+    let connected = tokio::time::timeout(IDLE, connecting).await;
+    let connected = connected.unwrap_or_else(|_| Err(format!("no answer within {IDLE:?}")));
+    let (_peer, mut answers) = connected.map_err(SendError::NotBegun)?;
 
-    let have = match tokio::time::timeout(IDLE, next(&mut answers)).await {
+    let have = match tokio::time::timeout(INSTALL, next(&mut answers)).await {
         Ok(Ok(Body::Have(have))) if have.bytes.len() == files.len() => have.bytes,
-        Ok(Ok(_)) => return Err("unexpected reply type".into()),
-        Ok(Err(reason)) => return Err(reason),
-        Err(_) => return Err(format!("no answer within {IDLE:?}")),
-    };
-    let sending = async {
-        let sent = send_files(&out, &checkpoint.dir, &files, &have, pacer).await;
-        drop(out);
-        // Read the receiver's reply even after an error. It gives the reason, which a broken pipe does not.
-        match sent {
-            Ok(bytes) => Ok(bytes),
-            Err(e) => Err(e),
+        // The receiver has these entries already, or knows a later leader.
+        Ok(Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) }))) => {
+            client.host.heard(client.target)?;
+            return Ok(vote.into());
         }
+        Ok(Ok(_)) => return Err("unexpected reply type".into()),
+        Ok(Err(reason)) if reason == BUSY => return Err(SendError::NotBegun(reason)),
+        Ok(Err(reason)) => return Err(reason.into()),
+        Err(_) => return Err(format!("no answer within {INSTALL:?}").into()),
     };
-    let sent = sending.await;
+    transfer.accepted(total, total - missing_bytes(&files, &have), Instant::now());
+    let sent = send_files(&out, &checkpoint.dir, &files, &have, pacer, transfer).await;
+    drop(out);
+    // Read the receiver's reply even after an error. It gives the reason, which a broken pipe does not.
     let installed = tokio::time::timeout(INSTALL, next(&mut answers)).await;
     let vote = match installed.map_err(|_| format!("the receiver did not install it within {INSTALL:?}"))? {
         Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) })) => vote.into(),
         Ok(_) => return Err("unexpected reply type".into()),
-        Err(reason) => return Err(sent.err().map_or(reason.clone(), |e| format!("{e}: {reason}"))),
+        Err(reason) => return Err(sent.err().map_or(reason.clone(), |e| format!("{e}: {reason}")).into()),
     };
     let bytes = sent?;
     client.host.heard(client.target)?;
     metrics::snapshot_sent(partition, bytes);
     tracing::info!(partition, bytes, resumed = total - bytes, "a snapshot was installed by its receiver");
     Ok(vote)
+}
+
+/// Returns the bytes of `files` that a receiver lacks if it has the first `have` bytes of each.
+fn missing_bytes(files: &[SnapshotFile], have: &[u64]) -> u64 {
+    files.iter().zip(have).map(|(file, have)| file.size.saturating_sub(*have)).fold(0, u64::saturating_add)
 }
 
 async fn push(out: &mpsc::Sender<SnapshotFrame>, body: Body) -> Result<(), String> {
@@ -132,6 +166,7 @@ async fn send_files(
     files: &[SnapshotFile],
     have: &[u64],
     pacer: Option<&Pacer>,
+    transfer: &Transfer<'_>,
 ) -> Result<u64, String> {
     let mut sent = 0;
     for (number, (file, &have)) in files.iter().zip(have).enumerate() {
@@ -164,6 +199,7 @@ async fn send_files(
             push(out, Body::Data(chunk)).await?;
             offset += length;
             sent += length;
+            transfer.sent(length);
             crash::point("snapshot-half-sent");
         }
     }
@@ -228,7 +264,7 @@ impl Turn {
     fn take(replica: Arc<Replica>) -> Result<Turn, String> {
         let busy = &replica.rows.progress.installing;
         if busy.swap(true, Ordering::AcqRel) {
-            return Err("another snapshot is being received".into());
+            return Err(BUSY.into());
         }
         Ok(Turn(replica))
     }
@@ -285,6 +321,12 @@ async fn take<H: Host>(
             .map_err(|e| e.to_string())?
             .map_err(|e| format!("prepare for a snapshot: {e}"))?
     };
+    // A replica that has rows is exempt: the majority needs it, and the snapshot replaces those rows.
+    let (missing, spare) = (missing_bytes(&files, &have), host.spare_bytes());
+    if missing > spare && replica.raft_metrics().last_applied.is_none() {
+        let (missing, spare) = (missing.div_ceil(1 << 20), spare >> 20);
+        return Err(format!("the receiver has room for {spare} MiB, and needs {missing} MiB"));
+    }
     let reply = Body::Have(SnapshotHave { bytes: have });
     out.send(Ok(frame(reply))).await.map_err(|_| "the sender closed the connection")?;
 

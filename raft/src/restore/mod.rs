@@ -27,7 +27,7 @@ use crate::types::{StoredMembership, Vote, log_id, replica_id};
 
 const RESTORING: &str = "RESTORING";
 /// Everything else that a restore creates.
-const CREATED: [&str; 8] = ["NODE", "NODE.tmp", "HEARD", "LOCK", "REPLICAS", "REPLICAS.tmp", "log", "state"];
+const CREATED: [&str; 9] = ["NODE", "NODE.tmp", "HEARD", "LOCK", "REPLICAS", "REPLICAS.tmp", "audit", "log", "state"];
 
 /// A data directory under construction. If it is dropped before [`finish`](Self::finish), the directory is emptied.
 pub struct Target {

@@ -19,6 +19,7 @@ use crate::types::{LogId, log_id};
 pub struct Survivor {
     dir: PathBuf,
     owner: offline::Owner,
+    cluster_id: u64,
     log: Arc<Reader>,
     _lock: Option<File>,
 }
@@ -30,12 +31,19 @@ impl Survivor {
         let lock = offline::hold(dir).map_err(|error| Error::io(format!("lock {}", dir.display()), error))?;
         let lock = lock.ok_or_else(|| foreign("it is in use: stop the node first".into()))?;
         let owner = offline::owner(dir).map_err(foreign)?;
-        Ok(Survivor { dir: dir.to_owned(), owner, log: Arc::new(Reader::open(&dir.join("log"))?), _lock: lock })
+        let (cluster_id, _) = crate::cluster_id::read(dir).map_err(foreign)?;
+        let log = Arc::new(Reader::open(&dir.join("log"))?);
+        Ok(Survivor { dir: dir.to_owned(), owner, cluster_id, log, _lock: lock })
     }
 
     /// Returns the cluster name and the number of partitions.
     pub fn cluster(&self) -> (&str, u32) {
         (&self.owner.cluster, self.owner.partitions)
+    }
+
+    /// Returns the random id of the cluster, if the node had one.
+    pub fn cluster_id(&self) -> Option<u64> {
+        Some(self.cluster_id).filter(|id| *id != 0)
     }
 
     /// Returns its replica of a partition, if it has one.

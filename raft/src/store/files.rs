@@ -4,6 +4,9 @@
 /// Recommended number of open tables per store. With fewer, tables are reopened often.
 const PER_STORE: u64 = 128;
 
+/// The fewest files of a store. RocksDB reserves ten of them for files other than tables.
+const PER_STORE_MIN: u64 = 32;
+
 /// A node's stores get one in this many file descriptors. The log, connections and other nodes in the process share the
 /// rest.
 const PART: u64 = 4;
@@ -24,10 +27,14 @@ pub(super) fn raise_limit() -> u64 {
     limit.rlim_cur
 }
 
-/// Returns how many tables each store may keep open.
+/// Returns how many files each store may keep open.
 pub(super) fn per_store(limit: u64, stores: usize) -> i32 {
-    // RocksDB needs at least 20, and reserves ten of them for other files.
-    i32::try_from(limit / PART / stores as u64).unwrap_or(i32::MAX).max(32)
+    i32::try_from((limit / PART / stores as u64).max(PER_STORE_MIN)).unwrap_or(i32::MAX)
+}
+
+/// Returns how many files this many stores may keep open together. Many stores need more than their part.
+pub(super) fn of_all(limit: u64, stores: usize) -> u64 {
+    (limit / PART).max(PER_STORE_MIN * stores as u64)
 }
 
 /// Returns the recommended limit for this many stores, if `limit` is lower.
@@ -47,6 +54,7 @@ mod tests {
         assert_eq!((per_store(1_024, 4), wanted(1_024, 4)), (64, Some(2_048)));
         assert_eq!((per_store(256, 16), wanted(256, 16)), (32, Some(8_192)));
         assert_eq!(per_store(u64::MAX, 1), i32::MAX);
+        assert_eq!([0, 8, 16].map(|stores| of_all(1_024, stores)), [256, 256, 512]);
     }
 
     #[test]

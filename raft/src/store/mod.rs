@@ -6,11 +6,12 @@ mod group_dir;
 mod in_memory;
 mod mark;
 mod options;
+mod share;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use rocksdb::checkpoint::Checkpoint;
@@ -24,6 +25,7 @@ pub use options::StoreConfig;
 pub(crate) use group_dir::{Current, GroupDir, make_dir, sync_dir, write_atomic};
 pub(crate) use mark::Mark;
 pub(crate) use options::Shared;
+use share::Share;
 
 use crate::error::StoreError;
 use crate::machine::CompactionFilter;
@@ -91,15 +93,17 @@ struct Tablet {
     // `None` only during drop, because RocksDB must close before the directory is deleted.
     db: Option<DB>,
     dir: PathBuf,
+    /// `None` if the store is read-only.
+    share: Mutex<Option<Share>>,
     delete_on_close: AtomicBool,
     // Dropped last, to signal that no file in the directory is open any more.
     open: watch::Sender<()>,
 }
 
 impl Tablet {
-    fn new(db: DB, dir: &Path) -> Arc<Tablet> {
-        let (db, dir) = (Some(db), dir.to_owned());
-        Arc::new(Tablet { db, dir, delete_on_close: AtomicBool::new(false), open: watch::Sender::default() })
+    fn new(db: DB, dir: &Path, share: Option<Share>) -> Arc<Tablet> {
+        let (db, dir, share) = (Some(db), dir.to_owned(), Mutex::new(share));
+        Arc::new(Tablet { db, dir, share, delete_on_close: AtomicBool::new(false), open: watch::Sender::default() })
     }
 
     fn db(&self) -> &DB {
@@ -179,24 +183,25 @@ impl Store {
     }
 
     pub(crate) fn open(dir: &Path, shared: &Shared, filter: Option<CompactionFilter>) -> Result<Store, StoreError> {
-        let db = DB::open(&shared.options(filter)?, dir)?;
-        Ok(Store { tablet: Tablet::new(db, dir) })
+        let share = shared.share();
+        let db = DB::open(&shared.options(share, filter)?, dir)?;
+        Ok(Store { tablet: Tablet::new(db, dir, Some(share)) })
     }
 
     /// Reads the mark of the rows in `dir` without changing any file.
     pub(crate) fn mark_of(dir: &Path, shared: &Shared) -> Result<Mark, StoreError> {
-        let db = DB::open_for_read_only(&shared.options(None)?, dir, false)?;
-        Store { tablet: Tablet::new(db, dir) }.mark()
+        let db = DB::open_for_read_only(&shared.options(shared.share(), None)?, dir, false)?;
+        Store { tablet: Tablet::new(db, dir, None) }.mark()
     }
 
     /// Opens rows that no node has open, read-only and without creating any file.
     pub(crate) fn open_for_reading(dir: &Path) -> Result<Store, StoreError> {
-        let config = StoreConfig::default();
-        let mut options = Shared::new(&config, 1)?.options(None)?;
+        let shared = Shared::new(&StoreConfig::default(), 1)?;
+        let mut options = shared.options(shared.share(), None)?;
         // Without a custom logger, RocksDB creates a LOG file in the directory.
         options.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Fatal, |_, _| ()));
         let db = DB::open_for_read_only(&options, dir, false)?;
-        Ok(Store { tablet: Tablet::new(db, dir) })
+        Ok(Store { tablet: Tablet::new(db, dir, None) })
     }
 
     fn db(&self) -> &DB {
@@ -231,6 +236,18 @@ impl Store {
     /// Returns the approximate size on disk.
     pub fn disk_bytes(&self) -> u64 {
         self.db().property_int_value("rocksdb.total-sst-files-size").ok().flatten().unwrap_or(0)
+    }
+
+    /// Returns the budgets that the store has now, or `None` if it is read-only.
+    pub(crate) fn share(&self) -> Option<Share> {
+        *self.tablet.share.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes the store's budgets. Blocks.
+    pub(crate) fn resize(&self, share: Share) -> Result<(), StoreError> {
+        share.apply(self.db())?;
+        *self.tablet.share.lock().unwrap_or_else(PoisonError::into_inner) = Some(share);
+        Ok(())
     }
 
     /// Returns the compaction backlog.

@@ -1,12 +1,16 @@
 //! RocksDB options, tuned for rows of a few hundred bytes that are written in apply order and read by key or in long
 //! scans.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, Env, MergeOperands, Options, WriteBufferManager, WriteOptions,
     compaction_filter::Decision,
 };
 
 use super::files;
+use super::share::Share;
 use crate::error::{Error, StoreError};
 use crate::machine::CompactionFilter;
 
@@ -67,9 +71,9 @@ pub(crate) struct Shared {
     cache: Cache,
     buffers: WriteBufferManager,
     env: Env,
-    stores: usize,
-    /// Tables that one store may keep open.
-    files: i32,
+    stores: Arc<AtomicUsize>,
+    /// The process's limit of open files.
+    files_max: u64,
 }
 
 impl Shared {
@@ -83,20 +87,35 @@ impl Shared {
         let threads = i32::try_from(config.background_threads).unwrap_or(64);
         env.set_low_priority_background_threads(threads);
         env.set_high_priority_background_threads(threads.div_euclid(2).max(1));
-        let stores = stores.max(1);
-        let limit = files::raise_limit();
-        if let Some(wanted) = files::wanted(limit, stores) {
-            tracing::warn!(
-                limit,
-                wanted,
-                "the open-file limit is low, so reads will slow down as data grows; raise the hard limit (ulimit -Hn, or LimitNOFILE= in systemd)"
-            );
-        }
-        Ok(Shared { config: config.clone(), cache, buffers, env, stores, files: files::per_store(limit, stores) })
+        let stores = Arc::new(AtomicUsize::new(stores));
+        Ok(Shared { config: config.clone(), cache, buffers, env, stores, files_max: files::raise_limit() })
+    }
+
+    /// Sets the number of stores, and returns the share of each. Open stores keep theirs until they are resized.
+    pub(crate) fn divide(&self, stores: usize) -> Share {
+        self.stores.store(stores, Ordering::Relaxed);
+        self.share()
+    }
+
+    /// Returns the share of one store. Its writes wait while its write buffers are full.
+    pub(super) fn share(&self) -> Share {
+        let stores = self.stores.load(Ordering::Relaxed).max(1);
+        let memtable_bytes = (self.config.write_buffer_bytes / stores / MEMTABLES).clamp(64 << 10, MEMTABLE_BYTES_MAX);
+        Share { memtable_bytes, files: files::per_store(self.files_max, stores) }
+    }
+
+    /// Returns how many files this many stores may keep open together.
+    pub(crate) fn files_of(&self, stores: usize) -> u64 {
+        files::of_all(self.files_max, stores)
+    }
+
+    /// Returns the recommended limit of open files for this many stores, if the process has a lower one.
+    pub(crate) fn files_wanted(&self, stores: usize) -> Option<u64> {
+        files::wanted(self.files_max, stores)
     }
 
     /// Returns the options for one store.
-    pub(super) fn options(&self, filter: Option<CompactionFilter>) -> Result<Options, StoreError> {
+    pub(super) fn options(&self, share: Share, filter: Option<CompactionFilter>) -> Result<Options, StoreError> {
         let mut table = BlockBasedOptions::default();
         table.set_block_cache(&self.cache);
         // A scan of due rows reads some 75 rows per block; a smaller block would double the index.
@@ -119,9 +138,7 @@ impl Shared {
         options.set_block_based_table_factory(&table);
         options.set_env(&self.env);
         options.set_write_buffer_manager(&self.buffers);
-        // Each store gets an equal share, and its writes wait when that is full.
-        let share = self.config.write_buffer_bytes / self.stores;
-        options.set_write_buffer_size((share / MEMTABLES).clamp(64 << 10, MEMTABLE_BYTES_MAX));
+        share.configure(&mut options);
         options.set_min_write_buffer_number_to_merge(i32::try_from(MEMTABLES_PER_FLUSH).expect("few"));
         options.set_max_write_buffer_number(i32::try_from(MEMTABLES).expect("few"));
         options.set_memtable_whole_key_filtering(true);
@@ -136,7 +153,6 @@ impl Shared {
         options.set_level_zero_stop_writes_trigger(60);
         options.set_max_bytes_for_level_base(256 << 20);
         options.set_max_background_jobs(i32::try_from(self.config.background_threads + 1).unwrap_or(64));
-        options.set_max_open_files(self.files);
         options.set_bytes_per_sync(1 << 20);
         options.set_avoid_unnecessary_blocking_io(true);
         options.set_keep_log_file_num(2);

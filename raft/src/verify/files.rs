@@ -3,9 +3,25 @@
 use std::fs;
 
 use super::{Checker, Damage, Groups};
+use crate::cluster_id::{self, callers::CONFLICT};
 use crate::identity::{missing_state, offline};
 use crate::replica::PARTITIONS_MAX;
 use crate::store::{Current, GroupDir};
+
+const KNOWN: &[&str] = &[
+    "NODE",
+    "CLUSTER",
+    "CONFLICT",
+    "HEARD",
+    "LOCK",
+    "DRAINED",
+    "PINS",
+    "audit",
+    "BOOTSTRAP",
+    "REPLICAS",
+    "log",
+    "state",
+];
 
 impl Checker<'_> {
     pub(super) fn owner(&mut self) {
@@ -23,11 +39,17 @@ impl Checker<'_> {
             }
             Err(reason) => self.found(&dir.join("HEARD"), None, reason, Some(Damage::Identity)),
         }
+        if let Err(reason) = cluster_id::read(dir) {
+            self.found(&dir.join(cluster_id::FILE), None, reason, Some(Damage::Identity));
+        }
+        if dir.join(CONFLICT).exists() {
+            let what = "another cluster counts this node as its member, so the node does not start with this data";
+            self.found(&dir.join(CONFLICT), None, what, None);
+        }
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            if !["NODE", "HEARD", "LOCK", "DRAINED", "PINS", "BOOTSTRAP", "REPLICAS", "log", "state"].contains(&&*name)
-            {
+            if !KNOWN.contains(&&*name) {
                 let written = name.ends_with(".tmp");
                 let what = if written { "left over from an interrupted write" } else { "not a Bosingak file" };
                 self.found(&entry.path(), None, what, None);

@@ -98,6 +98,7 @@ pub struct Cluster {
     pub balance: bool,
     pub checkpoints: Checkpoints,
     pub snapshot_bytes_per_second: u64,
+    pub founder_wait: Duration,
 }
 
 async fn free_port() -> (TcpListener, u16) {
@@ -153,6 +154,7 @@ impl Cluster {
             balance,
             checkpoints,
             snapshot_bytes_per_second: 0,
+            founder_wait: Duration::ZERO,
         };
         for _ in 0..nodes {
             cluster.open_next().await;
@@ -181,6 +183,7 @@ impl Cluster {
         let mut config = Config::new("test", self.members[at].clone(), self.dir(at));
         config.partitions = self.partitions;
         config.balance = self.balance;
+        config.founder_wait = self.founder_wait;
         config.snapshot_bytes_per_second = self.snapshot_bytes_per_second;
         config.checkpoints = self.checkpoints.clone();
         config.timing = Timing {

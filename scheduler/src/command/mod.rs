@@ -6,6 +6,7 @@
 
 mod lane;
 mod outcome;
+mod pause;
 mod settings;
 mod share;
 mod trigger;
@@ -14,6 +15,7 @@ use bytes::Bytes;
 
 pub use lane::{Clear, RaiseFloor, Release};
 pub use outcome::{Complete, CompleteRun, Fail, Report, Retry, SkipLate, Token};
+pub use pause::SetPause;
 pub use settings::{NamespaceSettings, Pause, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
 pub use share::{OrderId, Part, SetShare, Share};
 pub use trigger::{
@@ -39,7 +41,10 @@ pub struct Entry {
 /// One command. After decoding, `kind` is `None` if this build does not know the kind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22")]
+    #[prost(
+        oneof = "Kind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
+    )]
     pub kind: Option<Kind>,
 }
 
@@ -112,6 +117,9 @@ pub enum Kind {
     /// Changes this partition's share of a topic's limits. Since feature level 3.
     #[prost(message, tag = "22")]
     SetShare(SetShare),
+    /// Pauses or resumes a topic or a namespace, and keeps its other settings. Since feature level 4.
+    #[prost(message, tag = "23")]
+    SetPause(SetPause),
 }
 
 /// A command for the business domains.

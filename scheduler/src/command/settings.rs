@@ -1,6 +1,6 @@
 //! Commands that change the settings of topics and namespaces.
 
-/// Replaces all settings of a topic.
+/// Replaces the settings of a topic. A stored pause or resume with a higher stamp stays.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SetTopic {
     #[prost(string, tag = "1")]
@@ -50,6 +50,9 @@ pub struct TopicSettings {
     /// The longest that one attempt may take; 0 is unlimited. Since feature level 3.
     #[prost(uint64, tag = "11")]
     pub max_run_ms: u64,
+    /// The [stamp](SetPause::stamp) of `paused` and `pause`. Since feature level 4.
+    #[prost(uint64, tag = "12")]
+    pub pause_stamp: u64,
 }
 
 /// How failed attempts are retried. A field that is 0 takes its value from the topic.
@@ -85,7 +88,7 @@ pub struct Pause {
     pub key: String,
 }
 
-/// Replaces the settings of a namespace.
+/// Replaces the settings of a namespace. A stored pause or resume with a higher stamp stays.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SetNamespace {
     /// A namespace, or `*` for all namespaces.
@@ -100,6 +103,9 @@ pub struct SetNamespace {
     /// Absent if the namespace has no quota and no payload encryption.
     #[prost(message, optional, tag = "4")]
     pub settings: Option<NamespaceSettings>,
+    /// The [stamp](SetPause::stamp) of `pause`. Since feature level 4.
+    #[prost(uint64, tag = "5")]
+    pub pause_stamp: u64,
 }
 
 /// Quotas and encryption, which leaders enforce on new triggers before proposing them. Apply only stores these

@@ -42,7 +42,7 @@ use crate::reply::{Effect, Fired, Outcome, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
-use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST, build_level, is_next_release};
+use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST, LEVEL_FOURTH, build_level, is_next_release};
 
 pub use crate::upgrade::FEATURE_LEVEL;
 pub(crate) use context::ApplyContext;
@@ -417,6 +417,7 @@ fn run(
         Kind::Abort(command) if context.level >= LEVEL_CONTROL => context.abort(command),
         Kind::RetryNow(command) if context.level >= LEVEL_CONTROL => context.retry_now(command),
         Kind::SetShare(command) if context.level >= LEVEL_CONTROL => context.set_share(command),
+        Kind::SetPause(command) if context.level >= LEVEL_FOURTH => context.set_pause(&command),
         // Halt, as a build that supports only this level would.
         Kind::Clear(_)
         | Kind::SetNamespace(_)
@@ -424,7 +425,8 @@ fn run(
         | Kind::Transact(_)
         | Kind::Abort(_)
         | Kind::RetryNow(_)
-        | Kind::SetShare(_) => Err(Stop::Halt("this kind of command needs a higher feature level".into())),
+        | Kind::SetShare(_)
+        | Kind::SetPause(_) => Err(Stop::Halt("this kind of command needs a higher feature level".into())),
         Kind::Business(command) => {
             let body =
                 domain.apply(&mut DomainContext::new(context), &command.namespace, &command.body).map_err(stop)?;

@@ -1,12 +1,12 @@
 //! Settings of topics and namespaces: limits, pause and resume.
 
-use crate::command::{SetNamespace, SetTopic};
+use crate::command::{SetNamespace, SetPause, SetTopic};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::read;
 use crate::record::{EVERY_NAMESPACE, Lane, Namespace};
 use crate::reply::{Effect, Refusal, Reply};
-use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
+use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FOURTH};
 
 use super::{ApplyContext, Stop, check, share};
 
@@ -29,6 +29,9 @@ impl ApplyContext<'_, '_> {
         if self.level < LEVEL_CONTROL {
             settings.max_run_ms = 0;
         }
+        if self.level < LEVEL_FOURTH {
+            settings.pause_stamp = 0;
+        }
         check::settings(&settings)?;
         if command.version == 0 {
             return Err(Refusal::Invalid { field: "version", expected: "counted from 1" }.into());
@@ -47,6 +50,7 @@ impl ApplyContext<'_, '_> {
             if level >= LEVEL_CONTROL {
                 share::adapt(topic, &settings, now);
             }
+            SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings).update_topic(&mut settings);
             topic.settings = settings;
             topic.version = command.version;
         });
@@ -54,16 +58,45 @@ impl ApplyContext<'_, '_> {
         Ok(Reply::Done)
     }
 
-    /// Replaces the settings of a namespace, and pauses or resumes its topics.
+    /// Replaces the settings of a namespace.
     pub(super) fn set_namespace(&mut self, command: SetNamespace) -> Result<Reply, Stop> {
-        let SetNamespace { namespace, version, pause, settings } = command;
-        if namespace != EVERY_NAMESPACE {
-            check::namespace(&namespace)?;
-        }
-        if version <= read::namespace(self.overlay, &namespace)?.version {
+        let SetNamespace { namespace, version, pause, settings, pause_stamp } = command;
+        let stored = self.namespace_named(&namespace)?;
+        if version <= stored.version {
             return Ok(Reply::Done);
         }
-        let row = Namespace { namespace, version, pause, settings };
+        let pause_stamp = if self.level < LEVEL_FOURTH { 0 } else { pause_stamp };
+        let mut row = Namespace { namespace, version, pause, settings, pause_stamp };
+        row.update_pause(&stored.stamped_pause());
+        self.store_namespace(row)
+    }
+
+    /// Pauses or resumes a topic or a namespace, unless it has a newer pause or resume.
+    pub(super) fn set_pause(&mut self, command: &SetPause) -> Result<Reply, Stop> {
+        if command.topic.is_empty() {
+            let mut row = self.namespace_named(&command.namespace)?;
+            return if row.update_pause(command) { self.store_namespace(row) } else { Ok(Reply::Done) };
+        }
+        check::namespace(&command.namespace)?;
+        check::topic_name(&command.topic)?;
+        let id = self.topic_named(&command.namespace, &command.topic, false)?;
+        let mut is_changed = false;
+        self.topics.change(id, |topic| is_changed = command.update_topic(&mut topic.settings));
+        if is_changed {
+            self.store_topic(id, self.here());
+        }
+        Ok(Reply::Done)
+    }
+
+    fn namespace_named(&self, name: &str) -> Result<Namespace, Stop> {
+        if name != EVERY_NAMESPACE {
+            check::namespace(name)?;
+        }
+        Ok(read::namespace(self.overlay, name)?)
+    }
+
+    /// Writes a changed namespace, and pauses or resumes its topics.
+    fn store_namespace(&mut self, row: Namespace) -> Result<Reply, Stop> {
         self.overlay.put(&keys::namespace(&row.namespace), row.to_value());
         self.effect(Effect::NamespaceChanged(Box::new(row)));
         let mut changed = Vec::new();

@@ -74,7 +74,7 @@ impl ApplyContext<'_, '_> {
         let scarce = self.topics.len() >= half(TOPICS_MAX)
             || self.topics.len_of(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
         // A topic with explicit settings is kept even if it is empty.
-        if self.level < LEVEL_CORRECTED || !scarce || topic.version > 0 {
+        if self.level < LEVEL_CORRECTED || !scarce || topic.has_settings() {
             return Ok(0);
         }
         let was_idle = topic.idle;
@@ -91,7 +91,7 @@ impl ApplyContext<'_, '_> {
     /// Finds an empty topic, in this namespace if one is given.
     fn empty_topic(&self, namespace: Option<&str>) -> Result<Option<TopicId>, StoreError> {
         let of_tenant = |topic: &&Topic| namespace.is_none_or(|namespace| namespace == topic.namespace);
-        let idle = self.topics.iter().filter(|topic| topic.idle && topic.version == 0).filter(of_tenant);
+        let idle = self.topics.iter().filter(|topic| topic.idle && !topic.has_settings()).filter(of_tenant);
         for topic in idle.take(LOOKED_INTO_MAX) {
             if self.is_empty(topic.id)? {
                 return Ok(Some(topic.id));

@@ -3,7 +3,7 @@
 use prost::Message;
 
 use super::{FORMAT, corrupt, strip_format};
-use crate::command::{NamespaceSettings, Pause, SetNamespace};
+use crate::command::{NamespaceSettings, Pause, SetNamespace, SetPause};
 use crate::store::StoreError;
 
 /// The name that stands for all namespaces.
@@ -28,15 +28,33 @@ pub struct Namespace {
     /// Absent if the namespace has no quota and no payload encryption.
     #[prost(message, optional, tag = "4")]
     pub settings: Option<NamespaceSettings>,
+    /// The [stamp](SetPause::stamp) of `pause`.
+    #[prost(uint64, tag = "5")]
+    pub pause_stamp: u64,
 }
 
 impl From<Namespace> for SetNamespace {
-    fn from(Namespace { namespace, version, pause, settings }: Namespace) -> SetNamespace {
-        SetNamespace { namespace, version, pause, settings }
+    fn from(Namespace { namespace, version, pause, settings, pause_stamp }: Namespace) -> SetNamespace {
+        SetNamespace { namespace, version, pause, settings, pause_stamp }
     }
 }
 
 impl Namespace {
+    /// Returns the pause or resume that the row contains.
+    pub fn stamped_pause(&self) -> SetPause {
+        let (namespace, pause) = (self.namespace.clone(), self.pause.clone());
+        SetPause { namespace, topic: String::new(), stamp: self.pause_stamp, pause }
+    }
+
+    /// Takes a pause or resume of this namespace, if it is newer. Returns whether it was.
+    pub fn update_pause(&mut self, command: &SetPause) -> bool {
+        let is_newer = command.stamp > self.pause_stamp;
+        if is_newer {
+            (self.pause, self.pause_stamp) = (command.pause.clone(), command.stamp);
+        }
+        is_newer
+    }
+
     pub fn to_value(&self) -> Vec<u8> {
         let mut value = vec![FORMAT];
         self.encode_raw(&mut value);

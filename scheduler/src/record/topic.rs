@@ -80,10 +80,16 @@ pub fn default_settings() -> TopicSettings {
         pause: None,
         target_ms: 0,
         max_run_ms: 0,
+        pause_stamp: 0,
     }
 }
 
 impl Topic {
+    /// Returns whether it was ever configured, paused or resumed. It is then kept even if it is empty.
+    pub fn has_settings(&self) -> bool {
+        self.version > 0 || self.settings.pause_stamp > 0
+    }
+
     /// Returns whether the topic or its namespace is paused.
     pub fn is_paused(&self) -> bool {
         self.settings.paused || self.namespace_paused

@@ -4,7 +4,7 @@ use scheduler::command::*;
 use scheduler::record::default_settings;
 use scheduler::reply::Outcome::{self, DeadLettered, Fired, Scheduled};
 use scheduler::reply::Reply;
-use scheduler::upgrade::LEVEL_FIRST;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 use crate::machine::harness::{NAMESPACE, Replica, entry_at_level, retry, schedule};
 
@@ -13,7 +13,7 @@ fn namespace(name: &str, version: u64, paused: bool) -> Kind {
         namespace: name.into(),
         version,
         pause: paused.then(Pause::default),
-        settings: None,
+        ..SetNamespace::default()
     })
 }
 
@@ -79,4 +79,61 @@ fn at_the_first_level_rows_are_those_of_the_first_release() {
     let stored = &replica.machine.topics().find(NAMESPACE, "mail").unwrap().settings;
     assert_eq!(*stored, TopicSettings { paused: true, ..default_settings() });
     assert!(replica.apply_bytes(2, entry_at_level(LEVEL_FIRST, 1_000, vec![namespace("*", 1, true)])).is_err());
+}
+
+/// Returns a pause for an odd stamp, and a resume for an even one.
+fn stamped(topic: &str, stamp: u64) -> SetPause {
+    SetPause { namespace: NAMESPACE.into(), topic: topic.into(), stamp, pause: (stamp % 2 == 1).then(Pause::default) }
+}
+
+/// Returns a version of the settings that contains this pause or resume.
+fn versioned(pause: &SetPause, version: u64) -> Kind {
+    let SetPause { namespace, topic, stamp, .. } = pause.clone();
+    if topic.is_empty() {
+        let pause = pause.pause.clone();
+        return Kind::SetNamespace(SetNamespace { namespace, version, pause, settings: None, pause_stamp: stamp });
+    }
+    let mut settings = TopicSettings { target_ms: version, ..default_settings() };
+    pause.update_topic(&mut settings);
+    Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) })
+}
+
+#[test]
+fn the_highest_stamp_decides_a_pause_and_the_highest_version_all_other_settings() {
+    for name in ["mail", ""] {
+        let mut replica = Replica::default();
+        let steps = [
+            (Kind::SetPause(stamped(name, 11)), Scheduled),
+            (versioned(&stamped(name, 4), 1), Scheduled),
+            (Kind::SetPause(stamped(name, 10)), Scheduled),
+            (versioned(&stamped(name, 12), 2), Fired),
+            (Kind::SetPause(stamped(name, 11)), Fired),
+            (Kind::SetPause(stamped(name, 15)), Scheduled),
+            (Kind::SetPause(stamped(name, 16)), Fired),
+            (versioned(&stamped(name, 15), 3), Fired),
+        ];
+        for (time, (command, expected)) in (1_000..).step_by(10).zip(steps) {
+            replica = Replica::of(replica.store);
+            assert_eq!(replica.one(time, command.clone()), Reply::Done);
+            let id = time.to_string();
+            replica.one(time + 1, Kind::Schedule(Schedule { topic: "mail".into(), ..schedule(&id, time + 2) }));
+            replica.at(time + 3, Vec::new());
+            assert_eq!(states(&replica, [&id]), [expected], "{command:?}");
+        }
+        let topic = replica.machine.topics().find(NAMESPACE, "mail").unwrap();
+        let version = if name.is_empty() { 0 } else { 3 };
+        assert_eq!((topic.version, topic.settings.target_ms), (version, version));
+    }
+}
+
+#[test]
+fn below_level_4_rows_have_no_stamps() {
+    let mut replica = Replica::default();
+    let versions = ["mail", ""].map(|name| versioned(&stamped(name, 11), 1));
+    replica.apply_bytes(1, entry_at_level(LEVEL_CONTROL, 1_000, versions.into())).unwrap();
+    let topic = &replica.machine.topics().find(NAMESPACE, "mail").unwrap().settings;
+    let row = scheduler::read::namespace(&replica.store, NAMESPACE).unwrap();
+    assert_eq!((topic.paused, topic.pause_stamp, row.pause.is_some(), row.pause_stamp), (true, 0, true, 0));
+    let resume = vec![Kind::SetPause(stamped("mail", 12))];
+    assert!(replica.apply_bytes(2, entry_at_level(LEVEL_CONTROL, 1_000, resume)).is_err());
 }

@@ -227,6 +227,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
                 pause: None,
                 target_ms: 0,
                 max_run_ms: 0,
+                pause_stamp: 0,
                 retention_ms: if *long { 100_000 } else { 2_000 },
             };
             let version = (found + version).saturating_sub(1).max(1);

@@ -323,6 +323,7 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
                 pause: None,
                 target_ms: 0,
                 max_run_ms: words.number("max-run", 0),
+                pause_stamp: 0,
             }),
         }),
         "business" => Kind::Business(Business { namespace, body: words.bare[1..].join(" ").into() }),

@@ -76,6 +76,9 @@ pub enum Error {
         /// The leader's client address, if it is known.
         leader: Option<String>,
     },
+    /// This node is not in the cluster. The call had no effect, and another node can answer it.
+    #[error("this node is a member of no partition: it was removed, or is waiting to be added. Ask another node")]
+    NotMember,
     /// The partition has no quorum, or is not running on this node. Nothing changed.
     #[error("partition {partition} is unavailable: {reason}")]
     NoQuorum { partition: u32, reason: String },
@@ -141,6 +144,7 @@ impl Error {
     pub fn may_retry(&self) -> bool {
         match self {
             Error::NotLeader { .. }
+            | Error::NotMember
             | Error::NoQuorum { .. }
             | Error::Overloaded { .. }
             | Error::TooManyTries { .. }

@@ -1,6 +1,7 @@
 //! The state of one node, which its tasks and all request handlers share.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::cluster::drained::Drained;
 use crate::cluster::feature_levels::Levels;
 use crate::cluster::forward::{self, Forwarder};
 use crate::cluster::layout::Layout;
+use crate::cluster::pauses::Pauses;
 use crate::cluster::pins::Pins;
 use crate::cluster::quota::Quotas;
 use crate::cluster::reports::Reports;
@@ -76,8 +78,13 @@ struct Shared {
     gift_vault: Option<Vault>,
     drained: Drained,
     pins: Pins,
+    pauses: Pauses,
     layout: Layout,
     clocks: Clocks,
+    /// Whether this node is an initial member whose bootstrap has not ended.
+    is_bootstrapping: AtomicBool,
+    /// Whether this node started empty to join a cluster, and has not been available yet.
+    is_new: AtomicBool,
     /// Cancelled when a shutdown begins. Streams continue until `stopping`.
     leaving: CancellationToken,
     stopping: CancellationToken,
@@ -103,9 +110,11 @@ impl Node {
             move |partition| Adapter::new(feeds[partition as usize].clone())
         })
         .await?;
+        ports.make_room(raft.store_files_max()).await;
         let disk = DiskGuard::new(config.free_space_min_bytes);
         disk.measure(&config.data);
         raft.set_full(disk.check().is_err());
+        raft.set_spare_bytes(disk.spare_bytes());
         let late = LateTriggers::default();
         let partitions: Vec<Partition> = raft
             .groups()
@@ -138,9 +147,12 @@ impl Node {
             reserved_topics: ReservedTopics::default(),
             keys,
             drained,
+            pauses: Pauses::default(),
             pins: Pins::open(&config.data, config.partitions),
             layout: Layout::open(&config.data),
             clocks: Clocks::default(),
+            is_bootstrapping: AtomicBool::new(!config.join),
+            is_new: AtomicBool::new(config.join && raft.groups().iter().all(raft::Group::is_vacant)),
             leaving: CancellationToken::new(),
             stopping: CancellationToken::new(),
             companions: OnceLock::new(),
@@ -214,12 +226,6 @@ impl Node {
     pub async fn at_all<Q: Query>(&self, query: &Q, call: Call) -> Result<Vec<Q::Response>, Error> {
         let asked: Vec<_> = self.partitions().iter().map(|partition| self.at(partition, query, call)).collect();
         futures::future::try_join_all(asked).await
-    }
-
-    /// Like [`at_all`](Self::at_all), for a caller that can report or do without the partitions that fail.
-    pub async fn at_each<Q: Query>(&self, query: &Q, call: Call) -> Vec<Result<Q::Response, Error>> {
-        let asked: Vec<_> = self.partitions().iter().map(|partition| self.at(partition, query, call)).collect();
-        futures::future::join_all(asked).await
     }
 
     /// Answers the queries of this type from `state`, which must not hold the node.
@@ -356,6 +362,17 @@ impl Node {
         }
     }
 
+    /// Returns false if this node was removed, or is waiting to be added. It then knows nothing about the cluster.
+    pub fn is_member(&self) -> bool {
+        let has_replica = self.0.raft.groups().iter().any(|group| !group.is_vacant());
+        (has_replica || self.0.is_bootstrapping.load(Ordering::Relaxed)) && !self.0.raft.is_removed()
+    }
+
+    /// Records that the bootstrap has ended. From now on, a node without replicas is not a member.
+    pub fn end_bootstrap(&self) {
+        self.0.is_bootstrapping.store(false, Ordering::Relaxed);
+    }
+
     /// Resolves when the node is about to stop.
     pub async fn stopping(&self) {
         self.0.stopping.cancelled().await;
@@ -387,6 +404,11 @@ impl Node {
         &self.0.drained
     }
 
+    /// Returns the newest pauses and resumes that this node knows of.
+    pub fn pauses(&self) -> &Pauses {
+        &self.0.pauses
+    }
+
     /// Returns the leaders that an operator chose.
     pub fn pins(&self) -> &Pins {
         &self.0.pins
@@ -407,23 +429,50 @@ impl Node {
         self.0.clocks.verdict(self.0.raft.id(), &self.0.raft.members(), self.0.clock.mono())
     }
 
-    /// Returns whether every partition has a leader, and the replicas of this node are open.
+    /// Returns whether every partition has a leader, and the replicas of this node are open and have caught up.
     pub fn is_ready(&self) -> bool {
-        self.partitions().iter().all(Partition::is_served)
+        self.partitions().iter().all(Partition::is_served) && self.has_caught_up()
     }
 
-    /// Returns whether a load balancer should send calls to this node. With placement, some partitions can fail while
-    /// others work. Every node sees that, and must keep serving the others.
+    /// Returns whether no replica on this node is behind its leader. One that is being moved here does not count.
+    pub fn has_caught_up(&self) -> bool {
+        self.0.raft.groups().iter().all(|group| group.behind().is_none())
+    }
+
+    /// Returns whether a load balancer should send calls to this node, and an orchestrator may stop another one. With
+    /// placement, some partitions can fail while others work. Every node sees that, and must keep serving the others.
     pub fn is_available(&self) -> bool {
         let partitions = self.partitions();
         let serves_some = || partitions[0].complete().is_some() && partitions.iter().any(Partition::has_leader);
-        self.wants_calls() && (self.is_ready() || (self.0.raft.is_placed() && serves_some()))
+        let serves = self.is_ready() || (self.0.raft.is_placed() && serves_some() && self.has_caught_up());
+        if !serves || !self.awaited_replicas().is_empty() {
+            return false;
+        }
+        self.0.is_new.store(false, Ordering::Relaxed);
+        self.wants_calls()
     }
 
-    /// Waits until every partition has a leader, and the replicas of this node are open.
+    /// Returns the partitions that lack a voter and have none here, while this node is new. It may be the replacement
+    /// for that voter, and until it votes no other node must stop.
+    pub fn awaited_replicas(&self) -> Vec<u32> {
+        if !self.0.is_new.load(Ordering::Relaxed) {
+            return Vec::new();
+        }
+        let wanted = self.0.layout.replicas().map_or(usize::MAX, |count| count as usize);
+        let is_awaited = |group: &&raft::Group<Adapter>| {
+            let voters = group.placement().map(|placement| placement.voters).unwrap_or_default();
+            if voters.contains(&self.0.raft.id()) { !group.is_local() } else { voters.len() < wanted }
+        };
+        self.0.raft.groups().iter().filter(is_awaited).map(raft::Group::partition).collect()
+    }
+
+    /// Waits until every partition has a leader, and the replicas of this node are open and have caught up.
     pub async fn ready(&self) {
         for partition in self.partitions() {
             partition.led().await;
+        }
+        while !self.has_caught_up() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 
@@ -473,6 +522,7 @@ fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport, 
         },
         log: raft::LogConfig { segment_bytes: config.log_segment_bytes, ..Default::default() },
         sync_delay: config.sync_delay,
+        founder_wait: config.founder_wait,
         snapshot_bytes_per_second: config.move_bytes_per_second,
         store: raft::StoreConfig {
             memory_bytes: usize::try_from(config.cache_bytes + config.write_buffer_bytes).unwrap_or(usize::MAX),

@@ -8,14 +8,17 @@ use tokio::net::TcpListener;
 
 use crate::cluster::{feature_levels, quota, reserved_topics};
 use crate::config::Config;
-use crate::health::warnings;
+use crate::health::{forwarding, warnings, watch};
 use crate::node::Node;
-use crate::peers::{self, settings_sync};
+use crate::partition::Partition;
+use crate::peers::{self, pause_sync, settings_sync};
 use crate::security::api_keys::Keys;
 use crate::security::payload_keys::Keyring;
 use crate::time::clock::Clock;
 
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
+/// A node opens only a few stores in this time, and the files that no budget uses are enough for them.
+const FILES_EVERY: Duration = Duration::from_millis(250);
 const API_KEYS_EVERY: Duration = Duration::from_secs(2);
 const TLS_AND_PAYLOAD_KEYS_EVERY: Duration = Duration::from_millis(500);
 
@@ -31,6 +34,7 @@ pub fn open(
         node.serve::<quota::PendingQuery>();
         node.serve::<reserved_topics::BusinessesQuery>();
         node.serve::<settings_sync::VersionsQuery>();
+        pause_sync::serve(&node);
         let responder = peers::Responder { node: node.downgrade(), runtime: tokio::runtime::Handle::current() };
         node.raft().set_call_handler(std::sync::Arc::new(responder));
         Ok(node)
@@ -41,7 +45,11 @@ pub fn open(
 pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     // Export these counters as 0, so that Prometheus sees the first burst as an increase.
     node.partitions().iter().for_each(|partition| crate::metrics::targets(partition.number(), (0, 0)));
-    let mut tasks: Vec<_> = node.partitions().iter().map(|partition| partition.clone().run().boxed()).collect();
+    let lead = |partition: &Partition| {
+        let (node, led) = (node.clone(), partition.clone());
+        partition.clone().run(Box::new(move |is_new_term| pause_sync::missed(&node, &led, is_new_term))).boxed()
+    };
+    let mut tasks: Vec<_> = node.partitions().iter().map(lead).collect();
     tasks.extend(node.partitions().iter().map(|partition| partition.clone().forget_removed().boxed()));
     let initial = node.config().members.clone();
     tasks.extend([
@@ -50,10 +58,14 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
         node.layout().clone().run(node.raft().clone()).boxed(),
         feature_levels::ask(node.raft().clone(), node.levels().clone(), node.partitions().to_vec(), initial).boxed(),
         warnings::exchange(node.clone()).boxed(),
+        forwarding::run(node.clone()).boxed(),
+        watch::run(node.clone()).boxed(),
         quota::report(node.quotas().clone(), node.raft().clone()).boxed(),
         peers::shares::run(node.clone()).boxed(),
         guard_disk(node.clone()).boxed(),
+        guard_files(node.clone()).boxed(),
         settings_sync::reconcile(node.clone()).boxed(),
+        pause_sync::run(node.clone()).boxed(),
     ]);
     let config = node.config();
     if config.api_keys_file.is_some() {
@@ -78,6 +90,14 @@ async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, pol
     }
 }
 
+/// Keeps the client port from using the files that the replicas on this node need.
+async fn guard_files(node: Node) {
+    loop {
+        tokio::time::sleep(FILES_EVERY).await;
+        node.ports().make_room(node.raft().store_files_max()).await;
+    }
+}
+
 /// Measures the free disk space. While it is low, this node rejects writes and leaves leadership to the others.
 ///
 /// The loop waits for nothing else, so that writes stop and resume in time.
@@ -88,5 +108,6 @@ async fn guard_disk(node: Node) {
         interval.tick().await;
         node.disk().measure(&node.config().data);
         node.raft().set_full(node.disk().check().is_err());
+        node.raft().set_spare_bytes(node.disk().spare_bytes());
     }
 }

@@ -34,3 +34,5 @@ pub mod listener;
 pub mod pagination;
 pub mod rate_limit;
 pub mod response_size;
+
+pub use audit::copy_pending as copy_pending_audit;

@@ -1,13 +1,11 @@
-//! Watches the alarms of this node, and schedules the alerts that were raised.
+//! Schedules the alerts that were raised on this node.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use node::alerts::{raise, raised};
+use node::alerts::raised;
 use node::call::Call;
 use node::cluster::at::Query;
 use node::error::Error;
-use node::health::alarms;
 use node::partition::Replica;
 use node::{Node, wire};
 use proto::admin::v1::{TestAlertRequest, TestAlertResponse};
@@ -15,7 +13,7 @@ use proto::v1;
 use rpc::calls::{Anywhere, Lead};
 use scheduler::record::ALERT_TOPIC;
 use scheduler::time::Timestamp;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::triggers::TriggerHandler;
 
@@ -29,8 +27,6 @@ pub(crate) struct AlertHandler {
 rpc::handler!(AlertHandler: AlertService);
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// An alarm must last this long to raise an alert. A shorter one is an election or a restart.
-const ALARM_FOR: Duration = Duration::from_secs(30);
 const CALL_WITHIN: Duration = Duration::from_secs(5);
 /// The number of tries with one id. After that a new id is generated, which may belong to a partition that has a
 /// leader.
@@ -46,16 +42,13 @@ pub(crate) fn serve(node: &Node) {
 /// Runs for as long as the node does, if `alerts.namespace` is set.
 pub(crate) async fn run(handler: AlertHandler) {
     let Some(namespace) = &handler.node.config().alerts_namespace else { return };
-    let send = async {
-        loop {
-            let next = raised().next(handler.node.clock().mono());
-            match next {
-                Some(text) => schedule(&handler, namespace, &text).await,
-                None => sleep(LOOK_EVERY).await,
-            }
+    loop {
+        let next = raised().next(handler.node.clock().mono());
+        match next {
+            Some(text) => schedule(&handler, namespace, &text).await,
+            None => sleep(LOOK_EVERY).await,
         }
-    };
-    tokio::join!(send, watch_alarms(&handler.node));
+    }
 }
 
 async fn schedule(handler: &AlertHandler, namespace: &str, text: &str) {
@@ -68,26 +61,6 @@ async fn schedule(handler: &AlertHandler, namespace: &str, text: &str) {
                 return;
             }
             sleep(LOOK_EVERY).await;
-        }
-    }
-}
-
-/// Raises each alarm once, when it has lasted for a while. Alarms that differ only in numbers are one kind.
-async fn watch_alarms(node: &Node) {
-    // The start of each kind of alarm, or `None` once it has been raised.
-    let mut lasting: BTreeMap<String, Option<Instant>> = BTreeMap::new();
-    loop {
-        sleep(LOOK_EVERY * 4).await;
-        // A node that has not yet joined the cluster reports no alarms.
-        let alarms = if node.raft().members().is_empty() { Vec::new() } else { alarms::of(node) };
-        let alarms: BTreeMap<_, _> =
-            alarms.into_iter().map(|text| (text.replace(char::is_numeric, ""), text)).collect();
-        lasting.retain(|kind, _| alarms.contains_key(kind));
-        for (kind, text) in alarms {
-            let since = lasting.entry(kind.clone()).or_insert_with(|| Some(Instant::now()));
-            if since.take_if(|since| since.elapsed() >= ALARM_FOR).is_some() {
-                raise(&kind, &text);
-            }
         }
     }
 }

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use node::call::Call;
-use node::cluster::{partition_list, replace_command, wrong_state};
+use node::cluster::wrong_state;
 use node::error::Error;
-use node::health::alarms;
 use node::health::report::{self, Survey};
-use node::leadership::canary;
-use node::leadership::dispatch::{self, Standing};
+use node::health::{alarms, drain};
+use node::leadership::dispatch::Standing;
 use node::metrics::lateness;
 use node::partition::Partition;
 use node::partition::backlog::{self, Backlog};
@@ -23,7 +22,7 @@ use scheduler::time::{Delay, Timestamp};
 use scheduler::upgrade::build_level;
 use tonic::{Request, Response, Status};
 
-use super::{AdminHandler, counts, remote_status};
+use super::{AdminHandler, counts, executors, remote_status};
 
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -69,11 +68,7 @@ impl ClusterService for AdminHandler {
         v.finish(())?;
         let member =
             raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
-        self.check_member_has_data(&member).await?;
-        let level = self.node.partitions().iter().map(Partition::writes_at).max().unwrap_or(0);
-        if let Some(reason) = self.node.levels().objection(self.node.raft(), &member, level).await {
-            return Err(wrong_state(0, reason).into());
-        }
+        self.prepare_member(&member).await?;
         if self.node.layout().replicas().is_some() {
             self.members_changed(move |node| async move { node.raft().join(member).await }).await?;
             self.node.layout().publish(self.node.raft()).await;
@@ -82,7 +77,8 @@ impl ClusterService for AdminHandler {
         } else {
             self.members_changed(move |node| async move { node.raft().add_node(member).await }).await?;
         }
-        Ok(Response::new(v1::AddNodeResponse { partitions: self.partitions().await }))
+        let warnings = node::health::founders::warning(&self.node).into_iter().collect();
+        Ok(Response::new(v1::AddNodeResponse { partitions: self.partitions().await, warnings }))
     }
 
     async fn remove_node(
@@ -109,6 +105,8 @@ impl ClusterService for AdminHandler {
                 self.move_all(v1::RebalanceRequest { without: node, ..Default::default() }).await?;
             }
         }
+        let checked = drain::check_removal(&self.node, node, drain::CATCH_UP_WITHIN).await;
+        checked.map_err(|reason| wrong_state(0, reason))?;
         self.members_changed(move |this| async move { this.raft().remove_node(node).await }).await?;
         Ok(Response::new(v1::RemoveNodeResponse { partitions: self.partitions().await }))
     }
@@ -152,10 +150,19 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
         let me = self.node.raft().id();
         if call.is_forwarded() {
             // Another node needs the partitions that this one leads. It has its own survey.
-            let (partitions, _) = self.local_status().await;
+            let partitions = self.local_status().await;
             return Ok(v1::StatusResponse { node: me, partitions, ..Default::default() });
         }
-        let (partitions, executors, survey) = self.complete_status(call).await;
+        let ((partitions, survey), (executors, executor_partitions), ()) = tokio::join!(
+            self.complete_status(call),
+            executors::collect(&self.node),
+            self.node.raft().refresh_is_removed()
+        );
+        if !self.node.is_member() {
+            return Ok(self.status_of_non_member());
+        }
+        let is_own = |executor: &v1::ExecutorStatus| self.node.partitions()[executor.partition as usize].leads();
+        let (executors, remote_executors) = executors.into_iter().partition(is_own);
         let unreachable = report::unreachable(&self.node, &survey);
         let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
             node: member.node,
@@ -175,6 +182,7 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
         });
         Ok(v1::StatusResponse {
             cluster: self.node.config().cluster.clone(),
+            cluster_id: self.node.raft().cluster_id().map(|id| format!("{id:016x}")).unwrap_or_default(),
             node: me,
             version: env!("CARGO_PKG_VERSION").into(),
             nodes: nodes.collect(),
@@ -187,7 +195,11 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
             .concat(),
             alarms: alarms::of_cluster(&self.node, &survey),
             executors,
+            remote_executors,
+            executor_partitions,
             replicas: self.node.layout().replicas().unwrap_or(0),
+            copies: survey.values().flatten().flat_map(|report| report.copies.clone()).collect(),
+            not_member: false,
         })
     }
 }
@@ -196,27 +208,46 @@ impl AdminHandler {
     pub(super) async fn partitions(&self) -> Vec<v1::PartitionStatus> {
         match self.node.layout().replicas() {
             Some(_) => self.complete_status(Call::within(report::PATIENT)).await.0,
-            None => self.local_status().await.0,
+            None => self.local_status().await,
         }
     }
 
-    /// Returns the status of the partitions with what the other nodes know, this node's executors, and the survey.
-    async fn complete_status(&self, call: Call) -> (Vec<v1::PartitionStatus>, Vec<v1::ExecutorStatus>, Survey) {
-        let (own, survey, remote) = tokio::join!(
+    /// Returns a status that has nothing about other nodes, because all that this node knows of them is outdated.
+    fn status_of_non_member(&self) -> v1::StatusResponse {
+        let unknown = [REPLICA_FIELDS, COUNT_FIELDS, DISPATCHER_FIELDS, REPORTED_FIELDS].concat();
+        let partitions = self.node.partitions().iter().map(|partition| v1::PartitionStatus {
+            partition: partition.number(),
+            health: v1::ReplicaHealth::Vacant.into(),
+            unknown: unknown.iter().map(|field| (*field).to_owned()).collect(),
+            ..Default::default()
+        });
+        v1::StatusResponse {
+            cluster: self.node.config().cluster.clone(),
+            node: self.node.raft().id(),
+            version: env!("CARGO_PKG_VERSION").into(),
+            partitions: partitions.collect(),
+            alarms: vec![Error::NotMember.to_string()],
+            not_member: true,
+            ..Default::default()
+        }
+    }
+
+    /// Returns the status of the partitions with what the other nodes know, and the survey.
+    async fn complete_status(&self, call: Call) -> (Vec<v1::PartitionStatus>, Survey) {
+        let (mut partitions, survey, remote) = tokio::join!(
             self.local_status(),
             report::survey(&self.node, report::QUICK),
             remote_status::fetch(&self.node, call)
         );
-        let (mut partitions, executors) = own;
         remote_status::fill(&self.node, &mut partitions, &remote, &survey);
         for partition in &mut partitions {
             add_leader_report(partition, &survey);
         }
-        (partitions, executors, survey)
+        (partitions, survey)
     }
 
-    async fn local_status(&self) -> (Vec<v1::PartitionStatus>, Vec<v1::ExecutorStatus>) {
-        let (mut partitions, mut executors) = (Vec::new(), Vec::new());
+    async fn local_status(&self) -> Vec<v1::PartitionStatus> {
+        let mut partitions = Vec::new();
         let asked =
             self.node.partitions().iter().map(|it| futures::future::join(backlog::standing(it), counts::of(it)));
         let found = futures::future::join_all(asked).await;
@@ -226,43 +257,8 @@ impl AdminHandler {
             status.pinned_to =
                 self.node.pins().of(status.partition).filter(|to| status.voters.contains(to)).unwrap_or(0);
             partitions.push(status);
-            let sessions = dispatching.into_iter().flat_map(|standing| standing.status.sessions);
-            executors.extend(sessions.filter(|session| !canary::is_session(session)).map(|session| {
-                v1::ExecutorStatus {
-                    executor: session.executor.to_string(),
-                    partition: partition.number(),
-                    topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
-                    subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
-                    in_flight: session.in_flight,
-                    credit: session.credit,
-                    polls: dispatch::is_poller(&session),
-                }
-            }));
         }
-        (partitions, executors)
-    }
-
-    /// Rejects a node that is a member already but lacks its replicas: adding it would succeed and repair nothing.
-    async fn check_member_has_data(&self, member: &raft::Member) -> Result<(), Error> {
-        let node = member.node;
-        if !self.known(node).is_ok_and(|known| known.peer_endpoint == member.peer_endpoint) {
-            return Ok(());
-        }
-        let survey = report::survey(&self.node, report::PATIENT).await;
-        let reason = match survey.get(&node) {
-            Some(Ok(report)) if self.node.layout().replicas().is_some() && !report.is_empty() => return Ok(()),
-            Some(Ok(report)) => {
-                match alarms::lost_replicas(&report::groups(&self.node, &survey), node, report).as_slice() {
-                    [] => return Ok(()),
-                    lost => format!("has no data of {}. Run", partition_list(lost)),
-                }
-            }
-            None => return Ok(()),
-            Some(Err(_)) => {
-                "does not answer. Start it. If its data is lost, start it with cluster.join = true and run".to_owned()
-            }
-        };
-        Err(wrong_state(0, format!("node {node} is a member already, but {reason} {}", replace_command(member))))
+        partitions
     }
 
     async fn ask_late(
@@ -431,6 +427,7 @@ pub(super) fn change_error(partition: u32, error: raft::ChangeError) -> Error {
         ChangeError::Busy => Error::MembershipBusy { reason: "another membership change is in progress".into() },
         ChangeError::UnknownNode(node) => Error::UnknownNode { node },
         ChangeError::Refused(reason) | ChangeError::TimedOut(reason) => Error::MembershipBusy { reason },
+        ChangeError::Permanent(reason) => wrong_state(partition, reason),
         ChangeError::Unavailable(reason) => Error::NoQuorum { partition, reason },
     }
 }

@@ -1,10 +1,14 @@
 //! The service `grpc.health.v1.Health`. The implementation in tonic-health is not used: it ends the watch of an unknown
 //! service name, and does not end watches at shutdown.
+//!
+//! The other nodes check this one with a method of their own.
 
 use std::time::Duration;
 
+use futures::{FutureExt, future, stream};
 use node::Node;
 use node::error::Error;
+use node::health::forwarding::{self, Identity};
 use node::leadership::canary;
 use node::partition::Partition;
 use rpc::calls::Answers;
@@ -38,6 +42,12 @@ impl Health for AdminHandler {
     }
 }
 
+/// Returns the route that answers the probes of other nodes. On the wire, a stream of one message is a unary response.
+pub(crate) fn identity_route(node: &Node) -> axum::Router {
+    let identity = Identity::of(node);
+    rpc::grpc::watch_router(forwarding::PATH, move |_, ()| future::ok(stream::iter([Ok(identity.clone())])).boxed())
+}
+
 async fn tell_changes(
     node: Node,
     service: String,
@@ -62,7 +72,7 @@ fn status(node: &Node, service: &str) -> ServingStatus {
         // A liveness probe must not restart a drained node, and an operator has to reach it.
         "" | "bosingak.admin.v1.ClusterService" => Some(true),
         "bosingak.v1.ExecutorService" => {
-            Some(node.wants_calls() && node.partitions().iter().any(Partition::has_leader))
+            Some(node.wants_calls() && node.has_caught_up() && node.partitions().iter().any(Partition::has_leader))
         }
         name if protojson::POOL.get_service_by_name(name).is_some() => Some(node.is_available()),
         name => canaries_come_through(node, name),

@@ -32,6 +32,9 @@ impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
         let survey = report::survey(&self.node, report::QUICK).await;
         let status = partition.group().status();
         let target = target(&status, self.node.raft().id(), message.to, &survey)?;
+        if let Some(alarm) = node::health::forwarding::failure(&self.node, target) {
+            return Err(wrong_state(partition.number(), alarm));
+        }
         // A leader that starts a transfer to a dead node accepts no writes until the next election.
         if matches!(survey.get(&target), Some(Err(Missing::Unreachable))) {
             self.check_reachable(partition.number(), target, "lead", report::PATIENT).await?;
@@ -123,20 +126,8 @@ impl AdminHandler {
     }
 
     async fn check_drain(&self, node: u64) -> Result<(), Error> {
-        let survey = report::survey(&self.node, report::PATIENT).await;
-        let voters = |group: raft::GroupStatus| {
-            let voters: Vec<u64> = match group.replicas.is_empty() {
-                // No replica that responds knows the voters. Any member may be one.
-                true => survey.keys().copied().collect(),
-                false => group.replicas.iter().filter(|it| it.voter).map(|it| it.node).collect(),
-            };
-            (group.partition, voters)
-        };
-        let voters: Vec<_> = report::groups(&self.node, &survey).into_iter().map(voters).collect();
-        match drain::objection(node, &voters, &survey) {
-            Some(reason) => Err(wrong_state(0, format!("{reason}. Use --force to drain it anyway"))),
-            None => Ok(()),
-        }
+        let checked = drain::check_stop(&self.node, node, drain::CATCH_UP_WITHIN).await;
+        checked.map_err(|reason| wrong_state(0, format!("{reason}. Use --force to drain it anyway")))
     }
 }
 
@@ -144,11 +135,12 @@ impl AdminHandler {
 fn target(status: &raft::GroupStatus, me: u64, to: u64, survey: &Survey) -> Result<u64, Error> {
     let unfit = |node: u64| Some(survey.get(&node)?.as_ref().ok()?.unfit.as_str());
     let is_fit = |node: u64| unfit(node) == Some("");
+    let behind = |node: u64| survey.get(&node)?.as_ref().ok()?.replica(status.partition)?.behind;
     let voters = || status.replicas.iter().filter(|replica| replica.voter);
     let target = match to {
         0 => voters()
             .filter(|replica| replica.node != me)
-            .max_by_key(|replica| (is_fit(replica.node), replica.matched))
+            .max_by_key(|replica| (is_fit(replica.node), behind(replica.node).is_none(), replica.matched))
             .map(|replica| replica.node)
             .ok_or_else(|| wrong_state(status.partition, "there is no other voter".into()))?,
         to if voters().any(|replica| replica.node == to) => to,
@@ -162,6 +154,10 @@ fn target(status: &raft::GroupStatus, me: u64, to: u64, survey: &Survey) -> Resu
         Some(reason) if !reason.is_empty() && voters().any(|voter| is_fit(voter.node)) => {
             Err(wrong_state(status.partition, format!("node {target} would give up leadership at once: {reason}")))
         }
-        _ => Ok(target),
+        // It may have the whole log, but would serve nothing until it has applied it.
+        _ => match behind(target).filter(|entries| *entries > 0 && target != me) {
+            Some(entries) => Err(Error::MembershipBusy { reason: drain::behind(target, status.partition, entries) }),
+            None => Ok(target),
+        },
     }
 }

@@ -1,7 +1,9 @@
 //! The operator's calls about the cluster: status, members, replicas, leaders, clocks and recovery.
 
+mod candidate;
 mod cluster;
 mod counts;
+pub(crate) mod executors;
 mod health;
 pub(crate) mod http;
 mod leadership;
@@ -9,6 +11,7 @@ mod peak;
 mod rebalance;
 mod remote_status;
 mod skip_entry;
+mod targets;
 mod virtual_clock;
 
 use std::sync::Arc;
@@ -16,6 +19,7 @@ use std::sync::Arc;
 use commerce::steps::fences::Fences;
 use node::Node;
 
+pub(crate) use health::identity_route;
 pub(crate) use rebalance::Mover;
 
 /// Answers the calls about the cluster.

@@ -1,27 +1,74 @@
-//! Looks for a peak in the forecast, before which replicas must not move.
+//! Looks for a peak, during which replicas must not move: one in the forecast, or a backlog that is being delivered.
 
+use std::collections::BTreeMap;
+
+use node::Node;
 use node::call::Call;
+use node::cluster::at::Query;
 use node::error::Error;
+use node::leadership::canary;
+use node::partition::Replica;
+use node::replica::machine::Rows;
 use node::wire;
+use node::wire::status::Reason;
 use prost::Message;
 use proto::v1::{ForecastRequest, ForecastResponse};
 use rpc::calls::Served;
+use scheduler::lane::{Class, LaneId};
+use scheduler::read;
 use scheduler::time::Delay;
 
 /// Two hours, and the current minute.
 const AHEAD: Delay = Delay::from_secs(121 * 60);
 const MINUTE: Delay = Delay::from_secs(60);
 
-/// Describes the busiest minute of the next two hours if it has at least `per_minute` triggers. `forecast` is the call
-/// of that name.
-pub(super) async fn find(forecast: &Served, per_minute: u64, call: Call) -> Result<Option<String>, Error> {
+/// Describes a minute of the next two hours, or else a backlog, that has `rebalance.peak_per_minute` triggers or more.
+/// `forecast` is the call of that name.
+pub(super) async fn find(node: &Node, forecast: &Served, call: Call) -> Result<Option<String>, Error> {
+    let least = node.config().peak_per_minute;
     let request =
         ForecastRequest { topic: String::new(), step: Some(wire::delay(MINUTE)), span: Some(wire::delay(AHEAD)) };
     let answer = forecast.answer(request.encode_to_vec().into(), call).await?;
     let cells = ForecastResponse::decode(answer).map_err(|error| Error::Internal(error.to_string()))?.cells;
-    let peak = cells.into_iter().max_by_key(|cell| cell.count).filter(|cell| cell.count >= per_minute);
-    Ok(peak.map(|cell| {
+    if let Some(cell) = cells.into_iter().max_by_key(|cell| cell.count).filter(|cell| cell.count >= least) {
         let start = cell.start.unwrap_or_default();
-        format!("a peak is due within two hours: {} triggers in the minute from {start}", cell.count)
-    }))
+        return Ok(Some(format!("a peak is due within two hours: {} triggers in the minute from {start}", cell.count)));
+    }
+    // Count the backlog second, so that a peak that fires between the two reads is not missed.
+    let mut backlog = 0;
+    let asked: Vec<_> = node.partitions().iter().map(|it| node.at(it, &BacklogQuery {}, call)).collect();
+    for part in futures::future::join_all(asked).await {
+        match part {
+            Ok(count) => backlog += count,
+            // Its leader runs a release without this query.
+            Err(error) if Reason::UpgradeUnfinished.is_of(&error) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok((backlog >= least).then(|| format!("a peak is in progress: {backlog} triggers are due and have not ended")))
+}
+
+/// Asks for the number of triggers that are due and have not ended, including retries and those that a rate limit holds
+/// back. Paused topics are left out: they cause no load, and may stay paused for days.
+#[derive(Message)]
+pub(super) struct BacklogQuery {}
+
+impl Query for BacklogQuery {
+    const NAME: &'static str = "rebalance.backlog";
+    type Response = u64;
+
+    async fn run(&self, replica: &Replica) -> Result<u64, Error> {
+        let wheel = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
+        let (not_due, topics, snapshot) = wheel.await?;
+        replica.read_local(|_| {
+            let mut backlog = 0;
+            for topic in topics.iter().filter(|topic| !topic.is_paused() && !canary::is_own(topic)) {
+                for lane in [Class::High, Class::Normal, Class::Low, Class::Retry].map(|class| topic.lane(class)) {
+                    let (live, _) = read::lane_counts(&Rows(&snapshot), lane)?;
+                    backlog += live.saturating_sub(not_due.get(&lane).copied().unwrap_or(0));
+                }
+            }
+            Ok(backlog)
+        })
+    }
 }

@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use node::Node;
 use node::call::Call;
 use node::cluster::{partition_list, wrong_state};
 use node::config::REPLICAS_MAX;
 use node::error::Error;
+use node::health::drain;
 use node::health::report;
 use proto::admin::v1;
 use proto::calls::Request;
@@ -19,6 +21,7 @@ use rpc::calls::{Anywhere, At, Lead, Served};
 use tokio::sync::Mutex;
 
 use super::cluster::{CHANGE_TIMEOUT, change_error, has_lost_data};
+use super::targets::Targets;
 use super::{AdminHandler, peak};
 use crate::placement::planner::{self, Goal, Host};
 
@@ -35,6 +38,7 @@ pub(crate) struct Mover {
 
 #[derive(Default)]
 struct State {
+    /// The latest move. If it has failed, it stays until a caller has received the error.
     latest: Option<(v1::ReplicaMove, Outcome)>,
     /// The node whose replicas are moving away, and the time of the last call for that.
     removal: Option<(u64, Instant)>,
@@ -48,13 +52,24 @@ struct Plan {
     moves: Vec<v1::ReplicaMove>,
     /// Whether the plan replaces the replicas of a lost node.
     is_urgent: bool,
+    /// The reason why a target cannot take its replica.
+    obstacle: Option<String>,
 }
 
 impl Mover {
     /// Creates the mover. `calls` must include `Forecast`.
-    pub(crate) fn new(calls: &[Arc<Served>]) -> Arc<Mover> {
+    pub(crate) fn new(node: &Node, calls: &[Arc<Served>]) -> Arc<Mover> {
+        node.serve::<peak::BacklogQuery>();
         let forecast = calls.iter().find(|served| served.call.path == proto::v1::ForecastRequest::CALL.path);
         Arc::new(Mover { forecast: forecast.expect("a declared call").clone(), state: Mutex::default() })
+    }
+}
+
+impl State {
+    /// Removes the latest move if it has failed, and returns it with its error.
+    fn take_failure(&mut self) -> Option<(v1::ReplicaMove, Error)> {
+        let error = self.latest.as_ref()?.1.peek()?.clone().err()?;
+        self.latest.take().map(|(failed, _)| (failed, error))
     }
 }
 
@@ -67,7 +82,8 @@ impl Anywhere<v1::PlanRebalanceRequest> for AdminHandler {
     ) -> Result<v1::PlanRebalanceResponse, Error> {
         let plan = self.plan(message, call).await?;
         let objection = self.objection(&plan, call).await?.unwrap_or_default();
-        Ok(v1::PlanRebalanceResponse { replicas: plan.replicas, moves: plan.moves, objection })
+        let obstacle = plan.obstacle.unwrap_or_default();
+        Ok(v1::PlanRebalanceResponse { replicas: plan.replicas, moves: plan.moves, objection, obstacle })
     }
 }
 
@@ -86,11 +102,20 @@ impl Lead<v1::RebalanceRequest> for AdminHandler {
         let running = state.latest.clone().filter(|(_, outcome)| outcome.clone().now_or_never().is_none());
         let plan = self.plan(v1::PlanRebalanceRequest { replicas, without, repair_only }, at.call).await?;
         let is_new_count = self.node.layout().replicas() != Some(plan.replicas);
-        if !force
-            && (running.is_none() || is_new_count)
-            && let Some(objection) = self.objection(&plan, at.call).await?
-        {
-            return Err(wrong_state(0, format!("{objection}. Wait until it has passed, or use --force")));
+        if running.is_none() || is_new_count {
+            // A move that failed between two calls must not start again unnoticed.
+            if let Some((failed, error)) = state.take_failure()
+                && !error.may_retry()
+                && plan.moves.first() == Some(&failed)
+            {
+                return Err(error);
+            }
+            if let Some(obstacle) = &plan.obstacle {
+                return Err(wrong_state(0, obstacle.clone()));
+            }
+            if !force && let Some(objection) = self.objection(&plan, at.call).await? {
+                return Err(wrong_state(0, format!("{objection}. Wait until it has passed, or use --force")));
+            }
         }
         if is_new_count {
             let term = at.partition.group().status().leadership.term;
@@ -107,10 +132,13 @@ impl Lead<v1::RebalanceRequest> for AdminHandler {
         let mut answer = v1::RebalanceResponse { replicas: plan.replicas, moves: plan.moves, finished: None };
         let Some((current, outcome)) = current else { return Ok(answer) };
         answer.moves.retain(|planned| *planned != current);
-        if tokio::time::timeout(at.call.left() / 2, outcome).await.unwrap_or(Ok(false))? {
-            answer.finished = Some(current);
-        } else {
-            answer.moves.insert(0, current);
+        match tokio::time::timeout(at.call.left() / 2, outcome).await.unwrap_or(Ok(false)) {
+            Ok(true) => answer.finished = Some(current),
+            Ok(false) => answer.moves.insert(0, current),
+            Err(error) => {
+                self.mover.state.lock().await.take_failure();
+                return Err(error);
+            }
         }
         Ok(answer)
     }
@@ -135,6 +163,10 @@ impl AdminHandler {
         let node = self.node.clone();
         let task = tokio::spawn(async move {
             let v1::ReplicaMove { partition, from, to, voters } = next;
+            if from != 0 {
+                let checked = drain::check_voters(&node, &[(partition, voters.clone())], drain::CATCH_UP_WITHIN).await;
+                checked.map_err(|reason| wrong_state(partition, reason))?;
+            }
             tracing::info!(partition, from, to, "moving a replica");
             match node.raft().place(partition, &voters).await {
                 Ok(()) => Ok(true),
@@ -157,7 +189,7 @@ impl AdminHandler {
         if plan.is_urgent || plan.moves.is_empty() {
             return Ok(None);
         }
-        peak::find(&self.mover.forecast, self.node.config().peak_per_minute, call).await
+        peak::find(&self.node, &self.mover.forecast, call).await
     }
 
     async fn plan(&self, request: v1::PlanRebalanceRequest, call: Call) -> Result<Plan, Error> {
@@ -191,12 +223,17 @@ impl AdminHandler {
         let placement = (0..).zip(self.node.raft().placement().await);
         let placement = placement.map(|(partition, found)| found.map_err(|error| change_error(partition, error)));
         let placement: Vec<raft::Placement> = placement.collect::<Result<_, _>>()?;
+        let doubtful = Targets::of(&survey, false).doubtful();
         let planning = tokio::task::spawn_blocking(move || {
             let current: Vec<Vec<u64>> = placement.iter().map(|members| members.voters.clone()).collect();
-            let wanted = planner::layout(&hosts, &current, replicas, goal);
-            (planner::moves(&hosts, &current, &wanted), wanted, placement)
+            let wanted = match goal {
+                Goal::Balance => planner::layout(&hosts, &current, replicas, goal),
+                Goal::Repair => planner::repair_avoiding(&hosts, &current, replicas, &doubtful),
+            };
+            let crowded = planner::short_of_zones(&hosts, &current, replicas, &wanted);
+            (planner::moves(&hosts, &current, &wanted), wanted, crowded, placement)
         });
-        let (moves, wanted, placement) = planning.await.map_err(|panic| Error::Internal(panic.to_string()))?;
+        let (moves, wanted, crowded, placement) = planning.await.map_err(|panic| Error::Internal(panic.to_string()))?;
 
         let is_empty = has_lost_data(&survey, without);
         let shrinks = |partition: &u32| {
@@ -209,7 +246,7 @@ impl AdminHandler {
             return Err(wrong_state(
                 0,
                 format!(
-                    "without node {without}, fewer than {replicas} nodes could store {}. Add a node first, use \
+                    "without node {without}, fewer than {replicas} nodes could store {}. Start or add a node first, use \
                      `bosingak cluster replace-node`, or lower the count with --replicas",
                     partition_list(&short)
                 ),
@@ -224,7 +261,20 @@ impl AdminHandler {
                 moves.push(v1::ReplicaMove { partition, from, to: 0, voters: members.voters });
             }
         }
-        Ok(Plan { replicas, moves, is_urgent: is_empty || matches!(survey.get(&without), Some(Err(_))) })
+        let is_urgent = is_empty || matches!(survey.get(&without), Some(Err(_)));
+        if without != 0 && !is_urgent && !crowded.is_empty() {
+            let reason = format!(
+                "{} would lose a zone, because a node that could take the replica does not respond. Start that node, or \
+                 remove it first",
+                partition_list(&crowded)
+            );
+            return Err(wrong_state(0, reason));
+        }
+        // A replica on a drained node is better than a missing one.
+        let targets = Targets::of(&survey, is_urgent || (repair_only && without == 0));
+        // Each move of a repair is worth making, even if a later one is impossible.
+        let obstacle = targets.obstacle(moves.iter().take(if goal == Goal::Repair { 1 } else { moves.len() }));
+        Ok(Plan { replicas, moves, is_urgent, obstacle })
     }
 }
 

@@ -20,6 +20,9 @@ pub(crate) struct Manifest {
     /// SHA-256 of the file, with this value left empty.
     checksum: String,
     pub cluster: String,
+    /// The cluster's random id, if it had one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
     pub feature_level: u32,
     /// Every partition is complete up to this time, in RFC 3339. `time_ms` is the same time in milliseconds.
     pub time: String,
@@ -56,6 +59,7 @@ impl Manifest {
         let time_ms = partitions.iter().map(|partition| partition.time_ms).min().unwrap_or(0).saturating_sub(1);
         Manifest {
             cluster: node.config().cluster.clone(),
+            cluster_id: node.raft().cluster_id().map(id_text),
             feature_level,
             time: rfc3339(time_ms),
             time_ms,
@@ -117,6 +121,11 @@ impl Accounts {
 /// Returns the directory of a partition's rows, relative to the backup.
 pub(crate) fn folder(partition: u32) -> PathBuf {
     Path::new(PARTITIONS).join(partition.to_string())
+}
+
+/// Formats a cluster id as `cluster status` does.
+pub(crate) fn id_text(id: u64) -> String {
+    format!("{id:016x}")
 }
 
 /// Returns a fingerprint that identifies a gift key without revealing it.

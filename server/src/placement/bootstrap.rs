@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bytes::Bytes;
+use futures::TryFutureExt;
 use node::cluster::layout::Founder;
 use node::cluster::protocol::ASK_FOUNDER;
 use node::{Node, config};
@@ -36,7 +37,10 @@ pub(crate) async fn run(node: &Node, me: raft::Member) -> anyhow::Result<()> {
     let was_removed = first.is_some() && node.layout().replicas().is_some();
     if raft.status().iter().all(|group| group.health == raft::Health::Vacant) && !was_removed {
         first = match config.replicas {
-            Some(replicas) => Some(calculate(node, &members, replicas).await?),
+            Some(replicas) => {
+                let checked = raft.check_founder(&members).err_into::<anyhow::Error>();
+                Some(tokio::try_join!(calculate(node, &members, replicas).err_into(), checked)?.0)
+            }
             None => None,
         };
         write(&config.data, first.as_ref())

@@ -104,6 +104,36 @@ pub fn layout(hosts: &[Host], current: &[Vec<u64>], replicas: u32, goal: Goal) -
     choices.into_iter().map(chosen).collect()
 }
 
+/// Returns the layout for [`Goal::Repair`] that gives the nodes in `avoided` no new replica. It uses them after all if
+/// a partition would otherwise have fewer replicas, or be in fewer zones.
+pub fn repair_avoiding(hosts: &[Host], current: &[Vec<u64>], replicas: u32, avoided: &[u64]) -> Vec<Vec<u64>> {
+    let best = layout(hosts, current, replicas, Goal::Repair);
+    if avoided.is_empty() {
+        return best;
+    }
+    let avoid = |host: &Host| Host { available: host.available && !avoided.contains(&host.node), ..host.clone() };
+    let other = layout(&hosts.iter().map(avoid).collect::<Vec<_>>(), current, replicas, Goal::Repair);
+    let zones = |voters: &[u64]| zone_count(hosts, voters);
+    let is_as_safe = other.iter().zip(&best).all(|(it, best)| it.len() == best.len() && zones(it) >= zones(best));
+    if is_as_safe { other } else { best }
+}
+
+/// Returns the partitions that would be in more zones than in `wanted` if a repair could use every host.
+pub fn short_of_zones(hosts: &[Host], current: &[Vec<u64>], replicas: u32, wanted: &[Vec<u64>]) -> Vec<u32> {
+    if hosts.iter().all(|host| host.available) {
+        return Vec::new();
+    }
+    let all: Vec<Host> = hosts.iter().map(|host| Host { available: true, ..host.clone() }).collect();
+    let best = layout(&all, current, replicas, Goal::Repair);
+    let is_short = |at: &u32| zone_count(hosts, &wanted[*at as usize]) < zone_count(hosts, &best[*at as usize]);
+    (0..wanted.len() as u32).filter(is_short).collect()
+}
+
+fn zone_count(hosts: &[Host], voters: &[u64]) -> usize {
+    let used: Vec<&Host> = hosts.iter().filter(|host| voters.contains(&host.node)).collect();
+    (0..used.len()).filter(|at| !used[..*at].iter().any(|earlier| share_zone(earlier, used[*at]))).count()
+}
+
 /// Returns the moves from one layout to another, in the order in which they must run. No move puts more replicas of a
 /// partition into a zone than it has at the start or at the end.
 pub fn moves(hosts: &[Host], current: &[Vec<u64>], wanted: &[Vec<u64>]) -> Vec<Move> {

@@ -145,3 +145,22 @@ fn no_layout_is_better_than_the_planned_one() {
         assert_eq!(Some(planned), all.iter().map(faults).min(), "seed {seed}");
     }
 }
+
+#[test]
+fn a_repair_avoids_a_node_unless_that_costs_a_replica_or_a_zone() {
+    let repaired = |zones: &str| {
+        let hosts = (1..).zip(zones.chars()).map(|(node, zone)| Host { node, zone: zone.into(), available: true });
+        repair_avoiding(&hosts.collect::<Vec<_>>(), &[vec![1, 2, 9]], 3, &[1, 3]).remove(0)
+    };
+    assert_eq!([repaired("abcc"), repaired("abca"), repaired("abc")], [[1, 2, 4], [1, 2, 3], [1, 2, 3]]);
+}
+
+#[test]
+fn a_repair_tells_when_an_absent_node_costs_a_zone() {
+    let short = |absent: u64| {
+        let host = |(node, zone): (u64, &str)| Host { node, zone: zone.into(), available: node != absent };
+        let (hosts, current) = ([(1, "a"), (3, "c"), (4, "a"), (5, "b")].map(host), [vec![1, 2, 3]]);
+        short_of_zones(&hosts, &current, 3, &layout(&hosts, &current, 3, Goal::Repair))
+    };
+    assert_eq!([0, 4, 5].map(short), [vec![], vec![], vec![0]]);
+}

@@ -9,7 +9,7 @@ use domain::sale::{self, Sale, Sales};
 use node::cluster::shares::share_of;
 use node::partition::commands::wrapped;
 use node::validate::DEFAULT_NAMESPACE;
-use scheduler::command::{Kind, Pause, SetNamespace, SetTopic};
+use scheduler::command::{Kind, Pause, SetNamespace, SetPause, SetTopic};
 use scheduler::read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_CONTROL;
@@ -27,11 +27,13 @@ pub(super) fn pause(replicas: &mut [Replica], old_cluster: &str, now: Timestamp)
     for replica in &*replicas {
         stored.extend(read::namespaces(&replica.rows())?);
     }
+    let stamp = stored.iter().filter(|one| one.namespace == EVERYTHING).map(|one| one.pause_stamp).max();
     stored.sort_by_key(|one| one.version);
     let mut newest: BTreeMap<_, _> = stored.into_iter().map(|one| (one.namespace.clone(), one)).collect();
     let everything = newest.entry(EVERYTHING.to_owned()).or_default();
     everything.namespace = EVERYTHING.to_owned();
     everything.version += 1;
+    everything.pause_stamp = SetPause::stamp_after(stamp.unwrap_or(0), now, true);
     everything.pause = Some(Pause {
         reason: format!("restored from cluster {old_cluster}"),
         since: now.as_millis(),

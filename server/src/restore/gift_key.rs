@@ -28,7 +28,7 @@ pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<
 
 /// Checks the key against data directories, which store no fingerprint. If they contain links or voucher codes, the key
 /// must decrypt one of them.
-pub(super) fn check_secrets(config: &Config, replicas: &[Replica]) -> Result<(), Error> {
+pub(super) fn check_secrets<'a>(config: &Config, replicas: impl Iterator<Item = &'a Replica>) -> Result<(), Error> {
     let vault = vault(config);
     let (mut tried, mut fits) = (false, false);
     let mut open = |names: &[&str], secret: Option<&domain::secret::Secret>| {

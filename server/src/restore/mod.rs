@@ -1,5 +1,5 @@
-//! `bosingakd restore`: creates the data directory of a new cluster's node from a backup, or from the nodes that
-//! survived the loss of a majority.
+//! `bosingakd restore`: creates the data directory of a new cluster's node from a backup, from the data directories
+//! of surviving nodes, or from both.
 
 mod changes;
 mod gift_key;
@@ -9,6 +9,7 @@ mod replica;
 mod report;
 mod sources;
 mod split;
+mod wallets;
 
 use std::path::PathBuf;
 
@@ -80,8 +81,8 @@ impl From<scheduler::store::StoreError> for Error {
     }
 }
 
-/// Restores one backup, or the data directories of stopped nodes. The sources do not change, and after an error the
-/// target is unchanged too.
+/// Restores each partition from its newest copy in a backup or in the data directories of stopped nodes. The sources do
+/// not change, and after an error the target is unchanged too.
 ///
 /// `config` belongs to the new node. It gives the data directory, the node's id and addresses, the new cluster name and
 /// the gift key.
@@ -98,7 +99,10 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
             "--cluster: expected a new name, not {name:?}, so that old nodes cannot join"
         )));
     }
-    if let Some(manifest) = sources.manifest.as_ref().filter(|_| !gift_key_lost) {
+    if planned {
+        planned::check_sources(&sources)?;
+    }
+    if let Some(manifest) = sources.manifest().filter(|_| !gift_key_lost) {
         gift_key::check_fingerprint(config, manifest)?;
     }
 
@@ -108,9 +112,9 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     let layout = placement.as_ref().map(|it| it.layout(config, &sources, partitions, planned)).transpose()?;
     let target = Target::create(raft::Config { partitions, ..new_node(config) })?;
     let mut replicas = Vec::new();
-    for (partition, (source, _)) in (0..).zip(&sources.partitions) {
+    for (partition, (source, version)) in (0..).zip(&sources.partitions) {
         let is_elsewhere = layout.as_ref().is_some_and(|layout| !layout.has_replica(partition, config.node));
-        if is_elsewhere && sources.manifest.is_some() && !splits {
+        if is_elsewhere && version.is_backup && !splits {
             replicas.push(Replica::read_only(partition, source)?);
             continue;
         }
@@ -125,18 +129,21 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         )));
     }
     let now = placement.map_or(Ok(now), |placement| placement.checked_time(newest, now))?;
-    if sources.manifest.is_none() && !gift_key_lost {
-        gift_key::check_secrets(config, &replicas)?;
+    if !gift_key_lost {
+        let survived = replicas.iter().zip(&sources.partitions).filter(|(_, (_, version))| !version.is_backup);
+        gift_key::check_secrets(config, survived.map(|(replica, _)| replica))?;
     }
-    if sources.manifest.is_some() && planned {
+    if sources.manifest().is_some() && planned {
         planned::check_backup(&replicas)?;
     }
+    let wallet_differences = if sources.has_survivors() { wallets::compare(&replicas)? } else { Vec::new() };
     if splits {
         replicas = split::divide(&target, replicas, partitions)?;
     }
 
     let epoch = replicas.iter().map(|replica| replica.epoch() + 1).fold(now.as_millis() / 1_000, u64::max);
-    let mut report = Report::new(config, &sources, &replicas, epoch);
+    let mut report = Report::new(config, &sources, &replicas, epoch, now);
+    report.wallet_differences = wallet_differences;
     for replica in &mut replicas {
         if planned {
             planned::keep_sessions(replica, epoch)?;
@@ -152,8 +159,12 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
             report.gifts_in_doubt += changes::mark_gifts(replica, now)?;
         }
     }
-    if let (Some(manifest), Some(first)) = (&sources.manifest, replicas.first_mut()) {
+    if let (Some(manifest), Some(first)) = (sources.manifest(), replicas.first_mut()) {
         changes::record_backup(first, manifest.time_ms)?;
+    }
+    for survivor in sources.survivors() {
+        let copied = rpc::copy_pending_audit(survivor, &config.data);
+        copied.map_err(|error| Error::Failed(format!("copy the audit entries of {}: {error}", survivor.display())))?;
     }
     // Running clients trust the leader with the highest term that they have seen.
     let term = sources.partitions.iter().map(|(source, _)| source.last().0 + 1).fold(epoch, u64::max);

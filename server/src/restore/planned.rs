@@ -10,6 +10,18 @@ use scheduler::record::EVERY_NAMESPACE;
 
 use super::Error;
 use super::replica::Replica;
+use super::sources::Sources;
+
+/// Rejects a backup together with data directories. If either had every write, the other would not be needed.
+pub(super) fn check_sources(sources: &Sources) -> Result<(), Error> {
+    if sources.manifest().is_some() && sources.has_survivors() {
+        return Err(Error::Refused(
+            "--planned: expected a backup alone, or only data directories; after a failure, restore without --planned"
+                .into(),
+        ));
+    }
+    Ok(())
+}
 
 /// Rejects a backup of a cluster that was delivering work, because it has certainly missed later writes.
 pub(super) fn check_backup(replicas: &[Replica]) -> Result<(), Error> {

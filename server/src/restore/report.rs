@@ -2,11 +2,14 @@
 
 use std::fmt;
 
+use jiff::SignedDuration;
 use node::config::Config;
+use scheduler::time::Timestamp;
 use serde::Serialize;
 
 use super::replica::Replica;
 use super::sources::Sources;
+use super::wallets::Difference;
 use crate::backup::manifest::rfc3339;
 
 #[derive(Debug, Serialize)]
@@ -18,6 +21,7 @@ pub struct Report {
     partitions: Vec<Partition>,
     pub(super) closed_sales: Vec<ClosedSale>,
     pub(super) gifts_in_doubt: usize,
+    pub(super) wallet_differences: Vec<Difference>,
     #[serde(skip_serializing_if = "Option::is_none")]
     placement: Option<Placement>,
 }
@@ -36,7 +40,11 @@ struct Partition {
     partition: u32,
     last_index: u64,
     time: String,
+    /// How long before the restore `time` was.
+    age_ms: u64,
     from: String,
+    /// Whether `from` is a backup, and not a data directory.
+    from_backup: bool,
     /// The old partition, if it was split.
     #[serde(skip_serializing_if = "Option::is_none")]
     parent: Option<u32>,
@@ -52,15 +60,18 @@ pub(super) struct ClosedSale {
 }
 
 impl Report {
-    pub(super) fn new(config: &Config, sources: &Sources, replicas: &[Replica], epoch: u64) -> Report {
+    pub(super) fn new(config: &Config, sources: &Sources, replicas: &[Replica], epoch: u64, now: Timestamp) -> Report {
         let old_count = sources.partitions.len();
-        let partitions = sources.partitions.iter().cycle().zip(replicas).map(|((source, dir), replica)| Partition {
-            partition: replica.partition,
-            last_index: source.last().1,
-            time: rfc3339(replica.watermark().as_millis()),
-            from: dir.display().to_string(),
-            parent: (replicas.len() > old_count).then_some(replica.partition % old_count as u32),
-        });
+        let partitions =
+            sources.partitions.iter().cycle().zip(replicas).map(|((source, version), replica)| Partition {
+                partition: replica.partition,
+                last_index: source.last().1,
+                time: rfc3339(replica.watermark().as_millis()),
+                age_ms: now.since(replica.watermark()).as_millis(),
+                from: version.dir.display().to_string(),
+                from_backup: version.is_backup,
+                parent: (replicas.len() > old_count).then_some(replica.partition % old_count as u32),
+            });
         Report {
             data: config.data.display().to_string(),
             cluster: config.cluster.clone(),
@@ -69,6 +80,7 @@ impl Report {
             partitions: partitions.collect(),
             closed_sales: Vec::new(),
             gifts_in_doubt: 0,
+            wallet_differences: Vec::new(),
             placement: None,
         }
     }
@@ -82,9 +94,11 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "restored into {}, epoch {}", self.data, self.epoch)?;
-        for Partition { partition, last_index, time, from, parent } in &self.partitions {
+        for Partition { partition, last_index, time, age_ms, from, from_backup, parent } in &self.partitions {
             let parent = parent.map(|parent| format!("partition {parent} of ")).unwrap_or_default();
-            writeln!(f, "partition {partition}: up to index {last_index}, {time}, from {parent}{from}")?;
+            write!(f, "partition {partition}: up to index {last_index}, {time}, from {parent}{from}")?;
+            let kind = if *from_backup { "backup" } else { "data directory" };
+            writeln!(f, " ({kind}, {:#} old)", SignedDuration::from_secs((age_ms / 1_000).cast_signed()))?;
         }
         writeln!(f, "Writes after these indexes are lost.")?;
         for ClosedSale { namespace, sale, opens_at, closes_at } in &self.closed_sales {
@@ -97,12 +111,17 @@ impl fmt::Display for Report {
                 self.gifts_in_doubt
             )?;
         }
+        if !self.wallet_differences.is_empty() {
+            writeln!(f, "These wallets and orders disagree. Correct them as in docs/runbooks/QuorumLost.md:")?;
+            self.wallet_differences.iter().try_for_each(|difference| writeln!(f, "  {difference}"))?;
+        }
         if let Some(Placement { fingerprint, partitions }) = &self.placement {
             writeln!(f, "\nThis node has {}.", node::cluster::partition_list(partitions))?;
             writeln!(f, "Start no node until all of them have printed the fingerprint {fingerprint}.")?;
         }
         writeln!(f, "\nStart the node with:\n  node.id = {}\n  cluster.name = {:?}", self.node, self.cluster)?;
         writeln!(f, "  cluster.partitions = {}", self.partitions.len())?;
-        write!(f, "Everything is paused. Follow docs/runbooks/Restore.md before: bosingak namespace resume '*'")
+        let runbook = if self.partitions.iter().all(|it| it.from_backup) { "Restore" } else { "QuorumLost" };
+        write!(f, "Everything is paused. Follow docs/runbooks/{runbook}.md before: bosingak namespace resume '*'")
     }
 }

@@ -2,64 +2,222 @@
 
 use std::path::{Path, PathBuf};
 
+use node::cluster::partition_list;
+use node::replica::machine::Rows;
 use raft::restore::{Source, Survivor};
+use scheduler::record::Meta;
 
 use super::Error;
 use crate::backup::manifest::{self, Manifest};
 
+/// At most one backup, and any number of data directories, all of one cluster.
 pub(super) struct Sources {
     /// The name of the old cluster.
     pub cluster: String,
-    /// Present if the source is a backup.
-    pub manifest: Option<Manifest>,
-    /// The source of each partition, with its directory.
-    pub partitions: Vec<(Source, PathBuf)>,
-    _locked: Vec<Survivor>,
+    /// The newest copy of each partition.
+    pub partitions: Vec<(Source, Version)>,
+    /// The data directories stay locked while these exist.
+    directories: Vec<Directory>,
+}
+
+/// Where a copy of a partition is, and how far it has got.
+#[derive(Clone, Debug)]
+pub(super) struct Version {
+    pub dir: PathBuf,
+    pub is_backup: bool,
+    /// The term and index of the last entry.
+    last: (u64, u64),
+    /// The state of the rows. Unlike the end of the log, they have only committed entries.
+    meta: Meta,
+}
+
+struct Directory {
+    path: PathBuf,
+    content: Content,
+}
+
+enum Content {
+    Backup(Manifest),
+    Survivor(Survivor),
 }
 
 impl Sources {
     pub fn open(from: &[PathBuf]) -> Result<Sources, Error> {
-        let mut survivors = Vec::new();
-        for dir in from {
-            let report = crate::verify::verify(dir).map_err(|error| Error::Refused(format!("--from: {error}")))?;
-            if !report.is_fine() {
-                return Err(Error::Failed(report.text().trim_end().to_owned()));
-            }
-            match report.manifest {
-                Some(manifest) if from.len() == 1 => return Sources::of_backup(dir, manifest),
-                Some(_) => return Err(refused("one backup alone, or only data directories")),
-                None => survivors.push(Survivor::open(dir)?),
-            }
+        let directories = from.iter().map(|path| Directory::open(path)).collect::<Result<Vec<_>, _>>()?;
+        let first = directories.first().ok_or_else(|| refused("a backup or a data directory"))?;
+        if directories.iter().filter_map(Directory::manifest).count() > 1 {
+            return Err(refused("at most one backup: give only the newest"));
         }
-        Sources::of_survivors(from, survivors)
-    }
-
-    fn of_backup(dir: &Path, manifest: Manifest) -> Result<Sources, Error> {
-        let source = |partition| Ok((Source::of_backup(&dir.join(manifest::folder(partition)))?, dir.to_owned()));
-        let partitions = (0..manifest.partitions.len() as u32).map(source).collect::<Result<_, Error>>()?;
-        Ok(Sources { cluster: manifest.cluster.clone(), manifest: Some(manifest), partitions, _locked: Vec::new() })
-    }
-
-    fn of_survivors(dirs: &[PathBuf], survivors: Vec<Survivor>) -> Result<Sources, Error> {
-        let (cluster, count) = survivors.first().ok_or_else(|| refused("a backup or a data directory"))?.cluster();
-        if survivors.iter().any(|survivor| survivor.cluster() != (cluster, count)) {
-            return Err(refused("data directories of one cluster"));
+        for (one, other) in pairs(&directories) {
+            one.check_same_cluster(other)?;
         }
-        let mut partitions = Vec::new();
+        let (cluster, count) = first.cluster();
+        let (mut partitions, mut missing) = (Vec::new(), Vec::new());
         for partition in 0..count {
-            let mut found = Vec::new();
-            for (survivor, dir) in survivors.iter().zip(dirs) {
-                found.extend(survivor.source(partition)?.map(|source| (source, dir.clone())));
+            let copies = directories.iter().filter_map(|directory| directory.copy(partition).transpose());
+            match newest(partition, copies.collect::<Result<_, _>>()?)? {
+                Some(copy) => partitions.push(copy),
+                None => missing.push(partition),
             }
-            let newest =
-                found.into_iter().filter(|(source, _)| source.last().1 > 0).max_by_key(|(source, _)| source.last());
-            partitions
-                .push(newest.ok_or_else(|| refused(&format!("a node that has a replica of partition {partition}")))?);
         }
-        Ok(Sources { cluster: cluster.to_owned(), manifest: None, partitions, _locked: survivors })
+        if !missing.is_empty() {
+            return Err(refused(&format!(
+                "a copy of {}: add the data directories of the other nodes, or a backup",
+                partition_list(&missing)
+            )));
+        }
+        partitions.iter().try_for_each(|(_, version)| check_same_epoch(&partitions[0].1, version))?;
+        Ok(Sources { cluster: cluster.to_owned(), partitions, directories })
     }
+
+    /// Returns the manifest of the backup, if there is one.
+    pub fn manifest(&self) -> Option<&Manifest> {
+        self.directories.iter().find_map(Directory::manifest)
+    }
+
+    /// Returns the data directories.
+    pub fn survivors(&self) -> impl Iterator<Item = &Path> {
+        self.directories.iter().filter(|directory| directory.manifest().is_none()).map(|directory| &*directory.path)
+    }
+
+    /// Returns whether there is a data directory. Without one, the partitions are consistent with each other.
+    pub fn has_survivors(&self) -> bool {
+        self.survivors().next().is_some()
+    }
+}
+
+impl Directory {
+    fn open(path: &Path) -> Result<Directory, Error> {
+        let report = crate::verify::verify(path).map_err(|error| Error::Refused(format!("--from: {error}")))?;
+        if !report.is_fine() {
+            return Err(Error::Failed(report.text().trim_end().to_owned()));
+        }
+        let content = match report.manifest {
+            Some(manifest) => Content::Backup(manifest),
+            None => Content::Survivor(Survivor::open(path)?),
+        };
+        Ok(Directory { path: path.to_owned(), content })
+    }
+
+    fn manifest(&self) -> Option<&Manifest> {
+        match &self.content {
+            Content::Backup(manifest) => Some(manifest),
+            Content::Survivor(_) => None,
+        }
+    }
+
+    /// Returns the cluster name and the number of partitions.
+    fn cluster(&self) -> (&str, u32) {
+        match &self.content {
+            Content::Backup(manifest) => (&manifest.cluster, manifest.partitions.len() as u32),
+            Content::Survivor(survivor) => survivor.cluster(),
+        }
+    }
+
+    fn cluster_id(&self) -> Option<String> {
+        match &self.content {
+            Content::Backup(manifest) => manifest.cluster_id.clone(),
+            Content::Survivor(survivor) => survivor.cluster_id().map(manifest::id_text),
+        }
+    }
+
+    fn check_same_cluster(&self, other: &Directory) -> Result<(), Error> {
+        let ((name, count), (other_name, other_count)) = (self.cluster(), other.cluster());
+        let difference = if name != other_name {
+            format!("have the cluster names {name:?} and {other_name:?}")
+        } else if count != other_count {
+            format!("have {count} and {other_count} partitions")
+        } else if let Some((id, other_id)) = self.cluster_id().zip(other.cluster_id()).filter(|(a, b)| a != b) {
+            format!("have the cluster ids {id} and {other_id}")
+        } else {
+            return Ok(());
+        };
+        Err(different_clusters(&self.path, &other.path, &difference))
+    }
+
+    /// Returns its copy of a partition, unless it has none or an empty one.
+    fn copy(&self, partition: u32) -> Result<Option<(Source, Version)>, Error> {
+        let source = match &self.content {
+            Content::Backup(_) => Some(Source::of_backup(&self.path.join(manifest::folder(partition)))?),
+            Content::Survivor(survivor) => survivor.source(partition)?.filter(|source| source.last().1 > 0),
+        };
+        let Some(source) = source else { return Ok(None) };
+        let meta = scheduler::read::status(&Rows(&source.open_rows()?))?;
+        let version =
+            Version { dir: self.path.clone(), is_backup: self.manifest().is_some(), last: source.last(), meta };
+        Ok(Some((source, version)))
+    }
+}
+
+/// Returns the copy that would win an election. The backup wins only if it is newer than all others. Fails if the
+/// copies cannot come from one log, because their terms and indexes then say nothing about their age.
+fn newest<S>(partition: u32, copies: Vec<(S, Version)>) -> Result<Option<(S, Version)>, Error> {
+    for ((_, one), (_, other)) in pairs(&copies) {
+        check_same_epoch(one, other)?;
+        // Time never goes back in a log.
+        let goes_back = |from: &Meta, to: &Meta| from.applied <= to.applied && from.watermark_ms > to.watermark_ms;
+        if goes_back(&one.meta, &other.meta) || goes_back(&other.meta, &one.meta) {
+            let difference = format!("have different histories of partition {partition}");
+            return Err(different_clusters(&one.dir, &other.dir, &difference));
+        }
+    }
+    Ok(copies.into_iter().max_by_key(|(_, version)| (version.last, !version.is_backup)))
+}
+
+fn check_same_epoch(one: &Version, other: &Version) -> Result<(), Error> {
+    if one.meta.epoch == other.meta.epoch {
+        return Ok(());
+    }
+    let difference =
+        format!("have the epochs {} and {}, so a restore lies between them", one.meta.epoch, other.meta.epoch);
+    Err(different_clusters(&one.dir, &other.dir, &difference))
+}
+
+fn pairs<T>(all: &[T]) -> impl Iterator<Item = (&T, &T)> {
+    all.iter().enumerate().flat_map(move |(at, one)| all[at + 1..].iter().map(move |other| (one, other)))
+}
+
+fn different_clusters(one: &Path, other: &Path, difference: &str) -> Error {
+    refused(&format!("sources of one cluster, but {} and {} {difference}", one.display(), other.display()))
 }
 
 fn refused(expected: &str) -> Error {
     Error::Refused(format!("--from: expected {expected}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a copy whose log ends at `last`, and whose rows have reached the index `applied` at this time.
+    fn copy(dir: &str, last: (u64, u64), applied: u64, watermark_ms: u64) -> ((), Version) {
+        let meta = Meta { applied, watermark_ms, ..Meta::first() };
+        ((), Version { dir: dir.into(), is_backup: dir == "backup", last, meta })
+    }
+
+    #[test]
+    fn the_newest_copy_is_chosen_in_any_order_and_a_foreign_one_is_rejected() {
+        let backup = || copy("backup", (2, 50), 50, 500);
+        let mut restored = copy("node", (9, 900), 900, 900);
+        restored.1.meta.epoch = 7;
+        for (mut copies, expected) in [
+            (vec![backup()], Ok("backup")),
+            (vec![backup(), copy("node", (2, 60), 0, 0)], Ok("node")),
+            (vec![backup(), copy("node", (2, 50), 50, 500)], Ok("node")),
+            (vec![backup(), copy("removed", (2, 40), 40, 400)], Ok("backup")),
+            (vec![backup(), copy("deposed", (1, 70), 30, 300)], Ok("backup")),
+            (vec![copy("behind", (3, 60), 55, 550), backup(), copy("ahead", (3, 61), 20, 200)], Ok("ahead")),
+            (vec![backup(), copy("recreated", (1, 10), 10, 900)], Err("different histories of partition 3")),
+            (vec![backup(), restored], Err("a restore lies between them")),
+        ] {
+            for _ in 0..2 {
+                match (newest(3, copies.clone()), expected) {
+                    (Ok(Some(((), chosen))), Ok(dir)) => assert_eq!(chosen.dir, Path::new(dir)),
+                    (Err(Error::Refused(reason)), Err(words)) => assert!(reason.contains(words), "{reason}"),
+                    (found, _) => panic!("expected {expected:?}, got {found:?}"),
+                }
+                copies.reverse();
+            }
+        }
+    }
 }

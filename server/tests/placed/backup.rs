@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use node::config::Config;
 use proto::admin::v1::backup_response::Part;
@@ -47,7 +47,7 @@ async fn a_backup_through_any_node_restores_into_a_placed_cluster() {
         node.config.zone.clone_from(zone);
         // The nodes are restored one after the other, so their clocks differ.
         let now = Timestamp::from_millis(time.as_millis() + node.config.node * 60_000);
-        reports.push(restored(&backup, &node.config, &placement, now).await.expect("restored"));
+        reports.push(restored_part(&backup, &node.config, &placement, now).await.expect("restored"));
     }
     assert!(reports.iter().all(|report| report["placement"]["fingerprint"] == reports[0]["placement"]["fingerprint"]));
     rejects_wrong_options(&backup, &planned[0].config, &placement).await;
@@ -89,13 +89,13 @@ async fn rejects_wrong_options(backup: &Path, config: &Config, right: &Placement
         (config.clone(), Placement { time: at(1), ..right.clone() }, at(0), "--time"),
         (config.clone(), right.clone(), at(25 * 3_600_000), "--time"),
     ] {
-        let error = restored(backup, &config, &placement, now).await.expect_err(named);
+        let error = restored_part(backup, &config, &placement, now).await.expect_err(named);
         assert!(error.contains(named) && !config.data.exists(), "{named}: {error}");
     }
 }
 
 /// Stores a backup in `dir`, and returns its manifest.
-async fn take(placed: &Placed, dir: &Path) -> Value {
+pub(super) async fn take(placed: &Placed, dir: &Path) -> Value {
     let mut backup = within(placed.client.backup()).await.expect("started");
     loop {
         match within(backup.next()).await.expect("no error").expect("not ended") {
@@ -114,9 +114,19 @@ async fn take(placed: &Placed, dir: &Path) -> Value {
 }
 
 /// Restores one node's part of a backup, and returns the report.
-async fn restored(backup: &Path, config: &Config, placement: &Placement, now: Timestamp) -> Result<Value, String> {
-    let (from, config) = ([backup.to_owned()], config.clone());
+async fn restored_part(backup: &Path, config: &Config, placement: &Placement, now: Timestamp) -> Result<Value, String> {
     let options = Options { placement: Some(placement.clone()), ..Options::default() };
+    restored(&[backup.to_owned()], config, options, now).await
+}
+
+/// Runs a restore, and returns the report.
+pub(super) async fn restored(
+    from: &[PathBuf],
+    config: &Config,
+    options: Options,
+    now: Timestamp,
+) -> Result<Value, String> {
+    let (from, config) = (from.to_vec(), config.clone());
     let report = tokio::task::spawn_blocking(move || restore(&from, &config, options, now)).await.expect("no panic");
     report.map(|report| serde_json::to_value(report).expect("JSON")).map_err(|error| error.to_string())
 }

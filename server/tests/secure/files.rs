@@ -98,6 +98,7 @@ fn a_report_keeps_its_bytes() {
         gift_key: "g".into(),
         warnings: vec!["w".into()],
         zone_data: "z".into(),
+        ..Default::default()
     };
     assert_eq!(report.encode_to_vec(), b"\x0a\x01k\x12\x01g\x1a\x01w\x92\x03\x01z");
 }

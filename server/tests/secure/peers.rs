@@ -6,7 +6,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use hyper_util::rt::TokioIo;
 use node::security::tls::Tls;
+use proto::admin::v1::AddNodeRequest;
 use raft::Transport;
+use server::start::{Listeners, Server};
 use tls::Connector;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -14,7 +16,7 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 
 use super::{Files, Nodes, assert_says};
-use crate::support::{after, channel, until, within};
+use crate::support::{PATIENCE, after, channel, until, within};
 
 const NODE_1: &str = "node-1.bosingak.internal";
 
@@ -114,6 +116,24 @@ async fn a_peer_is_the_node_that_its_certificate_names() {
         assert_says(caller.connect(3, &address).await.err().unwrap(), &["node-3.bosingak.internal", NODE_1]);
     }
     drop(second);
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_the_wrong_certificate_is_not_added() {
+    let (files, foreign) = (Files::new(), Files::new());
+    let nodes = Nodes::start(&files, 1, &[]).await;
+    let operator = files.operator(&[]).endpoints([nodes.first().to_string()]).timeout(PATIENCE);
+    let operator = operator.attempt_timeout(PATIENCE).connect_lazy().unwrap();
+    for (files, node, words) in [(&foreign, 2, "was not issued by a CA"), (&files, 3, "node-3.bosingak.internal")] {
+        let config = files.config(node, &[("cluster.join", "true")]).unwrap();
+        let listeners = Listeners::bind(&config).await.unwrap();
+        let new = Server::start(config, listeners, nodes.clock.clone()).await.unwrap();
+        let (endpoint, peer_endpoint) = (new.addresses().client.to_string(), new.addresses().peers.to_string());
+        let error = operator.add_node(AddNodeRequest { node: 2, endpoint, peer_endpoint }).await.unwrap_err();
+        assert_says(error, &["cannot add node 2", words, "WRONG_STATE"]);
+        new.stop().await;
+    }
     nodes.stop().await;
 }
 

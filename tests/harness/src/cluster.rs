@@ -56,8 +56,9 @@ impl Cluster {
         for _ in 0..cluster.options.nodes {
             cluster.place()?;
         }
+        let founders = cluster.nodes.iter().filter(|node| cluster.is_founder(node.id));
         let members: Vec<String> =
-            cluster.nodes.iter().map(|node| format!("\"{}={}/{}\"", node.id, node.client, node.peers)).collect();
+            founders.map(|node| format!("\"{}={}/{}\"", node.id, node.client, node.peers)).collect();
         cluster.members = format!("members = [{}]", members.join(", "));
         Ok(cluster)
     }
@@ -78,7 +79,7 @@ impl Cluster {
     /// Starts one more node, which is empty and waits to be added to the cluster. Returns its id once it responds.
     pub async fn start_joiner(&mut self) -> Result<u64> {
         let id = self.place()?;
-        self.spawn_as(id, "join = true")?;
+        self.spawn_joining(id)?;
         self.answering(id).await?;
         Ok(id)
     }
@@ -94,8 +95,18 @@ impl Cluster {
     /// Starts the process of a node, without waiting for it.
     pub fn spawn(&mut self, id: u64) -> Result<()> {
         // A node reads these settings only while its data directory is empty. Later it uses the stored membership.
-        let membership = if id <= self.options.nodes { self.members.clone() } else { "join = true".into() };
-        self.spawn_as(id, &membership)
+        if self.is_founder(id) { self.spawn_as(id, &self.members.clone()) } else { self.spawn_joining(id) }
+    }
+
+    /// Like [`Self::spawn`], with `cluster.join = true` even for a founder.
+    pub fn spawn_joining(&mut self, id: u64) -> Result<()> {
+        self.spawn_as(id, "join = true")
+    }
+
+    /// Returns whether a node's file lists the initial members.
+    #[must_use]
+    pub fn is_founder(&self, id: u64) -> bool {
+        id <= self.options.founders.unwrap_or(self.options.nodes)
     }
 
     /// Like [`Self::spawn`], with additional settings for this start only.
@@ -208,6 +219,11 @@ impl Cluster {
     #[must_use]
     pub fn ids(&self) -> Vec<u64> {
         self.nodes.iter().map(|node| node.id).collect()
+    }
+
+    #[must_use]
+    pub fn partition_count(&self) -> u32 {
+        self.options.partitions
     }
 
     /// Returns the partition of an id in the default namespace.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use scheduler::command::{Kind, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
+use scheduler::command::{Kind, RetryPolicy, SetNamespace, SetPause, SetTopic, TopicSettings};
 use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::machine::Machine;
 use scheduler::read;
@@ -84,18 +84,24 @@ impl Topics {
         Ask::Decide(Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) }))
     }
 
-    fn set_namespace(&mut self, paused: bool) -> Ask {
+    /// Returns the next pause or resume of the namespace.
+    fn next_pause(&mut self, paused: bool) -> SetPause {
         self.version += 1;
-        let pause = paused.then(Default::default);
-        Ask::Decide(Kind::SetNamespace(SetNamespace {
-            namespace: NAMESPACE.to_owned(),
-            version: self.version,
-            pause,
-            settings: None,
-        }))
+        let (stamp, pause) = (self.version * 2 + u64::from(paused), paused.then(Default::default));
+        SetPause { namespace: NAMESPACE.to_owned(), topic: String::new(), stamp, pause }
+    }
+
+    fn set_namespace(&mut self, paused: bool) -> Ask {
+        let SetPause { namespace, stamp: pause_stamp, pause, .. } = self.next_pause(paused);
+        let version = self.version;
+        Ask::Decide(Kind::SetNamespace(SetNamespace { namespace, version, pause, settings: None, pause_stamp }))
     }
 
     fn change_any(&mut self, level: u32) -> Ask {
+        // Every pair of a pause and a resume, with and without a version, occurs in turn.
+        if level >= scheduler::upgrade::LEVEL_FOURTH && matches!(self.version % 32, 6 | 15 | 22 | 23) {
+            return Ask::Decide(Kind::SetPause(self.next_pause(self.version % 8 == 6)));
+        }
         if level >= scheduler::upgrade::LEVEL_CORRECTED && self.version % 8 >= 6 {
             return self.set_namespace(self.version % 8 == 6);
         }
@@ -138,6 +144,7 @@ impl Topics {
             concurrency_total: 0,
             pause: None,
             target_ms: 0,
+            pause_stamp: 0,
         }
     }
 }

@@ -13,10 +13,19 @@ pub struct Confirm {
 }
 
 impl Confirm {
+    /// Returns whether [`ask`](Self::ask) would wait for an answer.
+    pub fn is_interactive(self) -> bool {
+        !self.is_given() && std::io::stdin().is_terminal()
+    }
+
+    fn is_given(self) -> bool {
+        self.yes || std::env::var_os("CI").is_some()
+    }
+
     /// Asks for confirmation on a terminal, and fails if there is no terminal. `what` names the action, as in "removing
     /// node 3".
     pub fn ask(self, what: &str) -> Result<(), Failure> {
-        if self.yes || std::env::var_os("CI").is_some() {
+        if self.is_given() {
             return Ok(());
         }
         let refuse = |message: &str| Err(Failure::usage("--yes", message, "the same with --yes"));

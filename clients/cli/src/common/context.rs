@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use client::Client;
 use client::retry::Policy;
+use proto::admin::v1::StatusResponse;
 
 use crate::common::failure::Failure;
 use crate::common::global::Global;
@@ -56,6 +57,12 @@ impl Context {
         let addresses = global.address.clone().unwrap_or_else(|| client.endpoints().join(","));
         let patience = global.timeout.unwrap_or(PATIENCE);
         Ok(Context { client, addresses, namespace: global.namespace.clone(), out, patience })
+    }
+
+    /// Returns the status of the cluster from a member. Fails if only nodes that are not members respond.
+    pub async fn member_status(&self) -> Result<StatusResponse, Failure> {
+        let status = self.client.cluster_status().await?;
+        if status.not_member { Err(Failure::not_member(status.node)) } else { Ok(status) }
     }
 
     /// Returns a client for long operations, such as advancing a virtual clock or adding a node. A single attempt may

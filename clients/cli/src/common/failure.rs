@@ -51,6 +51,12 @@ impl Failure {
         Failure { code: USAGE, hint: Some(hint.into()), ..Failure::error(message) }
     }
 
+    /// Creates the failure for a response from a node that was removed, or has not been added yet.
+    pub fn not_member(node: u64) -> Self {
+        let failure = Failure::error(format!("node {node} is not a member of the cluster"));
+        Failure { code: UNAVAILABLE, ..failure.or_hint("--address with the address of a running member") }
+    }
+
     /// Ends the command silently with code 0, because the reader of stdout has closed the pipe.
     fn closed_pipe() -> Self {
         Failure { code: 0, ..Failure::error(String::new()) }

@@ -1,6 +1,9 @@
 //! `bosingak cluster`: shows the health of the cluster, and manages its nodes and leaders.
 
+use std::time::Duration;
+
 use clap::Subcommand;
+use client::Client;
 use proto::admin::v1::{
     AcceptClockRequest, DrainNodeRequest, ListLateRequest, PartitionStatus, SkipEntryRequest, StatusResponse,
     TransferLeaderRequest, UnpinLeaderRequest,
@@ -17,6 +20,9 @@ use crate::common::timestamp;
 use crate::operations::rebalance;
 use crate::scheduling::backlog;
 use crate::scheduling::executor;
+
+/// How long `status` waits for the other addresses.
+const OTHERS_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -69,7 +75,7 @@ pub enum Verb {
     /// Adds a running, empty node to the cluster.
     ///
     /// If the cluster has a replica count, the node gets only replicas that are missing, and `rebalance` gives it its
-    /// share. Otherwise it gets every partition.
+    /// share. Otherwise it gets every partition. For a node that is a member already, it corrects the addresses.
     AddNode {
         /// The node's number.
         node: u64,
@@ -166,11 +172,13 @@ fn led(partitions: &[PartitionStatus], node: u64) -> usize {
 }
 
 async fn status(context: &mut Context) -> Result<u8, Failure> {
-    let status = context.client.cluster_status().await?;
+    let (status, others) = tokio::join!(context.client.cluster_status(), statuses(&context.client));
+    let mut status = status?;
+    status.alarms.splice(..0, second_cluster(&status, &others));
     let troubles = troubles(&status);
     let code = if troubles.is_empty() { 0 } else { PARTIAL };
     // A backlog does not affect the exit code, because scripts use it to check the health of the nodes.
-    let work = backlog::of_cluster(&context.client).await;
+    let work = if status.not_member { Vec::new() } else { backlog::of_cluster(&context.client).await };
     if context.out.is_json() {
         let mut value = json::value(&status)?;
         value["work"] = work.iter().map(backlog::Finding::to_json).collect();
@@ -190,26 +198,65 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
         let line = out.alarming(&format!("! {}", clean(alarm)));
         out.line(&line)?;
     }
+    if status.not_member {
+        return Ok(code);
+    }
     for warning in &status.warnings {
         out.line(&format!("warning: {}", clean(warning)))?;
+    }
+    for copy in &status.copies {
+        out.line(&super::copies::describe(copy))?;
     }
     for finding in &work {
         finding.print(out)?;
     }
     out.line("")?;
     out.table(&nodes(&status))?;
+    if !status.cluster_id.is_empty() {
+        out.line(&format!("cluster id: {}", clean(&status.cluster_id)))?;
+    }
     out.line("")?;
     out.table(&partitions(&status))?;
-    out.section(&executor::table(&status.executors))?;
+    out.section(&executor::table(&executor::all(&status)))?;
     if status.partitions.iter().any(|partition| partition.leader != 0 && partition.leader != node) {
-        out.line("IN FLIGHT and executors are known only to a partition's leader; `bosingak top` shows them all")?;
+        out.line("a partition's IN FLIGHT is known only to its leader; `bosingak top` shows them all")?;
+    }
+    if let unconfirmed @ [_, ..] = executor::unconfirmed(&status).as_slice() {
+        out.line(&format!("the executors of partitions {unconfirmed:?} are unknown"))?;
     }
     Ok(code)
+}
+
+/// Returns the status at each address that responds in time, if there are several addresses.
+async fn statuses(client: &Client) -> Vec<(String, StatusResponse)> {
+    let endpoints = client.endpoints().iter().filter(|_| client.endpoints().len() > 1);
+    let asked = endpoints.map(|endpoint| async move {
+        let status = tokio::time::timeout(OTHERS_WITHIN, client.cluster_status_of(endpoint)).await;
+        Some((endpoint.clone(), status.ok()?.ok()?))
+    });
+    futures::future::join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Returns an alarm if the addresses lead to more than one cluster. Neither of them can know that.
+fn second_cluster(status: &StatusResponse, others: &[(String, StatusResponse)]) -> Option<String> {
+    let differs = |other: &StatusResponse| !other.cluster_id.is_empty() && other.cluster_id != status.cluster_id;
+    let foreign: Vec<&str> = others.iter().filter(|(_, it)| differs(it)).map(|(address, _)| address.as_str()).collect();
+    (!status.cluster_id.is_empty() && !foreign.is_empty()).then(|| {
+        format!(
+            "the addresses lead to different clusters, so writes are divided between them: {} and node {} have \
+             different cluster ids. Stop a former member that has started with an empty disk, and remove its address",
+            foreign.join(", "),
+            status.node
+        )
+    })
 }
 
 /// Counts the problems of the cluster as text, which is empty if it is healthy. Alarms alone are not enough: an older
 /// node may raise none for a missing leader or node.
 fn troubles(status: &StatusResponse) -> String {
+    if status.not_member {
+        return "no member responds".into();
+    }
     let without_leader = status.partitions.iter().filter(|partition| partition.leader == 0).count();
     let unreachable = status.nodes.iter().filter(|node| !node.reachable).count();
     let counts = [
@@ -386,5 +433,13 @@ mod tests {
             canary(&PartitionStatus { leader, canary_age, canary_overdue, ..Default::default() })
         };
         assert_eq!([of(1, false), of(0, false), of(0, true)], ["4s", "?", "OVERDUE:4s"]);
+    }
+
+    #[test]
+    fn only_two_known_cluster_ids_raise_an_alarm() {
+        let with = |id: &str| StatusResponse { cluster_id: id.into(), ..StatusResponse::default() };
+        let alarm = |own: &str, other: &str| second_cluster(&with(own), &[("host:1".to_owned(), with(other))]);
+        assert_eq!([alarm("a", "a"), alarm("a", ""), alarm("", "b")], [None, None, None]);
+        assert!(alarm("a", "b").unwrap().contains("host:1 and node 0 have different cluster ids"));
     }
 }

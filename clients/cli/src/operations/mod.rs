@@ -1,5 +1,5 @@
-//! Commands that set up and operate a cluster. Each module is one command; `backup` and `rebalance` have
-//! subcommands of `cluster`.
+//! Commands that set up and operate a cluster. Each module is one command; `backup`, `copies` and `rebalance` have
+//! parts of `cluster`.
 
 pub mod alert;
 pub mod api_key;
@@ -7,6 +7,7 @@ pub mod audit;
 pub mod backup;
 pub mod clock;
 pub mod cluster;
+pub mod copies;
 pub mod rebalance;
 pub mod setup;
 pub mod top;

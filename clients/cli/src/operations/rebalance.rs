@@ -15,6 +15,7 @@ use crate::common::json;
 use crate::common::output::{remark, warn};
 use crate::common::plural::plural;
 use crate::common::table::{Table, clean};
+use crate::operations::copies;
 
 /// The time limit of one attempt to make a move. A node responds sooner, even if the move takes longer.
 const ATTEMPT: Duration = Duration::from_secs(20);
@@ -28,12 +29,15 @@ pub struct Options {
     /// Makes the moves.
     #[arg(long)]
     apply: bool,
-    /// The number of nodes that store each partition from now on (default: the cluster's count).
+    /// The number of nodes that store each partition from now on (default: the cluster's count). On a terminal, a
+    /// lower number needs a confirmation.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=9))]
     replicas: Option<u32>,
-    /// Moves replicas even in the two hours before a peak in the forecast.
+    /// Moves replicas even during a peak, or in the two hours before one.
     #[arg(long, conflicts_with = "plan")]
     force: bool,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 #[derive(clap::Args)]
@@ -53,7 +57,7 @@ pub struct Remove {
     /// Changes the number of nodes that store each partition. It is needed if fewer nodes than that would be left.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=9))]
     replicas: Option<u32>,
-    /// Moves the replicas of a running node even in the two hours before a peak in the forecast.
+    /// Moves the replicas of a running node even during a peak, or in the two hours before one.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -69,7 +73,7 @@ pub struct Replace {
     with: Option<u64>,
     #[command(flatten)]
     addresses: Addresses,
-    /// Moves the replicas of a running node even in the two hours before a peak in the forecast.
+    /// Moves the replicas of a running node even during a peak, or in the two hours before one.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -86,6 +90,12 @@ impl Addresses {
 pub async fn run(context: &mut Context, options: Options) -> Result<(), Failure> {
     let replicas = options.replicas.unwrap_or(0);
     if !options.plan {
+        // Scripts have always lowered the count without --yes.
+        if options.confirm.is_interactive()
+            && let Some(lowering) = lowering(context, options.replicas).await?
+        {
+            options.confirm.ask(&format!("{lowering} deletes copies of the data, which"))?;
+        }
         let request = RebalanceRequest { replicas, force: options.force, ..Default::default() };
         let (replicas, moved) = move_all(context, request).await?;
         return match context.out.is_json() {
@@ -108,12 +118,29 @@ pub async fn run(context: &mut Context, options: Options) -> Result<(), Failure>
     if !plan.objection.is_empty() {
         context.out.line(&format!("warning: --apply needs --force, because {}", clean(&plan.objection)))?;
     }
+    if !plan.obstacle.is_empty() {
+        context.out.line(&format!("warning: --apply would fail, because {}", clean(&plan.obstacle)))?;
+    }
     context.out.section(&table)
+}
+
+/// Describes the change of the replica count that a rebalance would make, if it lowers the count.
+async fn lowering(context: &Context, wanted: Option<u32>) -> Result<Option<String>, Failure> {
+    let status = context.client.cluster_status().await?;
+    let wanted = match wanted {
+        Some(wanted) => wanted,
+        // The first rebalance uses the option cluster.replicas.
+        None if status.replicas == 0 => context.client.send(PlanRebalanceRequest::default()).await?.replicas,
+        None => status.replicas,
+    };
+    let now = if status.replicas == 0 { status.nodes.len() as u32 } else { status.replicas };
+    Ok((wanted < now).then(|| format!("lowering the replica count from {now} to {wanted}")))
 }
 
 /// Runs `cluster add-node`.
 pub async fn add(context: &mut Context, node: u64, addresses: Addresses) -> Result<(), Failure> {
-    let answer = context.patient().add_node(addresses.request(node)).await?;
+    let answer = copies::watch(context, context.patient().add_node(addresses.request(node))).await?;
+    answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
     let count = votes(&answer.partitions, node);
     let next = if count == 0 { "; `bosingak cluster rebalance --apply` gives it its share" } else { "" };
     context.out.print(&answer, &format!("node {node} votes in {}{next}", plural(count, "partition")))
@@ -122,9 +149,11 @@ pub async fn add(context: &mut Context, node: u64, addresses: Addresses) -> Resu
 /// Runs `cluster remove-node`.
 pub async fn remove(context: &mut Context, options: Remove) -> Result<(), Failure> {
     let Remove { node, replicas, force, confirm } = options;
-    confirm.ask(&format!("removing node {node}"))?;
+    let lowered =
+        if replicas.is_some() && confirm.is_interactive() { lowering(context, replicas).await? } else { None };
+    confirm.ask(&format!("removing node {node}{}", lowered.map(|it| format!(" and {it}")).unwrap_or_default()))?;
     // RemoveNode would make the moves too, but without progress.
-    let mut wanted = context.client.cluster_status().await?.replicas;
+    let mut wanted = context.member_status().await?.replicas;
     if wanted != 0 || replicas.is_some() {
         let request = RebalanceRequest { replicas: replicas.unwrap_or(0), without: node, repair_only: true, force };
         (wanted, _) = move_all(context, request).await?;
@@ -133,14 +162,24 @@ pub async fn remove(context: &mut Context, options: Remove) -> Result<(), Failur
     if answer.partitions.iter().any(|partition| (1..wanted as usize).contains(&partition.voters.len())) {
         warn(context.out.format, &format!("fewer than {wanted} nodes store each partition until you add a node"));
     }
+    advise_retirement(context, node);
     context.out.print(&answer, &format!("node {node} is removed from {}", plural(answer.partitions.len(), "partition")))
+}
+
+/// No node calls a former member, so nothing would stop it from bootstrapping.
+fn advise_retirement(context: &Context, node: u64) {
+    let advice = format!(
+        "disable the service of node {node}, and remove its address from all clients: with an empty disk and without \
+         cluster.join, it could start a second cluster"
+    );
+    remark(context.out.format, &advice);
 }
 
 /// Runs `cluster replace-node`. Each step is skipped or harmless if an earlier run has made it.
 pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Failure> {
     let Replace { node, with, addresses, force, confirm } = options;
     let (new, client) = (with.unwrap_or(node), context.patient());
-    let status = context.client.cluster_status().await?;
+    let status = context.member_status().await?;
     let member = |id: u64| status.nodes.iter().find(|member| member.node == id);
     if new != node && member(node).is_none() && member(new).is_none() {
         let message = format!("expected a member of the cluster, got {node}");
@@ -170,13 +209,15 @@ pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Fail
     if both.is_none() {
         remark(context.out.format, &format!("adding node {new}"));
     }
-    let mut answer = client.add_node(addresses.request(new)).await?;
+    let mut answer = copies::watch(context, client.add_node(addresses.request(new))).await?;
     if new != node && member(node).is_some() {
         if status.replicas != 0 {
             move_all(context, RebalanceRequest { replicas: 0, without: node, repair_only: true, force }).await?;
         }
         answer.partitions = client.remove_node(RemoveNodeRequest { node }).await?.partitions;
+        advise_retirement(context, node);
     }
+    answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
     let partitions = plural(votes(&answer.partitions, new), "partition");
     // A repeated command cannot be distinguished from a mistyped number, so neither reports a replacement.
     let outcome = match member(node) {
@@ -194,7 +235,11 @@ pub fn votes(partitions: &[PartitionStatus], node: u64) -> usize {
 }
 
 /// Makes moves until none is left, and reports each. Returns the replica count and the moves that have finished.
-async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {
+async fn move_all(context: &Context, request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {
+    copies::watch(context, move_each(context, request)).await
+}
+
+async fn move_each(context: &Context, mut request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {
     let policy = context.patient().policy();
     let client = context.client.with_policy(Policy { attempt: ATTEMPT.min(policy.attempt), ..policy });
     if request.replicas != 0 {

@@ -6,20 +6,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use ::executor::options::RunOptions;
 use ::executor::{Delivery, Outcome, Reloader, Summary, Trouble};
 use clap::Subcommand;
-use proto::admin::v1::ExecutorStatus;
+use proto::admin::v1::{ExecutorStatus, PartitionStatus, StatusResponse};
 use serde_json::json;
 use tokio::sync::{Notify, mpsc};
 
 use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL, UNAVAILABLE};
-use crate::common::output::remark;
+use crate::common::output::{Format, remark, warn};
 use crate::common::table::{Table, clean, cut};
 use crate::common::{json, timestamp};
 use crate::scheduling::trigger::payload;
 
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Lists the executors that are connected to the partitions that the queried node leads.
+    /// Lists the executors that are connected to each partition, and names the partitions that did not respond.
     List,
     /// Handles the triggers of a topic until it is interrupted.
     ///
@@ -43,18 +43,41 @@ pub enum Verb {
 
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
-        Verb::List => {
-            let status = context.client.cluster_status().await?;
-            context.out.print_list("executors", &status.executors, table)?;
-            let led = status.partitions.iter().filter(|partition| partition.leader == status.node).count();
-            if led < status.partitions.len() {
-                let scope = format!("node {} leads {led} of {} partitions", status.node, status.partitions.len());
-                remark(context.out.format, &format!("{scope}, and lists only those; `bosingak top` asks every node"));
-            }
-            Ok(0)
-        }
+        Verb::List => list(context).await,
         Verb::Run { run, print, count } => work(context, *run, print, count).await,
     }
+}
+
+async fn list(context: &mut Context) -> Result<u8, Failure> {
+    let status = context.member_status().await?;
+    let (executors, unconfirmed) = (all(&status), unconfirmed(&status));
+    if context.out.format == Format::Json {
+        context.out.json(&json!({ "executors": json::values(&executors)?, "unconfirmed": unconfirmed }))?;
+    } else {
+        context.out.print_list("executors", &executors, table)?;
+    }
+    if !unconfirmed.is_empty() {
+        context.out.flush()?;
+        warn(context.out.format, &format!("the list lacks the executors of partitions {unconfirmed:?}"));
+    }
+    Ok(0)
+}
+
+/// Returns all executors in a status, by partition.
+pub fn all(status: &StatusResponse) -> Vec<ExecutorStatus> {
+    let mut all = [status.executors.as_slice(), &status.remote_executors].concat();
+    all.sort_by_key(|executor| executor.partition);
+    all
+}
+
+/// Returns the partitions whose executors a status lacks.
+pub fn unconfirmed(status: &StatusResponse) -> Vec<u32> {
+    let is_listed = |partition: &PartitionStatus| match status.executor_partitions.as_slice() {
+        // Releases before 0.4.0 list the executors of the partitions that the node leads.
+        [] => partition.leader == status.node,
+        listed => listed.contains(&partition.partition),
+    };
+    status.partitions.iter().filter(|partition| !is_listed(partition)).map(|partition| partition.partition).collect()
 }
 
 async fn work(context: &mut Context, run: RunOptions, print: bool, count: u64) -> Result<u8, Failure> {
@@ -184,4 +207,18 @@ pub fn table(executors: &[ExecutorStatus]) -> Table {
         ]);
     }
     table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_without_a_report_are_unconfirmed() {
+        let led = |(partition, leader)| PartitionStatus { partition, leader, ..PartitionStatus::default() };
+        let partitions = (0..).zip([1, 2, 0]).map(led).collect();
+        let older = StatusResponse { node: 1, partitions, ..StatusResponse::default() };
+        assert_eq!(unconfirmed(&older), [1, 2]);
+        assert_eq!(unconfirmed(&StatusResponse { executor_partitions: vec![1], ..older }), [0, 2]);
+    }
 }

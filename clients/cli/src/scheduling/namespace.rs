@@ -75,7 +75,9 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
         Verb::Resume { name } => {
             let answer = context.client.send(ResumeNamespaceRequest { namespace: name }).await?;
-            show(context, &answer.namespace.unwrap_or_default())?;
+            let namespace = answer.namespace.unwrap_or_default();
+            show(context, &namespace)?;
+            return pause::resumed(context, &namespace.unconfirmed);
         }
     }
     Ok(0)
@@ -110,7 +112,7 @@ fn show(context: &mut Context, namespace: &Namespace) -> Result<(), Failure> {
     if context.out.is_json() {
         return context.out.message(namespace);
     }
-    if namespace.topics == 0 && namespace.name != "*" {
+    if namespace.topics == 0 && namespace.name != "*" && namespace.unconfirmed.is_empty() {
         remark(context.out.format, "this namespace has no topics; check its name with `bosingak namespace list`");
     }
     context.out.line(&format!("{:<16} {}\n{:<16} {}", "NAMESPACE", clean(&namespace.name), "STATE", state(namespace)))

@@ -7,7 +7,7 @@ use proto::v1::{ListBacklogRequest, Pause};
 
 use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL};
-use crate::common::output::remark;
+use crate::common::output::{remark, warn};
 use crate::common::plural::plural;
 use crate::common::table::clean;
 use crate::common::{json, timestamp};
@@ -70,14 +70,26 @@ impl Stopped {
         let warning = match (self.outstanding, self.unconfirmed) {
             (None, _) => "a node of an older release answered: work that has fired may still go out".to_owned(),
             (_, partitions) if partitions.is_empty() => return Ok(0),
-            (_, partitions) => {
-                format!("partitions {partitions:?} did not confirm: they have no leader, or one of an older release")
-            }
+            (_, partitions) => format!(
+                "partitions {partitions:?} did not confirm, and the counts lack them. They get the pause when they \
+                 have a leader. It is in force in all other partitions"
+            ),
         };
         context.out.flush()?;
-        remark(context.out.format, &format!("{warning}. Repeat the command."));
+        remark(context.out.format, &format!("{warning}. Repeat the command to check."));
         Ok(PARTIAL)
     }
+}
+
+/// Warns about the partitions that have not confirmed a resume. Returns the exit code.
+pub fn resumed(context: &mut Context, unconfirmed: &[u32]) -> Result<u8, Failure> {
+    if unconfirmed.is_empty() {
+        return Ok(0);
+    }
+    context.out.flush()?;
+    let text = format!("partitions {unconfirmed:?} did not confirm the resume. They get it when they have a leader");
+    warn(context.out.format, &text);
+    Ok(PARTIAL)
 }
 
 /// Returns whether the call failed because a node is of an older release.

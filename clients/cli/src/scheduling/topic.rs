@@ -11,7 +11,7 @@ use proto::v1::{
 use crate::common::context::Context;
 use crate::common::duration;
 use crate::common::failure::{Failure, UPGRADE};
-use crate::common::output::remark;
+use crate::common::output::{remark, warn};
 use crate::common::table::{Table, clean};
 use crate::scheduling::pause::{self, Stopped};
 
@@ -102,14 +102,18 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             if target.is_some() { client.send(request).await?.topic.unwrap_or_default() } else { topic }
         }
         Verb::Pause { name, options } => return stop(context, name, options).await,
-        Verb::Resume { name } => client.resume_topic(ResumeTopicRequest { name, ..Default::default() }).await?,
+        Verb::Resume { name } => {
+            let topic = client.resume_topic(ResumeTopicRequest { name, ..Default::default() }).await?;
+            show(context, &topic)?;
+            return pause::resumed(context, &topic.unconfirmed);
+        }
     };
-    if context.out.is_json() { context.out.message(&topic) } else { show(context, &topic) }?;
+    show(context, &topic)?;
     Ok(0)
 }
 
 fn show(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
-    context.out.fields(16, &detail(topic))
+    if context.out.is_json() { context.out.message(topic) } else { context.out.fields(16, &detail(topic)) }
 }
 
 async fn stop(context: &mut Context, name: String, options: pause::Options) -> Result<u8, Failure> {
@@ -125,7 +129,7 @@ async fn stop(context: &mut Context, name: String, options: pause::Options) -> R
         }
         Err(error) => return Err(error.into()),
     };
-    if topic.counts == Some(Default::default()) {
+    if topic.counts == Some(Default::default()) && topic.unconfirmed.is_empty() {
         remark(
             context.out.format,
             "this topic has no triggers; check its name and -n NAMESPACE with `bosingak topic list`",
@@ -173,6 +177,10 @@ impl Update {
 async fn list(context: &mut Context) -> Result<u8, Failure> {
     let topics = context.client.list_topics(ListTopicsRequest::default()).await?;
     context.out.print_list("topics", &topics, table)?;
+    if let Some(topic) = topics.iter().find(|topic| !topic.unconfirmed.is_empty()) {
+        context.out.flush()?;
+        warn(context.out.format, &format!("the list and its counts are {}", partial(topic)));
+    }
     Ok(0)
 }
 
@@ -185,16 +193,25 @@ fn table(topics: &[Topic]) -> Table {
         table.row([
             topic.name.clone(),
             state(topic),
-            counts.scheduled.to_string(),
-            counts.fired.to_string(),
-            counts.retrying.to_string(),
-            counts.dead_lettered.to_string(),
-            counts.completed_total.to_string(),
+            count(topic, counts.scheduled),
+            count(topic, counts.fired),
+            count(topic, counts.retrying),
+            count(topic, counts.dead_lettered),
+            count(topic, counts.completed_total),
             per_second(limits.rate_per_second),
             length(limits.lease),
         ]);
     }
     table
+}
+
+/// Formats a count, with a plus sign if it is partial.
+fn count(topic: &Topic, count: u64) -> String {
+    format!("{count}{}", if topic.unconfirmed.is_empty() { "" } else { "+" })
+}
+
+fn partial(topic: &Topic) -> String {
+    format!("partial: partitions {:?} did not respond", topic.unconfirmed)
 }
 
 fn state(topic: &Topic) -> String {
@@ -246,11 +263,14 @@ fn detail(topic: &Topic) -> Vec<(&'static str, String)> {
         rows.push(("BACKOFF", growth));
     }
     if let Some(counts) = &topic.counts {
-        rows.push(("SCHEDULED", counts.scheduled.to_string()));
-        rows.push(("FIRED", counts.fired.to_string()));
-        rows.push(("RETRYING", counts.retrying.to_string()));
-        rows.push(("DEAD LETTERS", counts.dead_lettered.to_string()));
-        rows.push(("COMPLETED", counts.completed_total.to_string()));
+        rows.push(("SCHEDULED", count(topic, counts.scheduled)));
+        rows.push(("FIRED", count(topic, counts.fired)));
+        rows.push(("RETRYING", count(topic, counts.retrying)));
+        rows.push(("DEAD LETTERS", count(topic, counts.dead_lettered)));
+        rows.push(("COMPLETED", count(topic, counts.completed_total)));
+    }
+    if !topic.unconfirmed.is_empty() {
+        rows.push(("COUNTS", partial(topic)));
     }
     rows
 }

@@ -103,3 +103,38 @@ fn shells_get_their_completions() {
         assert!(text(&output.stdout).contains("dead-letter"), "{shell}");
     }
 }
+
+#[test]
+fn status_shows_the_bytes_and_the_time_left_of_a_copy() {
+    let line = "copying partition 0 from node 1 to node 2: 1.0 MiB of 4.0 MiB, about 9s left\n";
+    assert!(text(&run(&["cluster", "status"]).stdout).contains(line));
+    let status: Value = serde_json::from_slice(&run(&["cluster", "status", "-o", "json"]).stdout).expect("JSON");
+    assert_eq!([&status["copies"][0]["totalBytes"], &status["copies"][0]["timeLeft"]], ["4194304", "9s"]);
+}
+
+/// The fake has three nodes and no `Rebalance`, so a command that proceeds fails with another exit code than 2.
+#[test]
+#[cfg(target_os = "linux")]
+fn lowering_the_replica_count_needs_a_confirmation_only_on_a_terminal() {
+    use std::io::Write;
+    for (words, typed, is_asked, proceeds) in [
+        ("rebalance --apply --replicas 1", Some("n\n"), true, false),
+        ("rebalance --apply --replicas 1", Some("y\n"), true, true),
+        ("rebalance --apply --replicas 1 --yes", Some("n\n"), false, true),
+        ("rebalance --apply --replicas 1", None, false, true),
+        ("rebalance --apply --replicas 3", Some("n\n"), false, true),
+        ("remove-node 3 --replicas 1", Some("n\n"), true, false),
+    ] {
+        let mut command = crate::bosingak(&["cluster"]);
+        if let Some(typed) = typed {
+            // A new pseudo-terminal echoes its input, so the program can read that from the same side.
+            let mut terminal = std::fs::File::options().read(true).write(true).open("/dev/ptmx").expect("a terminal");
+            terminal.write_all(typed.as_bytes()).expect("typed");
+            command.stdin(terminal);
+        }
+        let output = command.args(words.split(' ')).output().expect("it starts");
+        let found =
+            (error(&output).contains("lowering the replica count from 3 to 1"), output.status.code() != Some(2));
+        assert_eq!(found, (is_asked, proceeds), "{words}: {output:?}");
+    }
+}

@@ -178,3 +178,13 @@ fn deliveries_can_be_printed() {
     assert_eq!(delivery["id"], "delivered");
     assert_eq!(delivery["payloadText"], "종");
 }
+
+#[test]
+fn partial_counts_and_an_unconfirmed_resume_are_marked() {
+    let output = run(&["topic", "get", "partial"]);
+    let shown = text(&output.stdout);
+    assert!(shown.contains(" 7+\n") && shown.contains("partial: partitions [2] did not respond"), "{output:?}");
+    let output = run(&["topic", "resume", "partial", "-o", "json"]);
+    let topic: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!((output.status.code(), &topic["unconfirmed"]), (Some(5), &serde_json::json!([2])));
+}

@@ -72,7 +72,7 @@ class Receipt:
 
 @dataclass(frozen=True, kw_only=True)
 class Scheduled:
-    """A trigger that a majority of nodes has stored.
+    """A trigger that a majority of its partition's replicas has stored.
 
     Attributes:
         replayed: An earlier request stored it. It may have run or been cancelled since, so check `state`.

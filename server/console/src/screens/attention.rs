@@ -32,6 +32,10 @@ pub async fn show(cx: &Cx) -> Answer {
 
 async fn topics(cx: &Cx) -> Result<Vec<Block>, Error> {
     let topics = cx.part(ListTopicsRequest::default()).await?.topics;
+    // Counts without a partition would be too low.
+    if let Some(partition) = topics.iter().find_map(|topic| topic.unconfirmed.first()) {
+        return Err(Error::NoQuorum { partition: *partition, reason: "its leader did not answer".into() });
+    }
     let row = |topic: &Topic| {
         let (name, count) =
             (topic.name.as_str(), topic.counts.map(|counts| counts.dead_lettered).filter(|count| *count > 0)?);

@@ -36,7 +36,7 @@ pub async fn show(cx: &Cx) -> Answer {
             .live("nodes"),
         Section::new(cx.t("파티션", "Partitions"), vec![partitions(cx, &status)]).live("partitions"),
         Section::new(cx.t("실행기", "Executors"), vec![executors(cx, &status)])
-            .note(tr!(cx, "노드 {node}에 리더가 있는 파티션 기준", "In the partitions that node {node} leads"))
+            .note(executors_note(cx, &status))
             .live("executors"),
     ];
     let page = Page::new(cx.t("클러스터", "Cluster"), sections).actions([cx.link(
@@ -128,9 +128,21 @@ fn partitions(cx: &Cx, status: &StatusResponse) -> Block {
     )
 }
 
+fn executors_note(cx: &Cx, status: &StatusResponse) -> String {
+    let numbers = status.partitions.iter().map(|it| it.partition);
+    let missing: Vec<_> =
+        numbers.filter(|it| !status.executor_partitions.contains(it)).map(|it| it.to_string()).collect();
+    match missing.join(", ") {
+        missing if missing.is_empty() => cx.t("모든 파티션 기준", "In all partitions").to_owned(),
+        missing => {
+            tr!(cx, "응답하지 않은 파티션 {missing} 제외", "Without the partitions that did not respond: {missing}")
+        }
+    }
+}
+
 fn executors(cx: &Cx, status: &StatusResponse) -> Block {
     let mut executors = BTreeMap::<(&str, String), u64>::new();
-    for it in &status.executors {
+    for it in status.executors.iter().chain(&status.remote_executors) {
         *executors.entry((&it.executor, it.subscribed.join(", "))).or_default() += u64::from(it.in_flight);
     }
     let rows = executors

@@ -46,7 +46,8 @@ pub async fn pause(cx: &Cx) -> Answer {
         (paused.outstanding, paused.unconfirmed)
     };
     if !unconfirmed.is_empty() {
-        let reason = format!("the partitions {unconfirmed:?} have not confirmed the pause, and may still deliver");
+        let reason =
+            format!("the pause is in force except in the partitions {unconfirmed:?}, which get it when they return");
         return Err(Error::OutcomeUnknown { reason });
     }
     let (what, held) = (target(cx), cx.triggers(outstanding));
@@ -78,9 +79,15 @@ pub async fn resume_form(cx: &Cx) -> Answer {
 }
 
 pub async fn resume(cx: &Cx) -> Answer {
-    match cx.param("topic") {
-        "" => drop(cx.call(ResumeNamespaceRequest { namespace: namespace(cx) }).await?),
-        name => drop(cx.call(ResumeTopicRequest { namespace: namespace(cx), name: name.into() }).await?),
+    let namespace = namespace(cx);
+    let unconfirmed = match cx.param("topic") {
+        "" => cx.call(ResumeNamespaceRequest { namespace }).await?.namespace.map(|it| it.unconfirmed),
+        name => cx.call(ResumeTopicRequest { namespace, name: name.into() }).await?.topic.map(|it| it.unconfirmed),
+    };
+    if let Some(unconfirmed) = unconfirmed.filter(|unconfirmed| !unconfirmed.is_empty()) {
+        let reason =
+            format!("work has resumed except in the partitions {unconfirmed:?}, which follow when they return");
+        return Err(Error::OutcomeUnknown { reason });
     }
     let what = target(cx);
     Ok(cx.done(tr!(cx, "{what} 재개를 마쳤습니다.", "Resumed {what}."), "tonight", &[]))

@@ -113,7 +113,9 @@ async fn explain(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error> {
     };
     let mut lines = Vec::new();
     if !trigger.delivered && !topic.starts_with("bosingak.") {
-        let backlog = cx.part(ListBacklogRequest { topic: topic.clone(), ..Default::default() }).await?.topics.pop();
+        let mut found = cx.part(ListBacklogRequest { topic: topic.clone(), ..Default::default() }).await?;
+        // Sums without a partition would be too low.
+        let backlog = found.topics.pop().filter(|_| found.unconfirmed.is_empty());
         let settings =
             cx.part(GetTopicRequest { name: topic.clone(), ..Default::default() }).await?.topic.unwrap_or_default();
         if let Some(pause) = &settings.pause {

@@ -120,7 +120,6 @@ impl Admission for Levels {
 /// node if it was started in a cluster of outdated nodes. `initial` are the members until Raft knows them.
 pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Partition>, initial: Vec<raft::Member>) {
     let me = node.id();
-    let mut logged = Vec::new();
     loop {
         let mut leaderships: Vec<_> = partitions.iter().map(|partition| partition.group().leadership()).collect();
         leaderships.iter_mut().for_each(|leadership| leadership.mark_unchanged());
@@ -143,11 +142,6 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
         if let Some(reason) = levels.reason_to_stop(&members, in_force) {
             return node.fail(reason);
         }
-        let alarms: Vec<String> = members.iter().filter_map(|member| levels.alarm(*member)).collect();
-        for alarm in alarms.iter().filter(|alarm| !logged.contains(*alarm)) {
-            tracing::error!("{alarm}");
-        }
-        logged = alarms;
         for partition in &partitions {
             let status = partition.group().status();
             let replicas: Vec<u64> = status.replicas.iter().map(|replica| replica.node).collect();

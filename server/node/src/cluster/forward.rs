@@ -102,7 +102,12 @@ pub fn forwarded<T>(message: T, left: Duration) -> Request<T> {
 /// Builds a forwarded request without a timeout, for a stream.
 pub fn forwarded_stream<T>(messages: T) -> Request<T> {
     crate::metrics::forwarded();
-    let mut request = Request::new(messages);
+    marked(messages)
+}
+
+/// Builds a request that its receiver does not forward. The metrics do not count it.
+pub(crate) fn marked<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
     request.metadata_mut().insert(MARKER, tonic::metadata::MetadataValue::from_static("1"));
     request
 }
@@ -154,13 +159,14 @@ pub(crate) fn pass_on(
     path: &'static str,
     request: Request<Bytes>,
 ) -> BoxFuture<'static, Result<Bytes, Error>> {
+    Box::pin(async move { send(channel, path, request).await.map_err(failed) })
+}
+
+/// Like [`pass_on`], and returns a failure unchanged.
+pub(crate) async fn send(channel: Passage, path: &'static str, request: Request<Bytes>) -> Result<Bytes, Status> {
     let mut leader = tonic::client::Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-    let unavailable = |error: Box<dyn std::error::Error + Send + Sync>| Status::unavailable(error.to_string());
-    let answer = async move {
-        leader.ready().await.map_err(|error| unavailable(error.into()))?;
-        leader.unary(request, PathAndQuery::from_static(path), AsBytes).await
-    };
-    Box::pin(async { answer.await.map(Response::into_inner).map_err(failed) })
+    leader.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+    leader.unary(request, PathAndQuery::from_static(path), AsBytes).await.map(Response::into_inner)
 }
 
 /// A codec that leaves messages encoded.

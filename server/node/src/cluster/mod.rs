@@ -5,6 +5,7 @@
 //! - `clocks`, `feature_levels`, `reports`: the clock, the build and the key files of each node.
 //! - `drained`, `pins`: the operator's choices of where leaders run.
 //! - `layout`: the number of replicas of each partition, and the zone of each node.
+//! - `pauses`: the newest pauses and resumes that any partition has stored.
 //! - `forward`: connections that carry calls to a leader.
 //! - `quota`, `shares`, `reserved_topics`: limits that span all partitions.
 
@@ -14,6 +15,7 @@ pub mod drained;
 pub(crate) mod feature_levels;
 pub mod forward;
 pub mod layout;
+pub mod pauses;
 pub(crate) mod pins;
 pub mod protocol;
 pub mod quota;

@@ -29,7 +29,7 @@ pub(crate) const ASK_SET_NAMESPACE: u8 = b'n';
 /// empty.
 pub(crate) const TELL_SCHEDULED: u8 = b'q';
 /// Requests a health report.
-pub(crate) const ASK_HEALTH: u8 = b's';
+pub const ASK_HEALTH: u8 = b's';
 /// Followed by the sender's pins. The response is empty.
 pub(crate) const TELL_PINS: u8 = b'p';
 /// Followed by reports on shares of limits, for the leader of partition 0. The response is empty.

@@ -24,6 +24,9 @@ pub struct Report {
     /// The version of the node's time zone data.
     #[prost(string, tag = "50")]
     pub zone_data: String,
+    /// The nodes with which its configuration would bootstrap a cluster.
+    #[prost(uint64, repeated, tag = "60")]
+    pub founders: Vec<u64>,
 }
 
 /// The latest reports of this node and the others. Clones share them.
@@ -36,6 +39,8 @@ pub struct Known {
     pub others: BTreeMap<u64, Other>,
     /// The number of reports so far whose zone data differed from this node's.
     pub zone_differences: u64,
+    /// The alarm about each member whose client port has failed this node's latest probes.
+    pub forwarding: BTreeMap<u64, String>,
 }
 
 #[derive(Default)]
@@ -44,6 +49,7 @@ pub struct Other {
     pub keys: Difference,
     pub gift_key: Difference,
     pub zone_data: String,
+    pub founders: Vec<u64>,
 }
 
 /// The monotonic time since which a hash has differed from this node's.
@@ -76,6 +82,7 @@ impl Reports {
         other.gift_key.note(both_seal && theirs.gift_key != ours.gift_key, now);
         other.warnings = theirs.warnings;
         other.zone_data = theirs.zone_data;
+        other.founders = theirs.founders;
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Known> {

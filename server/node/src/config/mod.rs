@@ -147,6 +147,8 @@ pub struct Config {
     pub waiting_room: WaitingRoomConfig,
     /// `wallet.enabled`.
     pub wallet_enabled: bool,
+    /// How long an initial member with an empty directory waits for a call from a running cluster. It has no option.
+    pub founder_wait: Duration,
     /// Whether `/try` is served. It has no option: only `bosingakd dev` sets it.
     pub trial_page: bool,
     /// Whether the `Host` header is checked against DNS rebinding. Only `bosingakd dev` sets it.
@@ -317,6 +319,8 @@ impl Config {
             console_enabled: values.text("console.enabled")? == "true",
             waiting_room: WaitingRoomConfig::check(values)?,
             wallet_enabled: values.text("wallet.enabled")? == "true",
+            // Members call each other at least once per election timeout. None can know a port that is chosen anew.
+            founder_wait: if values.address("listen.peers")?.port() == 0 { Duration::ZERO } else { election_max * 2 },
             trial_page: false,
             loopback_hosts_only: false,
             dev_hosts: dev_hosts(values)?,

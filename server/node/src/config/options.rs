@@ -102,14 +102,14 @@ pub const OPTIONS: &[Opt] = &[
         key: "cluster.members",
         meaning: "Initial members, each as \"ID=CLIENT_HOST:PORT/PEER_HOST:PORT\". Give all of them the same list. If \
                   empty, this node forms a cluster alone. Once the cluster exists, the list is used only to find the \
-                  other nodes.",
+                  other nodes. When you add a node, replace it with `cluster.join`.",
         kind: Kind::List,
         default: "",
     },
     Opt {
         key: "cluster.join",
         meaning: "If \"true\", the node starts empty and waits until `bosingak cluster add-node` adds it. \
-                  `cluster.members` must then be empty.",
+                  `cluster.members` must then be empty. A node that has data starts as usual.",
         kind: Kind::OneOf(&["false", "true"]),
         default: "false",
     },
@@ -121,8 +121,9 @@ pub const OPTIONS: &[Opt] = &[
     },
     Opt {
         key: "rebalance.peak_per_minute",
-        meaning: "Number of triggers due in one minute that counts as a peak. In the two hours before a peak, \
-                  replicas move only with --force, or to replace a lost node. Give all nodes the same value.",
+        meaning: "Number of triggers that counts as a peak, if they are due in one minute or wait for delivery. During \
+                  a peak and the two hours before it, replicas move only with --force, or to replace a lost node. Give \
+                  all nodes the same value.",
         kind: Kind::Integer(1, 1_000_000_000),
         default: "10000",
     },
@@ -242,8 +243,8 @@ pub const OPTIONS: &[Opt] = &[
     },
     Opt {
         key: "storage.write_buffer",
-        meaning: "Memory for rows that are not yet flushed to files, which all partitions share. It cannot exceed \
-                  `storage.cache`. 0B means 1/32 of the memory, from 128 MiB to 4 GiB.",
+        meaning: "Memory for rows that are not yet flushed to files, which the replicas on this node share equally. It \
+                  cannot exceed `storage.cache`. 0B means 1/32 of the memory, from 128 MiB to 4 GiB.",
         kind: Kind::Size(0, 64 * GIB),
         default: "0B",
     },
@@ -271,7 +272,7 @@ pub const OPTIONS: &[Opt] = &[
     Opt {
         key: "storage.log_max",
         meaning: "Amount of log that a partition keeps for a node that is down. A node that has missed more receives a \
-                  snapshot. It must be at least `storage.checkpoint_log`.",
+                  snapshot, and more is kept until it has caught up. It must be at least `storage.checkpoint_log`.",
         kind: Kind::Size(KIB, 1024 * GIB),
         default: "1GiB",
     },
@@ -322,7 +323,7 @@ pub const OPTIONS: &[Opt] = &[
     Opt {
         key: "limits.connections_max",
         meaning: "Maximum number of open connections on the client port, at least 16. With 0, it is half of the open \
-                  file limit minus 128, and at most 16384.",
+                  file limit minus 128, and at most 16384. A node lowers it while its replicas need the files.",
         kind: Kind::Integer(0, 1_000_000),
         default: "0",
     },
@@ -566,7 +567,8 @@ pub const OPTIONS: &[Opt] = &[
     },
     Opt {
         key: "shutdown.grace",
-        meaning: "Time that a stopping node has to transfer leadership, and then again to finish its calls.",
+        meaning: "Time that a stopping node has to transfer leadership, and then again to finish its calls. It \
+                  stops sooner if no other node can take over.",
         kind: Kind::Duration(0, 600 * SECOND),
         default: "10s",
     },

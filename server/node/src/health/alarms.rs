@@ -1,6 +1,9 @@
 //! Builds the texts of alarms. Status, metrics and health checks use the same functions to decide whether a partition
 //! has a leader and whether a node is reachable.
+//!
+//! The words before the colon identify an alarm in the log, so details that change belong after it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::report::{Missing, Report, Survey, groups, unreachable};
@@ -19,17 +22,20 @@ pub fn of(node: &Node) -> Vec<String> {
 
 /// Returns the alarms of all nodes in a survey, worst first.
 pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
+    if !node.is_member() {
+        return vec![crate::error::Error::NotMember.to_string()];
+    }
     let mut alarms: Vec<String> =
         node.overdue_canaries().into_iter().map(|(partition, age)| canary(partition, age)).collect();
     let (groups, members, unreachable) = (groups(node, survey), node.raft().members(), unreachable(node, survey));
     // A node that lacks partition 0 is not a member, and knows nothing about the others.
     let is_placed = node.layout().replicas().is_some() && groups[0].health != raft::Health::Vacant;
     alarms.extend(groups.iter().filter_map(|status| without_leader(status, &unreachable, is_placed)));
+    alarms.extend(super::limits::alarm(node, &groups));
     if !is_placed {
         alarms.extend(vacant(&groups));
     }
-    let absent = |id: &u64| node.levels().alarm(*id).unwrap_or_else(|| format!("node {id} is unreachable"));
-    alarms.extend(unreachable.iter().map(absent));
+    alarms.extend(unreachable.iter().map(|id| absent(node, *id)));
     for member in &members {
         let report = survey.get(&member.node).and_then(|report| report.as_ref().ok());
         alarms.extend(cannot_vote(&groups, member, report, is_placed));
@@ -52,6 +58,14 @@ pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
     alarms
 }
 
+/// Returns the alarm for an unreachable member, with the reason if it runs but cannot work with this node.
+fn absent(node: &Node, id: u64) -> String {
+    node.levels().alarm(id).unwrap_or_else(|| match node.raft().rejection(id) {
+        Some(reason) => format!("node {id} is unreachable: its address rejects connections with \"{reason}\""),
+        None => format!("node {id} is unreachable"),
+    })
+}
+
 /// Returns the alarms that only this node can know: about its replicas, disk and clock, and the partitions it leads.
 pub fn own(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
     let mut alarms: Vec<String> = groups.iter().filter_map(replica).collect();
@@ -64,7 +78,21 @@ pub fn own(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Ve
         }
     }
     let named = alarms.into_iter().map(|text| format!("node {}: {text}", node.raft().id()));
-    named.chain(groups.iter().flat_map(|status| silent(status, unreachable))).collect()
+    let named = named.chain(catching_up(node.raft().id(), groups)).chain(super::forwarding::alarms(node, unreachable));
+    named.chain(silent(groups, unreachable)).collect()
+}
+
+/// Returns the alarm for a node whose replicas are behind their leaders.
+fn catching_up(node: u64, groups: &[raft::GroupStatus]) -> Option<String> {
+    let (partitions, entries): (Vec<u32>, Vec<u64>) =
+        groups.iter().filter(|it| it.led).filter_map(|it| Some((it.partition, it.behind?))).unzip();
+    let state = match entries.iter().sum::<u64>() {
+        0 => "does not know the commit index yet".to_owned(),
+        1 => "is 1 entry behind".to_owned(),
+        entries => format!("is {entries} entries behind"),
+    };
+    let list = partition_list(&partitions);
+    (!partitions.is_empty()).then(|| format!("node {node} is catching up: it {state} in {list}. Stop no other node"))
 }
 
 /// Returns a node's own alarms, and the connections that it lacks although this node has them.
@@ -157,14 +185,20 @@ fn vacant(groups: &[raft::GroupStatus]) -> Option<String> {
 }
 
 /// Returns the alarms for replicas that do not respond to this leader although their nodes are reachable.
-fn silent(status: &raft::GroupStatus, unreachable: &[u64]) -> Vec<String> {
-    let silent = status.replicas.iter().filter(|replica| !unreachable.contains(&replica.node));
-    let silent = silent.filter_map(|replica| Some((replica.node, replica.silent.filter(|it| *it > SILENT_MAX)?)));
-    silent
-        .map(|(node, since)| {
-            format!("node {node} is silent for {} s in partition {}", since.as_secs(), status.partition)
-        })
-        .collect()
+fn silent(groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
+    let mut by_node: BTreeMap<u64, (Duration, Vec<u32>)> = BTreeMap::new();
+    for group in groups {
+        for replica in group.replicas.iter().filter(|replica| !unreachable.contains(&replica.node)) {
+            let Some(since) = replica.silent.filter(|since| *since > SILENT_MAX) else { continue };
+            let (longest, partitions) = by_node.entry(replica.node).or_default();
+            *longest = since.max(*longest);
+            partitions.push(group.partition);
+        }
+    }
+    let describe = |(node, (since, partitions)): (u64, (Duration, Vec<u32>))| {
+        format!("node {node} is silent for {} s in {}", since.as_secs(), partition_list(&partitions))
+    };
+    by_node.into_iter().map(describe).collect()
 }
 
 #[cfg(test)]
@@ -189,6 +223,7 @@ mod tests {
             last_index: 0,
             committed_index: 0,
             applied_index: 0,
+            behind: None,
             checkpoint_index: 0,
             checkpoint_age: None,
             purged_index: 0,
@@ -250,7 +285,9 @@ mod tests {
 
     #[test]
     fn a_replica_may_be_silent_where_its_node_answers() {
-        let said = silent(&group(7, raft::Health::Running, true), &[3]);
+        let groups = [7, 8].map(|partition| group(partition, raft::Health::Running, true));
+        let said = silent(&groups[..1], &[3]);
         assert_eq!(said, ["node 2 is silent for 4 s in partition 7", "node 4 is silent for 8 s in partition 7"]);
+        assert_eq!(silent(&groups, &[3, 4]), ["node 2 is silent for 4 s in partitions 7, 8"]);
     }
 }

@@ -1,18 +1,95 @@
-//! The check that a node can be stopped.
+//! The checks that a partition keeps committing without a node: before a drain, and before a change of its voters.
 
-use super::report::Survey;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::applied::Applied;
+use super::report::{self, Replica, Report, Survey};
 use crate::cluster::partition_list;
+use crate::node::Node;
 
-/// Returns the reason why `node` must not be drained and stopped now. `voters` has the voters of each partition.
-pub fn objection(node: u64, voters: &[(u32, Vec<u64>)], survey: &Survey) -> Option<String> {
-    let can_vote = |voter: u64, partition: u32| match survey.get(&voter) {
-        Some(Ok(report)) => report.replica(partition).is_some_and(|replica| replica.votes),
-        _ => false,
+/// How long a request waits for a replica that is catching up. It usually follows a restart at once.
+pub const CATCH_UP_WITHIN: Duration = Duration::from_secs(10);
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+/// The voters of some partitions.
+type Voters = [(u32, Vec<u64>)];
+
+/// Fails with the reason why the node `id` must not be drained and stopped now. Waits at most `patience` for a reason
+/// that may pass by itself.
+pub async fn check_stop(node: &Node, id: u64, patience: Duration) -> Result<(), String> {
+    let begun = Instant::now();
+    loop {
+        let survey = report::survey(node, report::PATIENT).await;
+        let voters = voters_with(node, id, &survey);
+        let (reason, patience) = match objection(id, &voters, &survey) {
+            // This node may still be reconnecting to one that has just restarted.
+            Some(reason) => (reason, patience.min(report::PATIENT)),
+            None => match measured(node, &survey, |applied| stall(id, &voters, &survey, applied)).await {
+                Some(reason) => (reason, patience),
+                None => return Ok(()),
+            },
+        };
+        if begun.elapsed() >= patience {
+            return Err(reason);
+        }
+        tokio::time::sleep(CHECK_EVERY).await;
+    }
+}
+
+/// Like [`check_stop`], for the removal of a node from all partitions.
+pub async fn check_removal(node: &Node, id: u64, patience: Duration) -> Result<(), String> {
+    let mut voters = voters_with(node, id, &report::survey(node, report::PATIENT).await);
+    voters.iter_mut().for_each(|(_, voters)| voters.retain(|voter| *voter != id));
+    check_voters(node, &voters, patience).await
+}
+
+/// Fails if the majority of these future voters depends on a replica that is behind. The change itself waits for new
+/// replicas, and rejects a majority that does not respond.
+pub async fn check_voters(node: &Node, voters: &Voters, patience: Duration) -> Result<(), String> {
+    let deadline = Instant::now() + patience;
+    loop {
+        let survey = report::survey(node, report::PATIENT).await;
+        match measured(node, &survey, |applied| stall_after_change(voters, &survey, applied)).await {
+            None => return Ok(()),
+            Some(reason) if Instant::now() >= deadline => return Err(reason),
+            Some(_) => tokio::time::sleep(CHECK_EVERY).await,
+        }
+    }
+}
+
+/// Returns the objection that remains when the replicas have had the time to keep up.
+async fn measured(node: &Node, survey: &Survey, objection: impl Fn(&Applied) -> Option<String>) -> Option<String> {
+    let ids: Vec<u64> = survey.values().flatten().map(|report| report.node).collect();
+    objection(&Applied::measure(node, &ids, |applied| objection(applied).is_none()).await)
+}
+
+/// Returns the voters of the partitions in which the node `id` votes.
+fn voters_with(node: &Node, id: u64, survey: &Survey) -> Vec<(u32, Vec<u64>)> {
+    let voters = |group: raft::GroupStatus| match group.replicas.is_empty() {
+        // No replica that responds knows the voters. Any member may be one.
+        true => (group.partition, survey.keys().copied().collect()),
+        false => (group.partition, report::members(&group, true)),
     };
+    report::groups(node, survey).into_iter().map(voters).filter(|(_, voters)| voters.contains(&id)).collect()
+}
+
+fn report_of(survey: &Survey, node: u64) -> Option<&Report> {
+    survey.get(&node)?.as_ref().ok()
+}
+
+/// Returns a node's replica if it is a running voter. One that has just started may not know that yet.
+fn voting(survey: &Survey, node: u64, partition: u32) -> Option<&Replica> {
+    report_of(survey, node)?.replica(partition).filter(|replica| replica.votes || replica.behind.is_some())
+}
+
+/// Returns the reason against stopping `node` that only an operator can remove.
+fn objection(node: u64, voters: &Voters, survey: &Survey) -> Option<String> {
     let (mut lost, mut absent) = (Vec::new(), Vec::new());
-    for (partition, voters) in voters.iter().filter(|(_, voters)| voters.contains(&node)) {
+    for (partition, voters) in voters {
         let others = voters.iter().copied().filter(|voter| *voter != node);
-        let (able, unable): (Vec<u64>, Vec<u64>) = others.partition(|voter| can_vote(*voter, *partition));
+        let (able, unable): (Vec<u64>, Vec<u64>) = others.partition(|it| voting(survey, *it, *partition).is_some());
         if able.len() * 2 <= voters.len() {
             lost.push(*partition);
             absent.extend(unable);
@@ -27,34 +104,149 @@ pub fn objection(node: u64, voters: &[(u32, Vec<u64>)], survey: &Survey) -> Opti
     }
     let mut others = survey.iter().filter(|(other, _)| **other != node).peekable();
     let first = *others.peek()?.0;
-    others
-        .all(|(_, report)| report.as_ref().is_ok_and(|report| report.drained))
-        .then(|| format!("all other nodes are drained; run `bosingak cluster undrain {first}` first"))
+    if others.all(|(_, report)| report.as_ref().is_ok_and(|report| report.drained)) {
+        return Some(format!("all other nodes are drained; run `bosingak cluster undrain {first}` first"));
+    }
+    // Stopping a node that is unfit itself loses no leader.
+    report_of(survey, node).filter(|report| report.unfit.is_empty())?;
+    voters.iter().find_map(|(partition, voters)| {
+        let able = voters.iter().filter(|voter| **voter != node && voting(survey, **voter, *partition).is_some());
+        let able: Vec<&Report> = able.filter_map(|voter| report_of(survey, *voter)).collect();
+        let Report { node: other, unfit, .. } = able.first().filter(|_| able.iter().all(|it| !it.unfit.is_empty()))?;
+        Some(format!("no other voter is fit to lead partition {partition}. Node {other} is not, because {unfit}"))
+    })
+}
+
+/// Returns the reason why the other voters could not commit at once if `node` stopped.
+fn stall(node: u64, voters: &Voters, survey: &Survey, applied: &Applied) -> Option<String> {
+    let cannot_reach = |from: u64, to: u64| report_of(survey, from).is_some_and(|it| it.unreachable.contains(&to));
+    let cause = |partition: u32, voters: &[u64]| {
+        let (mut able, mut causes) = (Vec::new(), Vec::new());
+        for voter in voters.iter().copied().filter(|voter| *voter != node) {
+            let Some(replica) = voting(survey, voter, partition) else { continue };
+            match lag(voter, partition, replica, applied) {
+                Some(cause) => causes.push(cause),
+                None if !replica.led => causes.push(format!("node {voter} has no contact with a leader")),
+                None => able.push(voter),
+            }
+        }
+        for leader in &able {
+            let is_cut_off = |other: &&u64| cannot_reach(*leader, **other) || cannot_reach(**other, *leader);
+            let cut_off: Vec<&u64> = able.iter().filter(is_cut_off).collect();
+            if (able.len() - cut_off.len()) * 2 > voters.len() {
+                return None;
+            }
+            causes.extend(cut_off.first().map(|other| format!("nodes {leader} and {other} cannot reach each other")));
+        }
+        causes.into_iter().next()
+    };
+    Some(format!("stopping node {node} would stall {}", describe(voters, cause)?))
+}
+
+/// Returns the reason why these future voters could not commit at once.
+fn stall_after_change(voters: &Voters, survey: &Survey, applied: &Applied) -> Option<String> {
+    let cause = |partition: u32, voters: &[u64]| {
+        let responding = voters.iter().filter(|voter| report_of(survey, **voter).is_some()).count();
+        let lag_of = |voter: &u64| lag(*voter, partition, voting(survey, *voter, partition)?, applied);
+        let causes: Vec<String> = voters.iter().filter_map(lag_of).collect();
+        let is_decisive = responding * 2 > voters.len() && (responding - causes.len()) * 2 <= voters.len();
+        causes.into_iter().next().filter(|_| is_decisive)
+    };
+    Some(format!("the change would stall {}", describe(voters, cause)?))
+}
+
+/// Lists the partitions that have a cause, and the cause of the first.
+fn describe(voters: &Voters, cause: impl Fn(u32, &[u64]) -> Option<String>) -> Option<String> {
+    let (stalled, causes): (Vec<u32>, Vec<String>) =
+        voters.iter().filter_map(|(partition, voters)| Some((*partition, cause(*partition, voters)?))).unzip();
+    Some(format!("{}: {}", partition_list(&stalled), causes.first()?))
+}
+
+/// Describes the lag of a replica, if it has any. Release 0.3.0 does not report that it is behind.
+fn lag(node: u64, partition: u32, replica: &Replica, applied: &Applied) -> Option<String> {
+    let lacks = applied.lacks(node, partition);
+    (lacks > 0 || replica.behind.is_some()).then(|| behind(node, partition, lacks.max(replica.behind.unwrap_or(0))))
+}
+
+/// Describes a replica that lacks this many entries, or an unknown number for 0.
+pub fn behind(node: u64, partition: u32, entries: u64) -> String {
+    let state = match entries {
+        0 => "is catching up".to_owned(),
+        1 => "is 1 entry behind".to_owned(),
+        _ => format!("is {entries} entries behind"),
+    };
+    format!("node {node} {state} in partition {partition}; try again when it has caught up")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::report::{Missing, Replica, Report};
+    use crate::health::report::Missing;
 
-    fn report(votes: bool, drained: bool) -> Report {
-        Report { replicas: vec![Replica { votes, ..Replica::default() }], drained, ..Report::default() }
+    /// Returns the survey of healthy nodes with one partition, after `change` has edited their reports.
+    fn survey(nodes: u64, change: impl Fn(&mut [Report])) -> Survey {
+        let replicas = vec![Replica { votes: true, led: true, ..Replica::default() }];
+        let report = |node| Report { node, replicas: replicas.clone(), ..Report::default() };
+        let mut reports: Vec<Report> = (1..=nodes).map(report).collect();
+        change(&mut reports);
+        reports.into_iter().map(|report| (report.node, Ok(report))).collect()
+    }
+
+    fn applied(indexes: &[u64]) -> Applied {
+        Applied { targets: vec![100], by_node: (1..).zip(indexes.iter().map(|index| vec![*index])).collect() }
     }
 
     #[test]
     fn a_drain_needs_a_majority_without_the_node() {
-        let objection_with = |third| {
-            let survey = Survey::from([(1, Ok(report(true, false))), (2, Ok(report(true, true))), (3, third)]);
+        let of = |survey: &Survey| objection(1, &[(0, vec![1, 2, 3])], survey);
+        assert_eq!(of(&survey(3, |all| all[1].drained = true)), None);
+        let mut halted = survey(3, |all| all[2].replicas[0].votes = false);
+        let expected = "stopping node 1 would lose the majority of partition 0: node 3 cannot vote; repair it first";
+        assert_eq!(of(&halted).unwrap(), expected);
+        for missing in [Missing::Unreachable, Missing::NoAnswer("slow".into())] {
+            halted.insert(3, Err(missing));
+            assert_eq!(of(&halted).unwrap(), expected);
+        }
+        let drained = survey(3, |all| all[1..].iter_mut().for_each(|it| it.drained = true));
+        assert!(of(&drained).unwrap().starts_with("all other nodes are drained"));
+        assert!(objection(1, &[(0, vec![1])], &survey(1, |_| ())).unwrap().ends_with("too few other voters"));
+    }
+
+    #[test]
+    fn the_last_voter_with_disk_space_cannot_be_drained() {
+        let with_full = |first: usize| {
+            let survey = survey(3, |all| all[first..].iter_mut().for_each(|it| it.unfit = "it is full".into()));
             objection(1, &[(0, vec![1, 2, 3])], &survey)
         };
-        assert_eq!(objection_with(Ok(report(true, false))), None);
-        for third in [Ok(report(false, false)), Err(Missing::Unreachable), Err(Missing::NoAnswer("slow".into()))] {
-            let expected =
-                "stopping node 1 would lose the majority of partition 0: node 3 cannot vote; repair it first";
-            assert_eq!(objection_with(third).unwrap(), expected);
-        }
-        assert!(objection_with(Ok(report(true, true))).unwrap().starts_with("all other nodes are drained"));
-        let alone = Survey::from([(1, Ok(report(true, false)))]);
-        assert!(objection(1, &[(0, vec![1])], &alone).unwrap().ends_with("too few other voters"));
+        assert_eq!((with_full(0), with_full(2)), (None, None));
+        assert!(with_full(1).unwrap().ends_with("lead partition 0. Node 2 is not, because it is full"));
+    }
+
+    #[test]
+    fn a_drain_needs_a_majority_that_keeps_up_and_is_connected() {
+        let of = |indexes: &[u64], change: fn(&mut [Report])| {
+            let nodes = indexes.len() as u64;
+            let (survey, mut applied) = (survey(nodes, change), applied(indexes));
+            applied.limit_to_stored(&survey);
+            let found = stall(1, &[(0, (1..=nodes).collect())], &survey, &applied);
+            found.map(|text| text.replace("stopping node 1 would stall partition 0: ", "")).unwrap_or_default()
+        };
+        assert_eq!(of(&[5, 100, 120], |_| ()), "", "the drained node itself may lag");
+        assert_eq!(of(&[100, 100, 100, 100, 5], |_| ()), "", "three of five remain");
+        assert!(of(&[100, 100, 97], |_| ()).starts_with("node 3 is 3 entries behind"), "as with release 0.3.0");
+        let stalled_disk = of(&[100; 3], |all| all[0].replicas[0].lag = [(2, 0), (3, 8)].into());
+        assert!(stalled_disk.starts_with("node 3 is 8 entries behind"), "{stalled_disk}");
+        assert!(of(&[100; 3], |all| all[2].replicas[0].behind = Some(0)).starts_with("node 3 is catching up"));
+        assert_eq!(of(&[100; 3], |all| all[2].replicas[0].led = false), "node 3 has no contact with a leader");
+        assert_eq!(of(&[100; 3], |all| all[2].unreachable = vec![2]), "nodes 2 and 3 cannot reach each other");
+        assert_eq!(of(&[100; 5], |all| all[2].unreachable = vec![2]), "", "node 4 reaches all");
+    }
+
+    #[test]
+    fn a_change_of_voters_must_not_make_a_lagging_replica_decisive() {
+        let survey = survey(4, |all| all[3].replicas[0] = Replica { vacant: true, ..Replica::default() });
+        let of = |voters: &[u64]| stall_after_change(&[(0, voters.to_vec())], &survey, &applied(&[100, 100, 40, 0]));
+        assert!(of(&[2, 3]).unwrap().contains("node 3 is 60 entries behind in partition 0"));
+        assert_eq!((of(&[1, 2]), of(&[2, 3, 4]), of(&[3, 9])), (None, None, None));
     }
 }

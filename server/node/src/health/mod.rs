@@ -1,7 +1,16 @@
 //! The health of the cluster: `report` collects it from all nodes, and `alarms`, `warnings` and `drain` evaluate it.
+//!
+//! - `forwarding` probes the client ports of the other nodes, and `applied` measures the lag of their replicas.
+//! - `watch` logs alarms and raises alerts. `episodes` finds the start and the end of each.
 
 pub mod alarms;
+mod applied;
 pub mod drain;
+mod episodes;
+pub mod forwarding;
+pub mod founders;
+mod limits;
 pub mod placement;
 pub mod report;
 pub mod warnings;
+pub(crate) mod watch;

@@ -27,6 +27,10 @@ fn of_layout(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<u64, O
         (0..).zip(voters).filter(|(_, voters)| !voters.is_empty() && holds(voters)).map(|(number, _)| number).collect()
     };
     if let Some(replicas) = replicas.map(|count| count as usize) {
+        if replicas < 3 && zones.len() >= 3 {
+            let remedy = "run `bosingak cluster rebalance --apply --replicas 3`";
+            warnings.push(format!("the replica count is {replicas}, so losing one node can stop partitions; {remedy}"));
+        }
         let short = partitions_where(&|voters| voters.len() < replicas);
         if !short.is_empty() {
             let remedy = if zones.len() < replicas { "add a node" } else { REBALANCE };
@@ -70,13 +74,19 @@ mod tests {
     fn a_sound_layout_has_no_warning() {
         assert!(of(Some(3), &[&[1, 2, 3], &[2, 3, 4], &[]], &["a", "b", "c", "a"]).is_empty());
         assert!(of(Some(3), &[&[1]], &["a"]).is_empty());
+        assert!(of(Some(2), &[&[1, 2]], &["", ""]).is_empty());
         assert!(of(None, &[&[1, 2]], &["", ""]).is_empty());
     }
 
     #[test]
     fn each_weakness_has_a_warning_with_its_remedy() {
         assert_eq!(of(Some(3), &[&[1, 2]], &["", ""]), ["fewer than 3 nodes store partition 0; add a node"]);
-        assert_eq!(of(Some(2), &[&[1, 2], &[1, 2]], &[""; 3]), [format!("node 3 votes in no partition; {REBALANCE}")]);
+        assert_eq!(
+            of(Some(3), &[&[1, 2, 3], &[1, 2, 3]], &[""; 4]),
+            [format!("node 4 votes in no partition; {REBALANCE}")]
+        );
+        let few = of(Some(2), &[&[1, 2], &[2, 3]], &[""; 3]);
+        assert!(matches!(&few[..], [only] if only.starts_with("the replica count is 2, so losing one")), "{few:?}");
         let crowded = of(Some(3), &[&[1, 2, 3], &[1, 2, 4]], &["a", "b", "c", "a"]);
         assert_eq!(crowded, [format!("losing zone a would stop partition 1; {REBALANCE}")]);
         assert_eq!(of(None, &[&[1, 2, 3]], &["a", "b", ""]), ["node 3 has no node.zone, although other nodes have"]);

@@ -59,6 +59,18 @@ pub struct Report {
     pub zone: String,
     #[prost(message, optional, tag = "10")]
     pub replica_count: Option<ReplicaCount>,
+    /// The copies that it makes as a leader.
+    #[prost(message, repeated, tag = "75")]
+    pub copies: Vec<proto::admin::v1::ReplicaCopy>,
+    /// Its free disk space above `storage.free_space_min`. Release 0.3.0 does not report it.
+    #[prost(uint64, optional, tag = "76")]
+    pub spare_bytes: Option<u64>,
+    /// The size on disk of its replica of each partition.
+    #[prost(uint64, repeated, tag = "77")]
+    pub replica_bytes: Vec<u64>,
+    /// The partitions whose replica has halted.
+    #[prost(uint32, repeated, tag = "78")]
+    pub halted: Vec<u32>,
 }
 
 /// One partition on the reporting node.
@@ -85,6 +97,9 @@ pub struct Replica {
     pub voters: Vec<u64>,
     #[prost(uint64, repeated, tag = "8")]
     pub learners: Vec<u64>,
+    /// See [`raft::Group::behind`]. Release 0.3.0 never sets it.
+    #[prost(uint64, optional, tag = "65")]
+    pub behind: Option<u64>,
 }
 
 impl Report {
@@ -101,6 +116,7 @@ impl Report {
             term: group.leadership.term,
             voters: members(group, true),
             learners: members(group, false),
+            behind: group.behind,
         });
         let drained = node.drained().contains(me);
         let reasons = [
@@ -120,6 +136,14 @@ impl Report {
             node: me,
             zone: node.config().zone.clone(),
             replica_count: node.layout().count(),
+            copies: own_copies(node),
+            spare_bytes: Some(node.disk().spare_bytes()),
+            replica_bytes: node.raft().groups().iter().map(|it| it.store().map_or(0, |it| it.disk_bytes())).collect(),
+            halted: groups
+                .iter()
+                .filter(|it| matches!(it.health, raft::Health::Halted(_)))
+                .map(|it| it.partition)
+                .collect(),
         }
     }
 
@@ -131,6 +155,23 @@ impl Report {
     pub fn is_empty(&self) -> bool {
         self.replica(0).is_some_and(|replica| replica.vacant)
     }
+}
+
+/// Returns the copies that this node makes as a leader.
+fn own_copies(node: &Node) -> Vec<proto::admin::v1::ReplicaCopy> {
+    let of_group = |group: &raft::Group<_>| {
+        let partition = group.partition();
+        group.copies().into_iter().map(move |copy| proto::admin::v1::ReplicaCopy {
+            partition,
+            from: node.raft().id(),
+            to: copy.node,
+            sent_bytes: copy.sent_bytes,
+            total_bytes: copy.total_bytes,
+            time_left: copy.time_left.and_then(|left| left.try_into().ok()),
+            failure: copy.failure.unwrap_or_default(),
+        })
+    };
+    node.raft().groups().iter().flat_map(of_group).take(ALARMS_MAX).collect()
 }
 
 /// Returns the voters of a group, or its learners.
@@ -232,6 +273,7 @@ mod tests {
             term: 5,
             voters: vec![1],
             learners: vec![2],
+            behind: None,
         };
         let report = Report {
             alarms: vec!["a".into()],
@@ -243,6 +285,7 @@ mod tests {
             node: 4,
             zone: "z".into(),
             replica_count: Some(ReplicaCount { term: 1, sequence: 2, replicas: 3 }),
+            ..Report::default()
         };
         let bytes = b"\x0a\x01a\x12\x17\x08\x01\x10\x01\x18\x01\x22\x04\x08\x02\x10\x09\x2a\x01c\
                       \x30\x05\x3a\x01\x01\x42\x01\x02\x1a\x01\x03\x20\x01\x2a\x01u\x32\x01g\

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
+use super::episodes::{Changes, Episodes};
 use super::report::Survey;
 use crate::cluster::protocol::ASK_REPORT;
 use crate::cluster::reports::{Difference, Other, Report};
@@ -26,13 +27,26 @@ pub fn of(node: &Node, of_series: Vec<String>) -> Vec<String> {
     for (id, warnings) in by_node {
         warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
     }
-    let mut all = differences(node, |other| &other.keys, "api.keys_file", "copy one file to all nodes");
-    all.extend(zone_difference(node));
+    let mut all = of_differences(node);
     all.extend(of_series);
     for (text, ids) in by_text {
         all.push(format!("{} {}: {text}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", ")));
     }
     all
+}
+
+/// Returns the warnings that come from comparing the reports of the nodes.
+pub(super) fn of_differences(node: &Node) -> Vec<String> {
+    let mut all = differences(node, |other| &other.keys, "api.keys_file", "copy one file to all nodes");
+    all.extend(zone_difference(node));
+    all.extend(super::founders::warning(node));
+    all
+}
+
+/// Logs the warnings that have started or ended.
+pub(super) fn log(changes: Changes) {
+    changes.started.into_iter().for_each(|text| tracing::warn!("{text}"));
+    changes.ended.into_iter().for_each(|text| tracing::info!("a warning has ended: {text}"));
 }
 
 /// Returns the warnings about nodes that are drained.
@@ -85,14 +99,13 @@ fn differences(node: &Node, of: fn(&Other) -> &Difference, option: &str, advice:
     others.map(|(id, _)| format!("{option} differs between node {me} and node {id}; {advice}")).collect()
 }
 
-/// Logs this node's warnings once, then exchanges reports with the other nodes until dropped.
+/// Logs this node's own warnings, and exchanges reports with the other nodes, until dropped.
 pub async fn exchange(node: Node) {
-    for warning in local(&node) {
-        tracing::warn!("{warning}");
-    }
+    let mut logged = Episodes::new(Duration::ZERO, Duration::ZERO);
     loop {
         let this = node.clone();
         let Ok(ours) = tokio::task::spawn_blocking(move || report(&this)).await else { return };
+        log(logged.update(&ours.warnings, Instant::now()));
         node.reports().lock().own = Some(ours.clone());
         let others: Vec<u64> =
             node.raft().members().iter().map(|it| it.node).filter(|id| *id != node.raft().id()).collect();
@@ -114,6 +127,7 @@ fn report(node: &Node) -> Report {
         gift_key: node.gift_vault().map(|vault| vault.hash(&["comparison of nodes"], "")).unwrap_or_default(),
         warnings: local(node),
         zone_data: node.zones().version().to_owned(),
+        founders: super::founders::of_config(node.config()),
     }
 }
 

@@ -47,6 +47,10 @@ impl LeaderClock {
             tracing::info!(partition = self.partition, %from, to = %stamp.time, %gap, "replicated time jumped forward");
         }
         match (&inner.alarm, &stamp.alarm) {
+            // Time is often held briefly after a start. A hold that lasts is logged as an alarm of the node.
+            (None, Some(alarm)) if alarm.is_hold() => {
+                tracing::info!(partition = self.partition, %alarm, "time is held")
+            }
             (None, Some(alarm)) => tracing::warn!(partition = self.partition, %alarm, "clock alarm"),
             (Some(_), None) => tracing::info!(partition = self.partition, "clock alarm cleared"),
             _ => {}

@@ -11,7 +11,7 @@ use scheduler::upgrade::build_level;
 
 use super::{Partition, is_led};
 use crate::leadership::leader_clock::LeaderClock;
-use crate::leadership::proposer::Term;
+use crate::leadership::proposer::{Missed, Term};
 use crate::leadership::{canary, dispatch, internal_executor};
 use crate::sync::lock;
 
@@ -26,7 +26,7 @@ const AGREE_WITHIN: Duration = Duration::from_secs(1);
 
 impl Partition {
     /// Follows the partition's leadership until the node stops, and leads whenever this node is elected.
-    pub async fn run(self) {
+    pub async fn run(self, missed: Box<Missed>) {
         let mut leadership = self.0.group.leadership();
         loop {
             let now = leadership.borrow_and_update().clone();
@@ -46,7 +46,7 @@ impl Partition {
                 };
                 let mut running = None;
                 tokio::select! {
-                    () = self.lead(now.term, &mut running) => {}
+                    () = self.lead(now.term, &*missed, &mut running) => {}
                     () = ended => {}
                 }
                 self.0.dispatcher.send_replace(None);
@@ -87,7 +87,7 @@ impl Partition {
     }
 
     /// Runs the leader's tasks for one term, until dropped.
-    async fn lead(&self, term: u64, running: &mut Option<dispatch::Running>) {
+    async fn lead(&self, term: u64, missed: &Missed, running: &mut Option<dispatch::Running>) {
         // Apply the entries of earlier terms first: the first timestamp must not be before the newest one in the log.
         let first_index = loop {
             match self.0.group.read_barrier().await {
@@ -119,13 +119,12 @@ impl Partition {
             // This node is the only member, so its own level is the common one.
             self.0.common_level.set(term, build_level());
         }
-        let propose = self.0.proposer.run(Term {
-            term,
-            group: &self.0.group,
-            feed: &self.0.feed,
-            clock: &clock,
-            level: &self.0.common_level,
-        });
+        let (group, feed, level) = (&self.0.group, &self.0.feed, &self.0.common_level);
+        let proposing = Term { term, group, feed, clock: &clock, level, missed };
+        while self.0.proposer.catch_up(&proposing, true).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        let propose = self.0.proposer.run(proposing);
         let dispatch = async {
             let context = dispatch::Context {
                 partition: self.0.number,

@@ -1,6 +1,7 @@
 //! Answers the requests that other nodes send outside Raft, and polls their clocks, canary ages and drain state.
 //! `cluster::protocol` lists the requests.
 
+pub mod pause_sync;
 pub mod read_index;
 pub mod settings_sync;
 pub mod shares;

@@ -21,10 +21,12 @@ const CLOSING_TIME: Duration = Duration::from_millis(100);
 /// The limits and the connections of one port.
 pub struct Port {
     pub limits: PortLimits,
-    pub(super) connections_max: usize,
+    connections_max: AtomicUsize,
     pub(super) bodies: Arc<BodyBudget>,
     anonymous_max: usize,
     slots: Arc<Semaphore>,
+    /// The number of slots, free or taken. It is above `connections_max` only while that is being lowered.
+    slot_count: AtomicUsize,
     table: Mutex<Table>,
     /// The sum of all [`Held`].
     held_bytes: AtomicUsize,
@@ -36,7 +38,8 @@ struct Table {
     /// The connections that may be closed, by the order of their latest request.
     anonymous: BTreeMap<u64, Arc<Connection>>,
     next_position: u64,
-    protected: usize,
+    /// The other connections, by the order in which they would lose their protection.
+    protected: BTreeMap<(bool, u64), Arc<Connection>>,
 }
 
 /// The state that a connection shares with its requests.
@@ -44,7 +47,7 @@ pub struct Connection {
     pub port: Arc<Port>,
     /// Cancelled when the port needs the connection's slot or memory.
     pub evicted: CancellationToken,
-    /// The key in [`Table::anonymous`]. This and `is_protected` change only under the table's lock.
+    /// The key in [`Table`]. This and `is_protected` change only under the table's lock.
     position: AtomicU64,
     is_protected: AtomicBool,
     held_bytes: AtomicUsize,
@@ -71,10 +74,11 @@ impl Port {
     pub(super) fn new(most: usize, anonymous_max: usize, limits: PortLimits, bodies: Arc<BodyBudget>) -> Arc<Port> {
         Arc::new(Port {
             limits,
-            connections_max: most,
+            connections_max: AtomicUsize::new(most),
             bodies,
             anonymous_max,
             slots: Arc::new(Semaphore::new(most)),
+            slot_count: AtomicUsize::new(most),
             table: Mutex::default(),
             held_bytes: AtomicUsize::new(0),
             hits: Default::default(),
@@ -83,15 +87,7 @@ impl Port {
 
     /// Returns a slot for a new connection. At the limit, it closes an anonymous connection and waits for its slot.
     pub async fn admit(self: &Arc<Self>) -> Slot {
-        let mut permit = self.slots.clone().try_acquire_owned().ok();
-        let permit = loop {
-            if let Some(permit) = permit {
-                break permit;
-            }
-            self.evict_oldest(&mut self.table(), Limit::Connections);
-            permit =
-                tokio::time::timeout(CLOSING_TIME, self.slots.clone().acquire_owned()).await.ok().and_then(Result::ok);
-        };
+        let permit = self.take_slot().await;
         let connection = Arc::new(Connection {
             port: self.clone(),
             evicted: CancellationToken::new(),
@@ -109,6 +105,41 @@ impl Port {
         Slot { connection, _permit: permit }
     }
 
+    /// Changes the limit, and waits until the connections above it have closed. Calls must not overlap.
+    pub(super) async fn resize(&self, most: usize) {
+        self.connections_max.store(most, Relaxed);
+        {
+            let mut table = self.table();
+            while table.protected.len() > most * 7 / 8
+                && let Some((_, connection)) = table.protected.pop_first()
+            {
+                connection.is_protected.store(false, Relaxed);
+                table.append(connection);
+            }
+        }
+        while self.slot_count.load(Relaxed) > most {
+            self.take_slot().await.forget();
+            self.slot_count.fetch_sub(1, Relaxed);
+        }
+        self.slots.add_permits(most - self.slot_count.swap(most, Relaxed));
+    }
+
+    async fn take_slot(&self) -> OwnedSemaphorePermit {
+        let mut permit = self.slots.clone().try_acquire_owned().ok();
+        loop {
+            if let Some(permit) = permit {
+                return permit;
+            }
+            self.evict_oldest(&mut self.table(), Limit::Connections);
+            permit =
+                tokio::time::timeout(CLOSING_TIME, self.slots.clone().acquire_owned()).await.ok().and_then(Result::ok);
+        }
+    }
+
+    pub(super) fn connections_max(&self) -> usize {
+        self.connections_max.load(Relaxed)
+    }
+
     /// Counts a connection that was closed, or a request that was rejected.
     pub fn hit(&self, limit: Limit) {
         self.hits[limit as usize].fetch_add(1, Relaxed);
@@ -119,7 +150,7 @@ impl Port {
     }
 
     pub(super) fn open(&self) -> usize {
-        self.connections_max - self.slots.available_permits()
+        self.slot_count.load(Relaxed).saturating_sub(self.slots.available_permits())
     }
 
     pub(super) fn anonymous(&self) -> usize {
@@ -189,8 +220,10 @@ impl Connection {
             Trust::Essential => 7,
         };
         let mut table = self.port.table();
-        if table.protected < self.port.connections_max * eighths / 8 && table.remove(self).is_some() {
-            table.protected += 1;
+        if table.protected.len() < self.port.connections_max() * eighths / 8
+            && let Some(this) = table.remove(self)
+        {
+            table.protected.insert((trust == Trust::Essential, self.position.load(Relaxed)), this);
             self.is_protected.store(true, Relaxed);
         }
     }
@@ -274,8 +307,8 @@ impl Drop for InFlight {
 impl Drop for Slot {
     fn drop(&mut self) {
         let mut table = self.connection.port.table();
-        if self.connection.is_protected() {
-            table.protected -= 1;
+        for is_essential in [false, true] {
+            table.protected.remove(&(is_essential, self.connection.position.load(Relaxed)));
         }
         table.remove(&self.connection);
     }
@@ -311,7 +344,29 @@ pub(super) mod tests {
         assert!(futures::poll!(std::pin::pin!(port.admit())).is_pending());
         assert_eq!(evicted(&slots), [14]);
         drop(slots);
-        assert_eq!((port.open(), port.anonymous(), port.table().protected), (0, 0, 0));
+        assert_eq!((port.open(), port.anonymous(), port.table().protected.len()), (0, 0, 0));
+    }
+
+    #[tokio::test]
+    async fn a_lower_limit_closes_anonymous_connections_first_and_those_of_operators_last() {
+        let port = port(32, 32);
+        let slots = admit(&port, 24).await;
+        slots[..4].iter().for_each(|slot| slot.connection.protect(Trust::Essential));
+        slots[4..20].iter().for_each(|slot| slot.connection.protect(Trust::Key));
+        let evicted: Vec<_> = slots.iter().map(|slot| slot.connection.evicted.clone()).collect();
+        for slot in slots {
+            tokio::spawn(async move {
+                slot.connection.evicted.cancelled().await;
+                drop(slot);
+            });
+        }
+        port.resize(16).await;
+        let closed: Vec<usize> = (0..24).filter(|n| evicted[*n].is_cancelled()).collect();
+        assert_eq!((closed, port.open()), (vec![4, 5, 6, 7, 20, 21, 22, 23], 16));
+
+        port.resize(32).await;
+        let _more = admit(&port, 16).await;
+        assert_eq!((port.open(), port.hits(Limit::Connections)), (32, 8));
     }
 
     #[tokio::test]

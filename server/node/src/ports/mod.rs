@@ -80,13 +80,17 @@ pub struct Ports {
     pub peers: Arc<Port>,
     pub admin: Arc<Port>,
     bodies: Arc<BodyBudget>,
+    /// The process's limit of open files.
+    files: usize,
+    /// The limit of the client port while the stores need no more than their quarter of the files.
+    client_wanted: usize,
 }
 
 impl Ports {
     /// Divides the process's open files among the ports. Fails if `limits.connections_max` does not fit.
     pub fn new(config: &Config) -> Result<Ports, config::Error> {
         let (limits, files) = (config.port_limits, open_files_max());
-        let shares = FileShares::of(files);
+        let shares = FileShares::of(files, 0);
         let client = limits.connections_max.unwrap_or(shares.client.min(CLIENT_CONNECTIONS_DEFAULT));
         if client > shares.client {
             return Err(config::Error::Unusable(format!(
@@ -102,7 +106,15 @@ impl Ports {
             peers: port(shares.peers, PEER_HANDSHAKES_MAX),
             admin: port(shares.admin, shares.admin),
             bodies,
+            files,
+            client_wanted: client,
         })
+    }
+
+    /// Limits the client port so that the stores can open `store_files`, and closes the connections above the limit.
+    pub(crate) async fn make_room(&self, store_files: u64) {
+        let store_files = usize::try_from(store_files).unwrap_or(usize::MAX);
+        self.client.resize(self.client_wanted.min(FileShares::of(self.files, store_files).client)).await;
     }
 
     /// Writes the metrics of the limits.
@@ -115,7 +127,7 @@ impl Ports {
             }
         };
         by_port(m::CONNECTIONS_OPEN, "Open connections. Labels: port.", Port::open);
-        by_port(m::CONNECTIONS_MAX, "Limit on open connections. Labels: port.", |port| port.connections_max);
+        by_port(m::CONNECTIONS_MAX, "Limit on open connections. Labels: port.", Port::connections_max);
         by_port(
             m::CONNECTIONS_ANONYMOUS,
             "Anonymous connections, which the node may close to make room. Labels: port.",
@@ -142,7 +154,8 @@ impl Ports {
     }
 }
 
-/// The most connections that each port may have. The stores take another quarter of the files.
+/// The most connections that each port may have. The stores take another quarter of the files. If they need more, the
+/// client port gives way.
 #[derive(Debug, PartialEq, Eq)]
 struct FileShares {
     client: usize,
@@ -151,9 +164,9 @@ struct FileShares {
 }
 
 impl FileShares {
-    fn of(files: usize) -> FileShares {
+    fn of(files: usize, store_files: usize) -> FileShares {
         FileShares {
-            client: (files / 2).saturating_sub(128).max(16),
+            client: (files / 2).saturating_sub(128).saturating_sub(store_files.saturating_sub(files / 4)).max(16),
             peers: (files / 16).clamp(32, 4_096),
             admin: (files / 32).clamp(16, 256),
         }
@@ -174,11 +187,12 @@ mod tests {
 
     #[test]
     fn connections_leave_files_for_the_stores_and_the_log() {
-        assert_eq!(FileShares::of(1_024), FileShares { client: 384, peers: 64, admin: 32 });
+        assert_eq!(FileShares::of(1_024, 0), FileShares { client: 384, peers: 64, admin: 32 });
         for files in [256, 1_024, 20_000, 1 << 20] {
-            let FileShares { client, peers, admin } = FileShares::of(files);
+            let FileShares { client, peers, admin } = FileShares::of(files, files / 4);
             assert!(client + peers + admin + files / 4 + 100 <= files, "{files}");
         }
+        assert_eq!([256, 512, 2_048].map(|stores| FileShares::of(1_024, stores).client), [384, 128, 16]);
     }
 
     #[test]

@@ -89,9 +89,6 @@ impl GuardedStream {
             self.slot.connection.port.hit(Limit::FirstByte);
             return Poll::Ready(io::ErrorKind::TimedOut.into());
         }
-        if self.slot.connection.is_protected() {
-            return Poll::Pending;
-        }
         self.evicted.as_mut().poll(cx).map(|()| io::ErrorKind::ConnectionAborted.into())
     }
 }

@@ -33,6 +33,11 @@ impl DiskGuard {
         self.free.load(Ordering::Relaxed)
     }
 
+    /// Returns the free space above the minimum.
+    pub fn spare_bytes(&self) -> u64 {
+        self.free_bytes().saturating_sub(self.min)
+    }
+
     /// Records a measurement.
     fn set(&self, free_bytes: u64) {
         self.free.store(free_bytes, Ordering::Relaxed);

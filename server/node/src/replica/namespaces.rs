@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use scheduler::command::NamespaceSettings;
+use scheduler::command::{NamespaceSettings, SetPause};
 use scheduler::lane::{Class, LaneId};
 use scheduler::machine::Applied;
 use scheduler::read;
@@ -20,6 +20,8 @@ use crate::sync::lock;
 pub struct Namespaces {
     /// Most namespaces have no settings.
     settings: Mutex<BTreeMap<String, Arc<NamespaceSettings>>>,
+    /// The latest pause or resume of each namespace that has one with a stamp.
+    pauses: Mutex<BTreeMap<String, SetPause>>,
     counts: Mutex<Counts>,
 }
 
@@ -45,6 +47,11 @@ impl Namespaces {
         lock(&self.settings).clone()
     }
 
+    /// Returns the latest pause or resume of each namespace, if it has a stamp.
+    pub fn pauses(&self) -> Vec<SetPause> {
+        lock(&self.pauses).values().cloned().collect()
+    }
+
     /// Returns the number of a namespace's triggers that have not ended, without dead letters. Returns `None` if this
     /// node has no replica.
     pub fn pending(&self, namespace: &str) -> Option<u64> {
@@ -63,6 +70,7 @@ impl Namespaces {
 
     pub(super) fn clear(&self) {
         lock(&self.settings).clear();
+        lock(&self.pauses).clear();
         *lock(&self.counts) = Counts::default();
     }
 
@@ -74,7 +82,10 @@ impl Namespaces {
                 *count += read::lane_counts(rows, topic.lane(class))?.0;
             }
         }
-        let stored = read::namespaces(rows)?.into_iter();
+        let stored = read::namespaces(rows)?;
+        let stamped = stored.iter().filter(|row| row.pause_stamp > 0);
+        *lock(&self.pauses) = stamped.map(|row| (row.namespace.clone(), row.stamped_pause())).collect();
+        let stored = stored.into_iter();
         *lock(&self.settings) = stored.filter_map(|row| Some((row.namespace, Arc::new(row.settings?)))).collect();
         *lock(&self.counts) =
             Counts { is_loaded: true, topics: topics.clone(), by_topic, by_namespace: BTreeMap::new() };
@@ -98,6 +109,9 @@ impl Namespaces {
     }
 
     fn set(&self, row: &Namespace) {
+        if row.pause_stamp > 0 {
+            lock(&self.pauses).insert(row.namespace.clone(), row.stamped_pause());
+        }
         let mut all = lock(&self.settings);
         match &row.settings {
             Some(settings) => all.insert(row.namespace.clone(), Arc::new(settings.clone())),

@@ -83,6 +83,8 @@ pub fn rpc_status(error: Error) -> pb::Status {
             }
             Reason::NotLeader
         }
+        // With this reason, clients of every release try another node, even for a call that is not idempotent.
+        Error::NotMember => Reason::NotLeader,
         Error::NoQuorum { partition, .. } => {
             details.metadata("partition", partition);
             Reason::NoQuorum
@@ -120,7 +122,9 @@ pub fn rpc_status(error: Error) -> pb::Status {
 fn retry_delay(error: &Error) -> Option<Duration> {
     Some(match error {
         Error::TooManyTries { retry_after } | Error::Overloaded { retry_after, .. } => *retry_after,
-        Error::NotLeader { .. } | Error::OutcomeUnknown { .. } | Error::ShuttingDown => Duration::from_millis(50),
+        Error::NotLeader { .. } | Error::NotMember | Error::OutcomeUnknown { .. } | Error::ShuttingDown => {
+            Duration::from_millis(50)
+        }
         Error::NoQuorum { .. } => Duration::from_millis(200),
         Error::PaymentNotReached { .. } | Error::UpgradeUnfinished { .. } => Duration::from_secs(1),
         Error::ClockHeld { .. } | Error::MembershipBusy { .. } => Duration::from_secs(1),

@@ -1,7 +1,9 @@
 //! The audit log. The node that receives a call writes an entry before it runs the call, and the outcome afterwards.
+//! If partition 0 does not store an entry in time, the node keeps it in `pending`, and sends it again later.
 //!
 //! Handlers need no code for this: declared calls are audited by `gateway`, and all others by `authenticate`.
 
+mod pending;
 mod store;
 mod subject;
 mod undeclared;
@@ -9,7 +11,8 @@ mod user;
 mod voucher;
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,16 +20,24 @@ use node::Node;
 use node::call::Call;
 use node::error::Error;
 use proto::admin::v1::{AuditEntry, WriteAuditRequest};
+use scheduler::time::Timestamp;
+use tokio::sync::Notify;
 use tonic::Status;
 
+pub use pending::copy_pending;
 pub(crate) use undeclared::audited_method;
 
 use crate::auth::caller::Caller;
 use crate::auth::customers::Customers;
 use crate::calls::Lead;
+use pending::Pending;
 
 /// The timeout of a write. It is short, because operators must be able to act while partition 0 is down.
 const WRITE_WITHIN: Duration = Duration::from_secs(1);
+/// The most entries that a node keeps for partition 0.
+const PENDING_MAX: usize = 10_000;
+/// The delay before a pending entry is sent again.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// Log collectors select audit entries by this target, so it does not follow the module path.
 const LOG_TARGET: &str = "server::audit";
 const OK: &str = "OK";
@@ -36,6 +47,15 @@ const OK: &str = "OK";
 pub(crate) struct AuditLog {
     pub node: Node,
     pub customers: Arc<dyn Customers>,
+    late: Arc<Late>,
+}
+
+/// The state of the entries that are stored late.
+struct Late {
+    pending: Mutex<Pending>,
+    added: Notify,
+    /// The earliest time for the next one. Each gets a time of its own, by which partition 0 recognizes a repetition.
+    next_ms: AtomicU64,
 }
 
 crate::handler!(AuditLog: AuditService);
@@ -61,9 +81,20 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
 }
 
 impl AuditLog {
+    /// Returns the audit log of a node, and sends its pending entries until the node stops.
     pub(crate) fn new(node: Node, customers: Arc<dyn Customers>) -> AuditLog {
         node.serve::<voucher::VoucherQuery>();
-        AuditLog { node, customers }
+        let pending = Mutex::new(Pending::open(&node.config().data, PENDING_MAX));
+        let late = Arc::new(Late { pending, added: Notify::new(), next_ms: AtomicU64::new(0) });
+        let log = AuditLog { node, customers, late };
+        let sender = log.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                () = sender.send_pending() => {}
+                () = sender.node.stopping() => {}
+            }
+        });
+        log
     }
 
     /// Writes the entry, runs a declared call, and writes its outcome.
@@ -98,34 +129,64 @@ impl AuditLog {
         }
     }
 
-    /// Writes to the node's log, and to partition 0 if that answers in time. Returns the entry as it is stored.
-    async fn write_audit(&self, entry: AuditEntry, within: Duration) -> AuditEntry {
+    /// Writes to the node's log, and to partition 0 now or later. Returns the entry with its time, and with its number
+    /// if it is stored.
+    async fn write_audit(&self, mut entry: AuditEntry, within: Duration) -> AuditEntry {
         let AuditEntry { key_id, address, method, subject, reason, operator, outcome, .. } = &entry;
         tracing::info!(target: LOG_TARGET, key = key_id, address, method, subject, reason, operator, outcome, "audit");
-        // Partition 0 did not store the entry when the call began, so there is no entry to update.
-        if entry.number == 0 && !outcome.is_empty() {
-            return entry;
+        let began_ms = self.node.clock().wall().as_millis();
+        // The outcome of a pending entry replaces that entry.
+        let is_pending = entry.number == 0 && entry.time.is_some();
+        if !is_pending && let Some(stored) = self.send(&entry, within.min(WRITE_WITHIN)).await {
+            return stored;
         }
-        let call = Call::within(within.min(WRITE_WITHIN));
-        let error =
-            match tokio::time::timeout(call.left(), self.ask(WriteAuditRequest { entry: Some(entry.clone()) }, call))
-                .await
-            {
-                Ok(Ok(written)) => return written.entry.unwrap_or(entry),
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => "partition 0 did not answer in time".to_owned(),
-            };
-        tracing::warn!(target: LOG_TARGET,
-            key = key_id,
-            address,
-            method,
-            subject,
-            reason,
-            outcome,
-            error,
-            "cannot store an audit entry; it exists only in this log"
-        );
+        if entry.time.is_none() {
+            self.late.next_ms.fetch_max(began_ms, Ordering::Relaxed);
+            let time_ms = self.late.next_ms.fetch_add(1, Ordering::Relaxed);
+            entry.time = Some(node::wire::moment(Timestamp::from_millis(time_ms)));
+        }
+        let kept = entry.clone();
+        if let Some(Err(error)) = self.with_pending(move |pending| pending.put(&kept)).await {
+            let AuditEntry { key_id, address, method, subject, reason, outcome, .. } = &entry;
+            tracing::warn!(target: LOG_TARGET,
+                key = key_id,
+                address,
+                method,
+                subject,
+                reason,
+                outcome,
+                %error,
+                "cannot store an audit entry; it exists only in this log"
+            );
+        }
+        self.late.added.notify_one();
         entry
+    }
+
+    /// Returns the entry as partition 0 has stored it, or `None` if that has not confirmed it in time.
+    async fn send(&self, entry: &AuditEntry, within: Duration) -> Option<AuditEntry> {
+        let written = self.ask(WriteAuditRequest { entry: Some(entry.clone()) }, Call::within(within));
+        tokio::time::timeout(within, written).await.ok()?.ok()?.entry
+    }
+
+    /// Sends the pending entries to partition 0, oldest first, until dropped.
+    async fn send_pending(&self) {
+        loop {
+            match self.with_pending(Pending::first).await.flatten() {
+                None => self.late.added.notified().await,
+                Some(entry) if self.send(&entry, self.node.config().call_timeout).await.is_some() => {
+                    self.with_pending(move |pending| pending.remove(&entry)).await;
+                }
+                Some(_) => tokio::time::sleep(RETRY_AFTER).await,
+            }
+        }
+    }
+
+    /// Calls `act` on a thread that may block. Returns `None` if the process is ending.
+    async fn with_pending<T: Send + 'static>(&self, act: impl FnOnce(&mut Pending) -> T + Send + 'static) -> Option<T> {
+        let late = self.late.clone();
+        let acted = move || act(&mut late.pending.lock().unwrap_or_else(PoisonError::into_inner));
+        tokio::task::spawn_blocking(acted).await.ok()
     }
 }
 

@@ -64,6 +64,7 @@ impl Gate {
         self.gateway.node.keys().are_asked_for()
             || session_token(request.headers()).is_some()
             || self.is_for_another_host(request)
+            || !self.gateway.node.is_member()
     }
 
     fn is_for_another_host(&self, request: &Request) -> bool {
@@ -90,6 +91,9 @@ impl Gate {
         };
         self.report_trust(&request, &caller);
         let method = over_http.unwrap_or(request.uri().path());
+        if needs_a_member(method) && !self.gateway.node.is_member() {
+            return Ok(refuse(&request, Error::NotMember));
+        }
         let (is_long, audited) =
             (streams::is_long(method), audit::audited_method(&caller, method, over_http.is_some()));
         request.extensions_mut().insert(caller);
@@ -209,6 +213,12 @@ impl Gate {
         }
         within_path(Caller::Public(self.public.clone()), head.uri.path())
     }
+}
+
+/// Returns whether only a member of the cluster can answer a method. Any other node would answer from outdated data.
+fn needs_a_member(method: &str) -> bool {
+    let answered_by_all = ["/bosingak.admin.v1.ClusterService/Status", node::health::forwarding::PATH];
+    method.starts_with("/bosingak.") && !answered_by_all.contains(&method)
 }
 
 /// Returns whether a path is for executors or operators. Without keys, nothing else shows the kind of caller.

@@ -27,6 +27,8 @@ use tower::Service;
 const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_HEADER);
 /// The time that calls have to finish when their connection closes, unless `shutdown.grace` is longer.
 const GRACE: Duration = Duration::from_secs(30);
+/// The time that a caller has to read its last responses when the node stops.
+const LAST_RESPONSE_WITHIN: Duration = Duration::from_secs(2);
 /// The lifetime of a plain connection when TLS is required.
 const REFUSED_AGE_MAX: Duration = Duration::from_secs(10);
 /// The largest request line and headers of HTTP/1.1. hyper limits those of HTTP/2 to 16 KiB.
@@ -100,15 +102,18 @@ async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, s
         Some(Arrival::Refused) => (Router::new().fallback(needs_tls), Some(REFUSED_AGE_MAX), None),
     };
     let grace = GRACE.max(node.config().shutdown_grace);
-    let watched = connection.clone();
+    let (watched, handlers) = (connection.clone(), TaskTracker::new());
+    let running = handlers.clone();
     let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
         if let Some(missing) = missing {
             request.extensions_mut().insert(missing);
         }
         let (mut router, node, connection) = (router.clone(), node.clone(), connection.clone());
+        let handler = running.token();
         // Boxed, because every layer below moves it.
         Box::pin(async move {
+            let _handler = handler;
             let in_flight = connection.begin_request(&request);
             // It lives until the response, because the handler keeps the decoded body until then.
             let meter = Meter::new(connection.clone());
@@ -144,11 +149,28 @@ async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, s
         }),
         _ = closing.run_until_cancelled(expired) => {
             served.as_mut().graceful_shutdown();
-            tokio::time::timeout(grace, served).await.unwrap_or(Ok(()))
+            tokio::select! {
+                ended = tokio::time::timeout(grace, served) => ended.unwrap_or(Ok(())),
+                () = abandoned(&closing, &handlers) => Ok(()),
+            }
         }
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "a connection failed");
+    }
+}
+
+/// Resolves when the port is closing, and a connection has had the time to send its last responses. HTTP/2 would wait
+/// for the caller to confirm the end, which a caller that hangs never does.
+async fn abandoned(closing: &CancellationToken, handlers: &TaskTracker) {
+    closing.cancelled().await;
+    handlers.close();
+    loop {
+        handlers.wait().await;
+        tokio::time::sleep(LAST_RESPONSE_WITHIN).await;
+        if handlers.is_empty() {
+            return;
+        }
     }
 }
 

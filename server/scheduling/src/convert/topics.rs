@@ -31,5 +31,6 @@ pub fn topic(namespace: String, name: String, settings: &TopicSettings, version:
         pause: None,
         target: None,
         max_concurrency_in_force: settings.concurrency_total,
+        unconfirmed: Vec::new(),
     }
 }

@@ -133,7 +133,7 @@ fn of_topic(
             dead_lettered: counts.dead_lettered,
             executors: standing.status.sessions.iter().filter(serves).count() as u32,
             stopped: topic.is_paused() && lanes().any(|lane| lane.cause == Some(Cause::Paused)),
-            pause: pause::of_topic(rows, &topic.namespace, &topic.name, &topic.settings)?,
+            pause: pause::in_partition(rows, topic)?,
             past_target: past_target.filter(|by| *by > Delay::ZERO).map(wire::delay),
             refused: refused.len() as u64,
             last_error: match refused.into_iter().next() {

@@ -76,7 +76,7 @@ fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
     /// A pause stored by the first release has no start time. Its age counts from when this process first saw one.
     static FIRST_SEEN: OnceLock<i64> = OnceLock::new();
     let now = node::wire::moment(node.present()).seconds;
-    let pause = replica.find_local(|rows| pause::of_topic(rows, &topic.namespace, &topic.name, &topic.settings));
+    let pause = replica.find_local(|rows| pause::in_partition(rows, topic));
     let Ok(Some(pause)) = pause else { return 0 };
     now - pause.since.map_or_else(|| *FIRST_SEEN.get_or_init(|| now), |since| since.seconds)
 }

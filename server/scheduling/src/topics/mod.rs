@@ -9,9 +9,14 @@ mod namespaces;
 mod pause;
 mod settings;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use node::Node;
+use node::call::Call;
+use node::cluster::at::Query;
+use node::error::Error;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
@@ -28,3 +33,25 @@ pub(crate) struct TopicHandler {
 }
 
 rpc::handler!(TopicHandler: TopicService, NamespaceService);
+
+impl TopicHandler {
+    /// Runs a query on each partition. It does not wait again for the leaders of the `silent` partitions.
+    async fn ask_each<Q: Query>(&self, query: &Q, silent: &[u32], call: Call) -> Vec<Result<Q::Response, Error>> {
+        let mut asked = Vec::new();
+        for partition in self.node.partitions() {
+            let is_silent = silent.contains(&partition.number());
+            asked.push(self.node.at(partition, query, if is_silent { Call::within(Duration::ZERO) } else { call }));
+        }
+        futures::future::join_all(asked).await
+    }
+}
+
+/// Returns the numbers of the partitions whose answer is an error.
+fn failed<T, E>(answers: &[Result<T, E>]) -> Vec<u32> {
+    (0..).zip(answers).filter(|(_, answer)| answer.is_err()).map(|(number, _)| number).collect()
+}
+
+/// Returns the partitions that are `silent` or whose answer is an error, in order.
+fn unconfirmed<T>(answers: &[Result<T, Error>], silent: &[u32]) -> Vec<u32> {
+    failed(answers).into_iter().chain(silent.iter().copied()).collect::<BTreeSet<u32>>().into_iter().collect()
+}

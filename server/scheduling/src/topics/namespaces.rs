@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use node::call::Call;
 use node::cluster::at::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};
@@ -53,38 +54,14 @@ impl Lead<v1::UpdateNamespaceRequest> for TopicHandler {
     }
 }
 
-impl Lead<v1::PauseNamespaceRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PauseNamespaceRequest) -> Result<v1::PauseNamespaceResponse, Error> {
-        let paused = |stored: &Namespace| {
-            Ok(Namespace { pause: Some(pause::noted(at, &message.reason, stored.pause.clone())?), ..stored.clone() })
-        };
-        let change = self.change_namespace(at, paused).await?;
-        let (outstanding, unconfirmed) = self.confirm_pause(at, "", &change).await;
-        // The response lists the unavailable partitions, so the counts may lack them.
-        let parts = self.node.at_each(&UsageQuery::of(at.namespace), at.call).await;
-        let stored = at.partition.read(read::namespaces).await?;
-        let namespace = Some(self.shown_namespace(at.namespace, &stored, &total(parts.into_iter().flatten())));
-        Ok(v1::PauseNamespaceResponse { namespace, outstanding, unconfirmed })
-    }
-}
-
-impl Lead<v1::ResumeNamespaceRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, _: v1::ResumeNamespaceRequest) -> Result<v1::ResumeNamespaceResponse, Error> {
-        let resumed = |stored: &Namespace| Ok(Namespace { pause: None, ..stored.clone() });
-        self.change_namespace(at, resumed).await?.spread(&self.node).await;
-        Ok(v1::ResumeNamespaceResponse { namespace: Some(self.namespace(at).await?) })
-    }
-}
-
 impl Lead<v1::ListNamespacesRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, _: v1::ListNamespacesRequest) -> Result<v1::ListNamespacesResponse, Error> {
         let stored = at.partition.read(read::namespaces).await?;
         let usage = total(self.node.at_all(&UsageQuery::of(EVERY_NAMESPACE), at.call).await?);
         let set = stored.iter().filter(|one| one.pause.is_some() || one.settings.is_some()).map(|one| &one.namespace);
         let names: BTreeSet<_> = usage.keys().chain(set).collect();
-        Ok(v1::ListNamespacesResponse {
-            namespaces: names.into_iter().map(|name| self.shown_namespace(name, &stored, &usage)).collect(),
-        })
+        let namespaces = names.into_iter().map(|name| self.shown_namespace(name, &usage));
+        Ok(v1::ListNamespacesResponse { namespaces: namespaces.collect::<Result<_, _>>()? })
     }
 }
 
@@ -151,7 +128,7 @@ fn total(parts: impl IntoIterator<Item = Usages>) -> BTreeMap<String, Usage> {
 
 impl TopicHandler {
     /// Changes the row of a namespace in partition 0.
-    async fn change_namespace(
+    pub(super) async fn change_namespace(
         &self,
         at: At<'_>,
         change: impl Fn(&Namespace) -> Result<Namespace, Error>,
@@ -189,23 +166,48 @@ impl TopicHandler {
 
     async fn namespace(&self, at: At<'_>) -> Result<v1::Namespace, Error> {
         let usage = total(self.node.at_all(&UsageQuery::of(at.namespace), at.call).await?);
-        Ok(self.shown_namespace(at.namespace, &at.partition.read(read::namespaces).await?, &usage))
+        self.shown_namespace(at.namespace, &usage)
     }
 
-    fn shown_namespace(&self, name: &str, stored: &[Namespace], usage: &BTreeMap<String, Usage>) -> v1::Namespace {
-        let row = |name: &str| stored.iter().find(|one| one.namespace == name).cloned();
-        let pause_of = |name: &str| pause::of_namespace(row(name)?);
+    /// Returns a namespace after a pause or a resume, which the `silent` partitions have not confirmed. It needs no
+    /// leader of partition 0.
+    pub(super) async fn namespace_despite(
+        &self,
+        name: &str,
+        silent: &[u32],
+        call: Call,
+    ) -> Result<v1::Namespace, Error> {
+        let parts = self.ask_each(&UsageQuery::of(name), silent, call).await;
+        let unconfirmed = super::unconfirmed(&parts, silent);
+        Ok(v1::Namespace { unconfirmed, ..self.shown_namespace(name, &total(parts.into_iter().flatten()))? })
+    }
+
+    /// Returns a row of this node's replica of partition 0, with the newest pause or resume that this node knows of.
+    pub(super) fn newest_namespace(&self, name: &str) -> Result<Namespace, Error> {
+        let mut row = self.node.settings_replica()?.find_local(|rows| read::namespace(rows, name))?;
+        self.node.pauses().update_namespace(&mut row);
+        Ok(row)
+    }
+
+    /// Returns the namespace whose pause applies to this one: itself, or else `*`.
+    pub(super) fn paused_namespace(&self, name: &str) -> Result<Option<Namespace>, Error> {
+        let rows = [self.newest_namespace(name)?, self.newest_namespace(EVERY_NAMESPACE)?];
+        Ok(rows.into_iter().find(|row| row.pause.is_some()))
+    }
+
+    fn shown_namespace(&self, name: &str, usage: &BTreeMap<String, Usage>) -> Result<v1::Namespace, Error> {
         let own = usage.iter().filter(|(namespace, _)| name == EVERY_NAMESPACE || *namespace == name);
-        let settings = row(name).and_then(|row| row.settings).unwrap_or_default();
-        v1::Namespace {
+        let settings = self.newest_namespace(name)?.settings.unwrap_or_default();
+        Ok(v1::Namespace {
             name: name.to_owned(),
-            pause: pause_of(name).or_else(|| pause_of(EVERY_NAMESPACE)),
+            pause: self.paused_namespace(name)?.and_then(pause::of_namespace),
             topics: own.clone().map(|(_, usage)| usage.topics.len() as u32).sum(),
             pending: own.map(|(_, usage)| usage.pending).sum(),
             pending_max: settings.pending_max,
             schedules_per_second: settings.schedules_per_second,
             schedules_per_second_used: self.node.quotas().schedules_per_second(name),
             sealed: !settings.key_hash.is_empty(),
-        }
+            unconfirmed: Vec::new(),
+        })
     }
 }

@@ -1,51 +1,322 @@
-//! Builds the record of a pause, and confirms that every leader has stopped delivering.
+//! The calls that pause and resume topics and namespaces.
+//!
+//! The leader of partition 0 decides them like any other change of the settings. Without that leader, the node that
+//! received the call gives the other partitions a stamped pause or resume (`node::peers::pause_sync`).
 
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
+use futures::future::join_all;
+use node::call::Call;
+use node::cluster::partition_list;
 use node::error::Error;
 use node::partition::Partition;
+use node::peers::pause_sync;
 use node::peers::settings_sync::Change;
 use node::validate::Violations;
-use node::wire;
+use node::wire::status::Reason;
+use node::{Node, wire};
+use proto::calls::Request;
 use proto::v1;
-use rpc::calls::At;
-use scheduler::command::{Pause, TopicSettings};
+use rpc::calls::{Anywhere, At};
+use scheduler::command::{Pause, SetPause, TopicSettings};
 use scheduler::read;
-use scheduler::record::{Namespace, pauses_with_namespace};
+use scheduler::record::{Namespace, Topic, default_settings, pauses_with_namespace};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
 
-use super::TopicHandler;
+use super::{TopicHandler, settings};
 
 const REASON_CHARS_MAX: usize = 200;
-/// The time that a partition has to confirm a pause. It is long enough for an election.
+/// The time that a partition has to confirm a pause or a resume. It is long enough for an election.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(5);
+/// The time that other nodes have to report a newer stamp. The clock orders the stamps of a node that is slower.
+const COMPARE_WITHIN: Duration = Duration::from_millis(300);
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
-/// Returns the record for a pause request. Pausing again keeps the start time, and keeps the reason unless a new one is
-/// given.
-pub(crate) fn noted(at: At<'_>, reason: &str, before: Option<Pause>) -> Result<Pause, Error> {
-    let mut v = Violations::new();
-    let reason = v.name("reason", reason, 0..=REASON_CHARS_MAX);
-    let key = at.call.key_id().to_owned();
-    v.finish(match before {
-        Some(before) if reason.is_empty() => before,
-        Some(before) => Pause { reason, key, ..before },
-        None => Pause { reason, key, since: at.partition.present().as_millis() },
-    })
+impl Anywhere<v1::PauseTopicRequest> for TopicHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::PauseTopicRequest,
+        call: Call,
+    ) -> Result<v1::PauseTopicResponse, Error> {
+        let wanted = Wanted::topic(namespace, &message.name, Some(""), call)?;
+        let decision = match self.decide(&message, &wanted).await? {
+            Break(response) => return Ok(response),
+            Continue(decision) => decision,
+        };
+        // This response has no list of unconfirmed partitions that released clients would check.
+        let missing = self.reach(&decision, call.left() * 9 / 10).await?;
+        if !missing.is_empty() {
+            let reason = format!("the pause has yet to reach {}, and is in force elsewhere", partition_list(&missing));
+            return Err(Error::OutcomeUnknown { reason });
+        }
+        self.confirm_pause(&wanted, &decision).await;
+        Ok(v1::PauseTopicResponse { topic: Some(self.topic_despite(namespace, &message.name, &[], call).await?) })
+    }
 }
 
-/// Returns the pause that applies to a topic: its own, else its namespace's, else that of all namespaces.
-pub(crate) fn of_topic(
-    rows: &dyn Read,
-    namespace: &str,
-    topic: &str,
-    settings: &TopicSettings,
-) -> Result<Option<v1::Pause>, StoreError> {
-    if settings.paused {
-        return Ok(Some(settings.pause.clone().map(|pause| shown(pause, String::new())).unwrap_or_default()));
+impl Anywhere<v1::PauseDeliveryRequest> for TopicHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::PauseDeliveryRequest,
+        call: Call,
+    ) -> Result<v1::PauseDeliveryResponse, Error> {
+        let wanted = Wanted::topic(namespace, &message.name, Some(&message.reason), call)?;
+        let decision = match self.decide(&message, &wanted).await? {
+            Break(response) => return Ok(response),
+            Continue(decision) => decision,
+        };
+        let (outstanding, unconfirmed) = self.confirm_pause(&wanted, &decision).await;
+        decision.check_stored(&self.node)?;
+        let topic = Some(self.topic_despite(namespace, &message.name, &unconfirmed, call).await?);
+        Ok(v1::PauseDeliveryResponse { topic, outstanding, unconfirmed })
     }
-    Ok(read::paused_namespace(rows, namespace, topic)?.and_then(of_namespace))
+}
+
+impl Anywhere<v1::ResumeTopicRequest> for TopicHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ResumeTopicRequest,
+        call: Call,
+    ) -> Result<v1::ResumeTopicResponse, Error> {
+        let decision = match self.decide(&message, &Wanted::topic(namespace, &message.name, None, call)?).await? {
+            Break(response) => return Ok(response),
+            Continue(decision) => decision,
+        };
+        let unconfirmed = self.reach(&decision, confirm_within(call)).await?;
+        let topic = Some(self.topic_despite(namespace, &message.name, &unconfirmed, call).await?);
+        Ok(v1::ResumeTopicResponse { topic })
+    }
+}
+
+impl Anywhere<v1::PauseNamespaceRequest> for TopicHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::PauseNamespaceRequest,
+        call: Call,
+    ) -> Result<v1::PauseNamespaceResponse, Error> {
+        let wanted = Wanted::namespace(namespace, Some(&message.reason), call)?;
+        let decision = match self.decide(&message, &wanted).await? {
+            Break(response) => return Ok(response),
+            Continue(decision) => decision,
+        };
+        let (outstanding, unconfirmed) = self.confirm_pause(&wanted, &decision).await;
+        decision.check_stored(&self.node)?;
+        let namespace = Some(self.namespace_despite(namespace, &unconfirmed, call).await?);
+        Ok(v1::PauseNamespaceResponse { namespace, outstanding, unconfirmed })
+    }
+}
+
+impl Anywhere<v1::ResumeNamespaceRequest> for TopicHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ResumeNamespaceRequest,
+        call: Call,
+    ) -> Result<v1::ResumeNamespaceResponse, Error> {
+        let decision = match self.decide(&message, &Wanted::namespace(namespace, None, call)?).await? {
+            Break(response) => return Ok(response),
+            Continue(decision) => decision,
+        };
+        let unconfirmed = self.reach(&decision, confirm_within(call)).await?;
+        Ok(v1::ResumeNamespaceResponse {
+            namespace: Some(self.namespace_despite(namespace, &unconfirmed, call).await?),
+        })
+    }
+}
+
+/// A validated request for a pause or a resume.
+struct Wanted<'a> {
+    namespace: &'a str,
+    /// Empty for the whole namespace.
+    topic: &'a str,
+    /// `None` for a resume.
+    reason: Option<String>,
+    call: Call,
+}
+
+impl<'a> Wanted<'a> {
+    fn topic(namespace: &'a str, topic: &'a str, reason: Option<&str>, call: Call) -> Result<Wanted<'a>, Error> {
+        settings::check(namespace, topic)?;
+        Ok(Wanted { topic, ..Wanted::namespace(namespace, reason, call)? })
+    }
+
+    fn namespace(namespace: &'a str, reason: Option<&str>, call: Call) -> Result<Wanted<'a>, Error> {
+        let mut v = Violations::new();
+        v.not_reserved_namespace("namespace", namespace);
+        let reason = reason.map(|reason| v.name("reason", reason, 0..=REASON_CHARS_MAX));
+        v.finish(Wanted { namespace, topic: "", reason, call })
+    }
+
+    /// Returns the pause or resume that follows `before`. Pausing again keeps the start time, and keeps the reason
+    /// unless a new one is given.
+    fn after(&self, before: SetPause, now: Timestamp) -> SetPause {
+        let key = self.call.key_id().to_owned();
+        let pause = self.reason.clone().map(|reason| match before.pause.filter(|before| before.since > 0) {
+            Some(before) if reason.is_empty() => before,
+            Some(before) => Pause { reason, key, ..before },
+            None => Pause { reason, key, since: now.as_millis() },
+        });
+        let stamp = SetPause::stamp_after(before.stamp, now, pause.is_some());
+        SetPause { namespace: before.namespace, topic: before.topic, stamp, pause }
+    }
+}
+
+/// A pause or resume that has yet to reach all partitions.
+enum Decision {
+    /// A version of the settings, which partition 0 has stored.
+    Versioned(Change),
+    /// It was made without partition 0, and is not stored anywhere yet.
+    Stamped(SetPause),
+}
+
+impl Decision {
+    /// Waits until a partition has stored it.
+    async fn bring(&self, node: &Node, partition: &Partition) {
+        match self {
+            Decision::Versioned(change) => change.bring(node, partition).await,
+            Decision::Stamped(pause) => pause_sync::bring(node, partition, pause).await,
+        }
+    }
+
+    /// Fails unless at least one partition has stored it. The others then get it from there.
+    fn check_stored(&self, node: &Node) -> Result<(), Error> {
+        match self {
+            Decision::Stamped(pause) if node.pauses().stamp(&pause.namespace, &pause.topic) < pause.stamp => {
+                Err(Error::OutcomeUnknown { reason: "no partition has confirmed the change".into() })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl TopicHandler {
+    /// Decides a pause or resume on this node, or else breaks with the response of the leader of partition 0.
+    async fn decide<R: Request>(
+        &self,
+        message: &R,
+        wanted: &Wanted<'_>,
+    ) -> Result<ControlFlow<R::Response, Decision>, Error> {
+        let (node, first) = (&self.node, self.node.partition(0)?);
+        let can_stamp = pause_sync::is_enabled(node) && node.partitions().iter().any(Partition::has_leader);
+        if first.has_leader() || !can_stamp {
+            let tried = match node.forward_to_leader(first, message, wanted.call).await {
+                Ok(Some(response)) => return Ok(Break(response)),
+                Ok(None) => self.decide_as_leader(first, wanted).await,
+                Err(error) => Err(error),
+            };
+            match tried {
+                Err(error) if can_stamp && (Reason::NotLeader.is_of(&error) || Reason::NoQuorum.is_of(&error)) => {}
+                tried => return tried.map(Continue),
+            }
+        }
+        pause_sync::compare(node, COMPARE_WITHIN.min(wanted.call.left() / 4)).await;
+        self.decide_alone(wanted).map(Continue)
+    }
+
+    /// Stores a new version of the settings in partition 0.
+    async fn decide_as_leader(&self, first: &Partition, wanted: &Wanted<'_>) -> Result<Decision, Error> {
+        let Wanted { namespace, topic, call, .. } = *wanted;
+        let (at, known) = (At { partition: &first.replica()?, namespace, call }, self.node.pauses());
+        pause_sync::compare(&self.node, COMPARE_WITHIN.min(call.left() / 4)).await;
+        let has_stamps = || first.writes_at() >= LEVEL_FOURTH;
+        if !has_stamps() && known.stamp(namespace, topic) > 0 {
+            // The other partitions have reached the level first, and would ignore a version without a stamp.
+            return self.decide_alone(wanted);
+        }
+        let next = |before| {
+            let SetPause { stamp, pause, .. } = wanted.after(before, at.partition.present());
+            (pause, if has_stamps() { stamp } else { 0 })
+        };
+        let of_namespace = |stored: &Namespace| {
+            let mut row = stored.clone();
+            known.update_namespace(&mut row);
+            (row.pause, row.pause_stamp) = next(row.stamped_pause());
+            Ok(row)
+        };
+        let of_topic = |stored: &TopicSettings| {
+            let mut settings = stored.clone();
+            known.update_topic(namespace, topic, &mut settings);
+            let (pause, pause_stamp) = next(SetPause::of_topic(namespace, topic, &settings));
+            Ok(TopicSettings { paused: pause.is_some(), pause, pause_stamp, ..settings })
+        };
+        let change = match topic {
+            "" => self.change_namespace(at, of_namespace).await?,
+            _ => self.decide_change(at, topic, 0, of_topic).await?,
+        };
+        Ok(Decision::Versioned(change))
+    }
+
+    /// Returns the pause or resume that follows the newest one that this node knows of.
+    fn decide_alone(&self, wanted: &Wanted<'_>) -> Result<Decision, Error> {
+        let Wanted { namespace, topic, .. } = *wanted;
+        let before = if topic.is_empty() {
+            self.newest_namespace(namespace)?.stamped_pause()
+        } else {
+            let stored = self.node.settings_replica()?.find_local(|rows| read::find_topic(rows, namespace, topic))?;
+            let mut settings = stored.map_or_else(default_settings, |stored| stored.settings);
+            self.node.pauses().update_topic(namespace, topic, &mut settings);
+            SetPause::of_topic(namespace, topic, &settings)
+        };
+        Ok(Decision::Stamped(wanted.after(before, self.node.present())))
+    }
+
+    /// Gives a decision to every partition. Returns those that have not stored it in time.
+    async fn reach(&self, decision: &Decision, within: Duration) -> Result<Vec<u32>, Error> {
+        let bring = |partition| tokio::time::timeout(within, decision.bring(&self.node, partition));
+        let answers = join_all(self.node.partitions().iter().map(bring)).await;
+        decision.check_stored(&self.node)?;
+        Ok(super::failed(&answers))
+    }
+
+    /// Gives a pause to every partition, and waits until each leader has stopped.
+    ///
+    /// Returns the number of triggers that executors still hold, and the partitions that did not confirm.
+    async fn confirm_pause(&self, wanted: &Wanted<'_>, decision: &Decision) -> (u64, Vec<u32>) {
+        let within = confirm_within(wanted.call);
+        let confirm = |partition| tokio::time::timeout(within, self.stopped(partition, wanted, decision));
+        let answers = join_all(self.node.partitions().iter().map(confirm)).await;
+        (answers.iter().flatten().sum(), super::failed(&answers))
+    }
+
+    /// Waits until the leader has stopped, and returns the number of triggers that executors hold.
+    async fn stopped(&self, partition: &Partition, wanted: &Wanted<'_>, decision: &Decision) -> u64 {
+        decision.bring(&self.node, partition).await;
+        loop {
+            if let Ok(mut answer) = self.backlog_at_leader(partition, wanted.namespace, wanted.topic).await
+                && answer.unconfirmed.is_empty()
+            {
+                answer.topics.retain(|one| one.topic == wanted.topic || pauses_with_namespace(&one.topic));
+                if answer.topics.iter().all(|one| one.stopped) {
+                    return answer.topics.iter().map(|one| one.outstanding).sum();
+                }
+            }
+            tokio::time::sleep(ASK_EVERY).await;
+        }
+    }
+}
+
+fn confirm_within(call: Call) -> Duration {
+    CONFIRM_WITHIN.min(call.left() * 2 / 3)
+}
+
+/// Returns the pause that applies to a topic in the rows of one partition.
+pub(crate) fn in_partition(rows: &dyn Read, topic: &Topic) -> Result<Option<v1::Pause>, StoreError> {
+    Ok(of_topic(&topic.settings, read::paused_namespace(rows, &topic.namespace, &topic.name)?))
+}
+
+/// Returns the pause that applies to a topic: its own, or else that of the paused namespace that it is `within`.
+pub(crate) fn of_topic(settings: &TopicSettings, within: Option<Namespace>) -> Option<v1::Pause> {
+    match settings.paused {
+        true => Some(settings.pause.clone().map(|pause| shown(pause, String::new())).unwrap_or_default()),
+        false => within.and_then(of_namespace),
+    }
 }
 
 pub(crate) fn of_namespace(stored: Namespace) -> Option<v1::Pause> {
@@ -54,35 +325,4 @@ pub(crate) fn of_namespace(stored: Namespace) -> Option<v1::Pause> {
 
 fn shown(Pause { reason, since, key }: Pause, namespace: String) -> v1::Pause {
     v1::Pause { reason, since: Some(wire::moment(Timestamp::from_millis(since))), key_id: key, namespace }
-}
-
-impl TopicHandler {
-    /// Applies a pause in every partition and waits until each leader has stopped. An empty `topic` means the whole
-    /// namespace.
-    ///
-    /// Returns the number of triggers that executors still hold, and the partitions that did not confirm.
-    pub(crate) async fn confirm_pause(&self, at: At<'_>, topic: &str, change: &Change) -> (u64, Vec<u32>) {
-        let within = CONFIRM_WITHIN.min(at.call.left() * 2 / 3);
-        let confirm = |partition| tokio::time::timeout(within, self.stopped(partition, at.namespace, topic, change));
-        let answers = futures::future::join_all(self.node.partitions().iter().map(confirm)).await;
-        let answers: Vec<Option<u64>> = answers.into_iter().map(Result::ok).collect();
-        let unconfirmed = (0..).zip(&answers).filter(|(_, answer)| answer.is_none()).map(|(number, _)| number);
-        (answers.iter().flatten().sum(), unconfirmed.collect())
-    }
-
-    /// Waits until the leader has stopped, and returns the number of triggers that executors hold.
-    async fn stopped(&self, partition: &Partition, namespace: &str, topic: &str, change: &Change) -> u64 {
-        change.bring(&self.node, partition).await;
-        loop {
-            if let Ok(mut answer) = self.backlog_at_leader(partition, namespace, topic).await
-                && answer.unconfirmed.is_empty()
-            {
-                answer.topics.retain(|one| one.topic == topic || pauses_with_namespace(&one.topic));
-                if answer.topics.iter().all(|one| one.stopped) {
-                    return answer.topics.iter().map(|one| one.outstanding).sum();
-                }
-            }
-            tokio::time::sleep(ASK_EVERY).await;
-        }
-    }
 }

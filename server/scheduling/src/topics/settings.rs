@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use node::call::Call;
 use node::cluster::at::Query;
 use node::error::Error;
 use node::leadership::targets;
@@ -42,14 +43,14 @@ impl Lead<v1::ListTopicsRequest> for TopicHandler {
             }
         }
         node::peers::read_index::catch_up(&self.node, at.call).await;
-        let counts = self.counts(at, "").await;
+        let counts = self.counts(at.namespace, "", &[], at.call).await;
         for name in counts.topics.keys() {
             found.entry(name.clone()).or_insert(None);
         }
         if let Some(error) = counts.failure.clone().filter(|_| found.is_empty()) {
             return Err(error);
         }
-        let topics = found.into_iter().map(|(name, stored)| self.shown(at, &name, stored, &counts));
+        let topics = found.into_iter().map(|(name, stored)| self.shown(at.namespace, &name, stored, &counts));
         Ok(v1::ListTopicsResponse { topics: topics.collect::<Result<_, _>>()? })
     }
 }
@@ -60,26 +61,6 @@ impl Lead<v1::UpdateTopicRequest> for TopicHandler {
         let change = |before: &TopicSettings| convert::topic_settings(before, &limits);
         let topic = self.change(at, &message.name, message.expected_version, change).await?;
         Ok(v1::UpdateTopicResponse { topic: Some(topic) })
-    }
-}
-
-impl Lead<v1::PauseTopicRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PauseTopicRequest) -> Result<v1::PauseTopicResponse, Error> {
-        let request = v1::PauseDeliveryRequest { name: message.name, ..Default::default() };
-        let change = self.pause(at, &request).await?;
-        // This response cannot list unconfirmed partitions, so wait for all of them.
-        change.spread(&self.node).await;
-        self.confirm_pause(at, &request.name, &change).await;
-        Ok(v1::PauseTopicResponse { topic: Some(self.topic(at, &request.name).await?) })
-    }
-}
-
-impl Lead<v1::PauseDeliveryRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, message: v1::PauseDeliveryRequest) -> Result<v1::PauseDeliveryResponse, Error> {
-        let change = self.pause(at, &message).await?;
-        let (outstanding, unconfirmed) = self.confirm_pause(at, &message.name, &change).await;
-        let topic = Some(self.topic(at, &message.name).await?);
-        Ok(v1::PauseDeliveryResponse { topic, outstanding, unconfirmed })
     }
 }
 
@@ -94,13 +75,6 @@ impl Lead<v1::SetTopicTargetRequest> for TopicHandler {
     }
 }
 
-impl Lead<v1::ResumeTopicRequest> for TopicHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ResumeTopicRequest) -> Result<v1::ResumeTopicResponse, Error> {
-        let resume = |before: &TopicSettings| Ok(TopicSettings { paused: false, pause: None, ..before.clone() });
-        Ok(v1::ResumeTopicResponse { topic: Some(self.change(at, &message.name, 0, resume).await?) })
-    }
-}
-
 impl TopicHandler {
     /// Returns a topic from partition 0, with a linearizable read.
     async fn stored(&self, namespace: &str, name: &str) -> Result<Option<Topic>, Error> {
@@ -109,16 +83,21 @@ impl TopicHandler {
 
     async fn topic(&self, at: At<'_>, name: &str) -> Result<v1::Topic, Error> {
         let stored = self.stored(at.namespace, name).await?;
-        self.shown(at, name, stored, &self.counts(at, name).await)
+        self.shown(at.namespace, name, stored, &self.counts(at.namespace, name, &[], at.call).await)
     }
 
-    /// Pauses a topic in partition 0.
-    async fn pause(&self, at: At<'_>, message: &v1::PauseDeliveryRequest) -> Result<Change, Error> {
-        let pause = |before: &TopicSettings| {
-            let pause = pause::noted(at, &message.reason, before.pause.clone())?;
-            Ok(TopicSettings { paused: true, pause: Some(pause), ..before.clone() })
-        };
-        self.decide_change(at, &message.name, 0, pause).await
+    /// Returns a topic after a pause or a resume, which the `silent` partitions have not confirmed. It needs no leader
+    /// of partition 0.
+    pub(super) async fn topic_despite(
+        &self,
+        namespace: &str,
+        name: &str,
+        silent: &[u32],
+        call: Call,
+    ) -> Result<v1::Topic, Error> {
+        let totals = self.counts(namespace, name, silent, call).await;
+        let stored = self.node.settings_replica()?.find_local(|rows| read::find_topic(rows, namespace, name))?;
+        self.described(namespace, name, stored, &totals)
     }
 
     /// Changes a topic in partition 0, and waits until every partition has applied the change.
@@ -134,7 +113,7 @@ impl TopicHandler {
     }
 
     /// Changes a topic in partition 0.
-    async fn decide_change(
+    pub(super) async fn decide_change(
         &self,
         at: At<'_>,
         name: &str,
@@ -182,10 +161,11 @@ impl TopicHandler {
     }
 
     /// Counts the triggers of a topic in all partitions. An empty `name` means every topic of the namespace.
-    async fn counts(&self, at: At<'_>, name: &str) -> Totals {
-        let query = CountsQuery { namespace: at.namespace.to_owned(), topic: name.to_owned() };
-        let mut totals = Totals::default();
-        for part in self.node.at_each(&query, at.call).await {
+    async fn counts(&self, namespace: &str, name: &str, silent: &[u32], call: Call) -> Totals {
+        let query = CountsQuery { namespace: namespace.to_owned(), topic: name.to_owned() };
+        let parts = self.ask_each(&query, silent, call).await;
+        let mut totals = Totals { unconfirmed: super::unconfirmed(&parts, silent), ..Totals::default() };
+        for part in parts {
             let part = part.unwrap_or_else(|error| {
                 totals.failure = Some(error);
                 PartCounts::default()
@@ -202,21 +182,34 @@ impl TopicHandler {
         totals
     }
 
-    /// Returns a topic with its counts over all partitions.
-    fn shown(&self, at: At<'_>, name: &str, stored: Option<Topic>, totals: &Totals) -> Result<v1::Topic, Error> {
-        // An unavailable partition must not hide that a pause has worked elsewhere.
-        if let Some(error) = totals.failure.clone().filter(|_| !stored.as_ref().is_some_and(Topic::is_paused)) {
-            return Err(error);
+    /// Returns a topic that exists. Only a paused topic may have partial counts.
+    fn shown(&self, namespace: &str, name: &str, stored: Option<Topic>, totals: &Totals) -> Result<v1::Topic, Error> {
+        let exists = stored.is_some() || totals.topics.contains_key(name);
+        let topic = self.described(namespace, name, stored, totals)?;
+        match &totals.failure {
+            // An unavailable partition must not hide that a pause has worked elsewhere.
+            Some(error) if !exists || topic.pause.is_none() => Err(error.clone()),
+            _ if !exists => Err(Error::NoSuchTopic { namespace: namespace.into(), topic: name.into() }),
+            _ => Ok(topic),
         }
-        let (namespace, counts) = (at.namespace, totals.topics.get(name).copied());
-        if stored.is_none() && counts.is_none() {
-            return Err(Error::NoSuchTopic { namespace: namespace.into(), topic: name.into() });
-        }
-        let (settings, version) =
+    }
+
+    /// Returns a topic with its counts, and with the newest pauses that this node knows of.
+    fn described(
+        &self,
+        namespace: &str,
+        name: &str,
+        stored: Option<Topic>,
+        totals: &Totals,
+    ) -> Result<v1::Topic, Error> {
+        let (mut settings, version) =
             stored.map_or_else(|| (record::default_settings(), 0), |topic| (topic.settings, topic.version));
+        self.node.pauses().update_topic(namespace, name, &mut settings);
         let mut topic = convert::topic(namespace.into(), name.into(), &settings, version);
-        topic.counts = Some(counts.unwrap_or_default());
-        topic.pause = at.partition.read_local(|rows| pause::of_topic(rows, namespace, name, &settings))?;
+        topic.counts = Some(totals.topics.get(name).copied().unwrap_or_default());
+        topic.unconfirmed.clone_from(&totals.unconfirmed);
+        let within = self.paused_namespace(namespace)?.filter(|_| record::pauses_with_namespace(name));
+        topic.pause = pause::of_topic(&settings, within);
         topic.target = Some(wire::delay(targets::of(name, &settings, self.node.config().late_bound)));
         Ok(topic)
     }
@@ -228,6 +221,8 @@ struct Totals {
     topics: BTreeMap<String, v1::TopicCounts>,
     /// The error of a partition that the counts lack.
     failure: Option<Error>,
+    /// The partitions that the counts may lack.
+    unconfirmed: Vec<u32>,
 }
 
 /// Asks for the counts of a topic, or of all topics of the namespace if `topic` is empty.
@@ -272,7 +267,7 @@ impl Query for CountsQuery {
     }
 }
 
-fn check(namespace: &str, name: &str) -> Result<(), Error> {
+pub(super) fn check(namespace: &str, name: &str) -> Result<(), Error> {
     let mut v = Violations::new();
     v.not_reserved_namespace("namespace", namespace);
     v.topic("name", name);

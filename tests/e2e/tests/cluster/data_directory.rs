@@ -4,6 +4,8 @@ use e2e::PATIENCE;
 use harness::cluster::{Cluster, Options};
 use harness::wait;
 
+use crate::setup::Shell;
+
 /// A node rejects a data directory of another cluster, node, partition count or newer format. It prints one clear
 /// message and leaves the directory unchanged.
 ///
@@ -34,6 +36,34 @@ async fn a_data_directory_of_somebody_else_is_refused() {
     std::fs::write(&identity, written).unwrap();
     cluster.spawn(1).unwrap();
     cluster.ready().await.unwrap();
+}
+
+/// Fails if the node bootstraps a second cluster before the others call it, or if nothing had warned of that.
+#[tokio::test]
+async fn the_first_node_of_a_grown_cluster_does_not_bootstrap_with_an_empty_disk() {
+    // The wait is twice the longest election timeout. It must outlast a stall of the other nodes on a busy machine.
+    let patient = [("raft.election_min", "'20s'"), ("raft.election_max", "'30s'")];
+    let mut cluster = Cluster::start(Options { nodes: 1, ..Options::default() }).await.unwrap();
+    let (root, first) = (cluster.root().to_owned(), cluster.node(1).client);
+    let advice = ["warning", "node 1: the cluster has grown beyond cluster.members", "join = \"true\""];
+    let second = cluster.start_joiner().await.unwrap();
+    let (client, peers) = (cluster.node(second).client, cluster.node(second).peers);
+    let add = format!("bosingak --address {first} cluster add-node 2 --endpoint {client} --peer-endpoint {peers}");
+    Shell(&root).run(&add, 0, &advice).await;
+    let id = cluster.status(1).await.unwrap().cluster_id;
+    Shell(&root).until(&format!("bosingak --address {client} cluster status"), &[advice[1], &id]).await;
+    assert_eq!(id.len(), 16);
+
+    cluster.kill(1).unwrap();
+    std::fs::remove_dir_all(cluster.node(1).data()).unwrap();
+    let log = cluster.node(1).directory.join("log");
+    std::fs::write(&log, "").unwrap();
+    cluster.spawn_set(1, &patient).unwrap();
+    let cluster = std::sync::Mutex::new(cluster);
+    let has_ended = || async { cluster.lock().unwrap().has_ended(1).unwrap().then_some(()).ok_or("still running") };
+    wait::until("the end of node 1", PATIENCE, has_ended).await.unwrap();
+    let said = std::fs::read_to_string(&log).unwrap();
+    assert!(said.contains("cluster replace-node 1 --endpoint") && !said.contains("created a replica"), "{said}");
 }
 
 async fn is_refused(cluster: &Cluster, what: &str, config: &str) {

@@ -60,6 +60,30 @@ async fn every_node_reports_a_full_disk_and_a_wrong_clock_and_that_node_leads_no
 }
 
 #[tokio::test]
+async fn an_alarm_is_logged_once_when_it_starts_and_once_when_it_ends() {
+    let mut scene = Scene::three().await.unwrap();
+    scene.cluster.kill(2).unwrap();
+    scene.cluster.kill(3).unwrap();
+    scene.cluster.spawn_set(3, &[("storage.free_space_min", "\"1024GiB\"")]).unwrap();
+    // The first has the number of free bytes, which keeps changing.
+    let lines = [
+        "alarm: node 3: writes are refused",
+        "alarm: node 2 is unreachable",
+        "an alarm has ended: node 2 is unreachable",
+    ];
+    let log = |scene: &Scene| std::fs::read_to_string(scene.cluster.node(3).directory.join("log")).unwrap();
+    let until_logged = async |scene: &Scene, line: &str| {
+        let is_logged = || async { if log(scene).contains(line) { Ok(()) } else { Err(log(scene)) } };
+        wait::until(line, PATIENCE, is_logged).await.unwrap();
+    };
+    until_logged(&scene, lines[1]).await;
+    scene.cluster.spawn(2).unwrap();
+    until_logged(&scene, lines[2]).await;
+    let log = log(&scene);
+    assert_eq!(lines.map(|line| log.matches(line).count()), [1; 3], "{log}");
+}
+
+#[tokio::test]
 async fn a_member_without_data_is_an_alarm_and_the_named_command_repairs_it() {
     let mut scene = Scene::three().await.unwrap();
     scene.cluster.kill(3).unwrap();

@@ -97,3 +97,32 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
     scene.session(1).schedule(record::request("more", "room", in_ms(0))).await.unwrap();
     scene.until("completion", PATIENCE, |history| history.completions.len() == 1).await.unwrap();
 }
+
+/// Fails if idle connections keep the files that 16 replicas need of 1,024.
+#[tokio::test]
+async fn idle_connections_leave_files_for_the_replicas() {
+    let options = Options { nodes: 1, partitions: 16, ..Options::default() };
+    let mut scene = Scene::with(options.with("limits.first_byte_timeout", "\"10m\"")).await.unwrap();
+    scene.cluster.kill(1).unwrap();
+    let config = scene.cluster.node(1).data().with_file_name("config.toml");
+    let mut command = tokio::process::Command::new("sh");
+    command.args(["-c", "ulimit -n 1024 && exec \"$0\" serve --config \"$1\""]);
+    command.arg(harness::binary::find("bosingakd").unwrap()).arg(config);
+    let mut node = command.kill_on_drop(true).spawn().unwrap();
+    scene.cluster.answering(1).await.unwrap();
+
+    let mut idle = Vec::new();
+    for _ in 0..200 {
+        idle.push(tokio::net::TcpStream::connect(scene.cluster.node(1).client).await.unwrap());
+    }
+    let at_most_128 = || async {
+        let is_open = |stream: &&tokio::net::TcpStream| {
+            stream.try_read(&mut [0]).is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+        };
+        let open = idle.iter().filter(is_open).count();
+        if (1..=128).contains(&open) { Ok(()) } else { Err(open) }
+    };
+    wait::until("at most 128 connections", PATIENCE, at_most_128).await.unwrap();
+    scene.session(1).schedule(record::request("after", "idle", in_ms(3_600_000))).await.unwrap();
+    node.kill().await.unwrap();
+}

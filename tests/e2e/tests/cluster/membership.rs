@@ -36,6 +36,14 @@ async fn a_node_is_added_and_another_removed() {
         .await
         .unwrap();
     assert!(removed.partitions.iter().all(|partition| partition.voters == [2, 3, new]), "{removed:?}");
+    // The removed node is the first address of the command line.
+    let skips_it = || async {
+        let status = crate::cli::bosingak(&scene, &["cluster", "status"]).await.out;
+        let top = crate::cli::bosingak(&scene, &["top"]).await.out;
+        let is_ignored = top.contains("not a member") && !top.contains("member of no partition");
+        if status.contains("all is well") && is_ignored { Ok(()) } else { Err(status + &top) }
+    };
+    wait::until("the status of a member", PATIENCE, skips_it).await.unwrap();
     scene.cluster.kill(1).unwrap();
     // Two of the three remaining nodes are a quorum, and the new node is one of the two.
     scene.cluster.ready().await.unwrap();

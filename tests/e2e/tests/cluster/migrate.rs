@@ -3,6 +3,7 @@
 //! `./dev upgrade-test` sets `BOSINGAK_RELEASED` to a folder with the programs of the previous release. The cluster
 //! then starts with those and is upgraded first, while the release's executor keeps working.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -125,6 +126,14 @@ async fn upgraded_nodes(cluster: &Cluster) -> usize {
     count
 }
 
+async fn cluster_ids(cluster: &Cluster) -> BTreeSet<String> {
+    let mut ids = BTreeSet::new();
+    for id in cluster.ids() {
+        ids.insert(cluster.status(id).await.unwrap().cluster_id);
+    }
+    ids
+}
+
 /// Restarts a node with a build, and waits until the cluster works with it as a leader. No node may have an alarm then.
 async fn restart(cluster: &mut Cluster, load: &mut Load, id: u64, server: &str) {
     cluster.terminate(id).unwrap();
@@ -146,8 +155,15 @@ async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
     let released = first_program("bosingakd");
     let (old, new) = (released.to_str().unwrap(), "bosingakd");
     for (id, server) in [(1, new), (2, new), (3, new), (1, old), (4, new), (1, new)] {
+        assert_eq!(cluster_ids(cluster).await, BTreeSet::from([String::new()]), "an old node would not know the id");
         restart(cluster, load, id, server).await;
     }
+    let has_one_id = || async {
+        let ids = cluster_ids(cluster).await;
+        ids.first().filter(|id| ids.len() == 1 && id.len() == 16).cloned().ok_or(format!("{ids:?}"))
+    };
+    println!("the cluster got the id {}", until("one id on all nodes", PATIENCE, has_one_id).await.unwrap());
+    load.goes_on().await;
     assert_eq!(upgraded_nodes(cluster).await, cluster.ids().len());
     let is_at_new_level = || async {
         let status = cluster.status(1).await.map_err(|status| status.to_string())?;

@@ -35,7 +35,9 @@ async fn until_even(cluster: &Cluster, nodes: &[u64], share: usize) {
         let is_even = || async {
             let status = cluster.status(*asked).await.map_err(|status| status.to_string())?;
             let votes = |node: &u64| status.partitions.iter().filter(|it| it.voters.contains(node)).count();
-            let is_sound = status.alarms.is_empty() && status.warnings.is_empty() && status.nodes.len() == nodes.len();
+            // The initial members keep the configuration with which they started the cluster.
+            let is_expected = status.warnings.iter().all(|text| text.contains("has grown beyond cluster.members"));
+            let is_sound = status.alarms.is_empty() && is_expected && status.nodes.len() == nodes.len();
             if is_sound && nodes.iter().all(|node| votes(node) == share) { Ok(()) } else { Err(format!("{status:?}")) }
         };
         wait::until("an even layout", PATIENCE, is_even).await.unwrap();

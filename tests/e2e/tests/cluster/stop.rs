@@ -13,6 +13,7 @@ use proto::v1;
 use serde_json::Value;
 
 use crate::cli;
+use crate::setup::Shell;
 
 async fn json(scene: &Scene, line: &str) -> Value {
     cli::json(scene, &line.split(' ').collect::<Vec<_>>()).await
@@ -162,4 +163,38 @@ async fn pauses_survive_a_restart_and_work_on_a_full_disk(scene: &mut Scene) {
     json(scene, "namespace resume *").await;
     assert_eq!(json(scene, "trigger get new-0").await["state"], "TRIGGER_STATE_FIRED");
     assert_eq!(json(scene, "topic get window").await["paused"], true);
+}
+
+/// A leader that was frozen together with its followers keeps its term. Fails if it fires before it learns of the pause.
+#[tokio::test]
+async fn a_partition_that_was_frozen_during_a_pause_fires_nothing() {
+    let options = Options { nodes: 4, partitions: 2, ..Options::default() }.with("cluster.replicas", "2");
+    let mut scene = Scene::with(options.with("canary.interval", "'1s'")).await.unwrap();
+    let partitions = async |scene: &Scene, node: u64| scene.cluster.status(node).await.unwrap().partitions;
+    let at_level_4 = || async {
+        let all = partitions(&scene, 1).await;
+        if all.iter().all(|it| it.feature_level >= 4 && it.voters.len() == 2) { Ok(all) } else { Err(()) }
+    };
+    let all = wait::until("feature level 4", PATIENCE, at_level_4).await.unwrap();
+    let (awake, frozen) = (all[0].voters[0], all[1].voters.clone());
+    let due_ms = in_ms(10_000);
+    schedule(&scene, "mail", 0..20, |_| due_ms).await;
+    frozen.iter().for_each(|node| scene.cluster.pause(*node).unwrap());
+    // A freeze is noticed from 6 s on.
+    let thaw_ms = in_ms(7_000).max(due_ms);
+    let pause = format!("bosingak --address {} topic pause mail", scene.cluster.node(awake).client);
+    Shell(scene.cluster.root()).run(&pause, 5, &["did not confirm"]).await;
+
+    let has_passed = async |scene: &Scene, partition: usize| {
+        let time = partitions(scene, awake).await[partition].watermark.unwrap_or_default();
+        if time.seconds * 1_000 > thaw_ms { Ok(()) } else { Err(time) }
+    };
+    wait::until("the due time", PATIENCE, || has_passed(&scene, 0)).await.unwrap();
+    frozen.iter().for_each(|node| scene.cluster.resume(*node).unwrap());
+    wait::until("the due time in the frozen partition", PATIENCE, || has_passed(&scene, 1)).await.unwrap();
+    let counts = || async {
+        let topic = json(&scene, "topic get mail").await;
+        if topic["unconfirmed"].as_array().is_none_or(Vec::is_empty) { Ok(topic["counts"].clone()) } else { Err(topic) }
+    };
+    assert_eq!(number(&wait::until("all counts", PATIENCE, counts).await.unwrap()["scheduled"]), 20);
 }

@@ -11,6 +11,8 @@ use crate::process::Process;
 #[derive(Clone, Debug)]
 pub struct Options {
     pub nodes: u64,
+    /// The number of nodes that bootstrap the cluster. The others wait to be added. Default: all.
+    pub founders: Option<u64>,
     pub partitions: u32,
     /// The zones, which the nodes get in turn. The setting `cluster.replicas` gives the number of replicas.
     pub zones: Vec<String>,
@@ -30,6 +32,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             nodes: 3,
+            founders: None,
             partitions: 4,
             zones: Vec::new(),
             // A new node fills its first log file with zeros.

@@ -173,6 +173,7 @@ impl Caller {
             concurrency_total: 0,
             pause: None,
             target_ms: 0,
+            pause_stamp: 0,
         };
         let (namespace, topic) = (NAMESPACE.to_owned(), topic.to_owned());
         Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) })

@@ -15,6 +15,7 @@ pub fn status(node: u64) -> StatusResponse {
     let leaders = [1, 1, 2];
     StatusResponse {
         cluster: "demo".into(),
+        cluster_id: String::new(),
         node,
         version: "0.1.0".into(),
         nodes: (1..=3)
@@ -30,7 +31,11 @@ pub fn status(node: u64) -> StatusResponse {
             .collect(),
         partitions: (0..).zip(leaders).map(|(number, leader)| partition(number, leader, node)).collect(),
         replicas: 0,
+        not_member: false,
+        remote_executors: Vec::new(),
+        executor_partitions: Vec::new(),
         warnings: Vec::new(),
+        copies: Vec::new(),
         alarms: Vec::new(),
         executors: (0..)
             .zip(leaders)

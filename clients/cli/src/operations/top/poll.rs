@@ -26,7 +26,7 @@ pub struct Poll {
     endpoints: Vec<String>,
     began: Instant,
     forecast: Option<(Instant, Forecasts)>,
-    errors: HashMap<String, client::Error>,
+    errors: HashMap<String, Failure>,
 }
 
 type Forecasts = (Option<ForecastResponse>, Option<ForecastResponse>);
@@ -67,9 +67,12 @@ impl Poll {
         self.errors.clear();
         let mut round = Round { at, now_s: jiff::Timestamp::now().as_second(), hour, day, ..Round::default() };
         for (endpoint, answer) in answers {
-            let answer = answer.map_err(|error| {
-                let why = brief(&error);
-                self.errors.insert(endpoint.clone(), error);
+            let answer = match answer {
+                Ok(status) if status.not_member => Err(("not a member".to_owned(), Failure::not_member(status.node))),
+                answer => answer.map_err(|error| (brief(&error), Failure::from(error))),
+            };
+            let answer = answer.map_err(|(why, failure)| {
+                self.errors.insert(endpoint.clone(), failure);
                 why
             });
             round.answers.push((endpoint, answer));
@@ -81,7 +84,7 @@ impl Poll {
     /// Returns the failure to exit with after a round in which no node responded.
     pub fn why_silent(&mut self, round: &Round) -> Failure {
         let first = round.answers.iter().find_map(|(endpoint, _)| self.errors.remove(endpoint));
-        first.map_or_else(|| Failure::error("no address to ask"), Failure::from)
+        first.unwrap_or_else(|| Failure::error("no address to ask"))
     }
 }
 

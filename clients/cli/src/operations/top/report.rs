@@ -14,7 +14,8 @@ use crate::common::{duration, timestamp};
 
 /// Returns a snapshot as JSON. Counts are numbers, durations are in milliseconds, and `null` means unknown.
 ///
-/// Counts remain numbers when they are stale or incomplete; `current` is then false.
+/// Counts remain numbers when they are stale or incomplete; `current` is then false. The executors, the work in flight
+/// and the lateness are partial unless `fromLeaders` is true.
 pub fn json(snapshot: &Snapshot, now_s: i64) -> Value {
     json!({
         "at": timestamp::show(Some(Timestamp { seconds: now_s, nanos: 0 })),
@@ -22,6 +23,7 @@ pub fn json(snapshot: &Snapshot, now_s: i64) -> Value {
         "version": snapshot.version,
         "intervalMs": ms(snapshot.interval),
         "current": snapshot.is_current(),
+        "fromLeaders": snapshot.is_from_leaders(),
         "pending": snapshot.sum(|one| one.pending),
         "overdue": snapshot.sum(|one| one.overdue),
         "oldestOverdueMs": ms(snapshot.oldest()),
@@ -137,6 +139,9 @@ pub fn text(snapshot: &Snapshot, out: &mut Output) -> Result<(), Failure> {
     for table in [&sums, &partitions, &executors] {
         out.line("")?;
         out.table(table)?;
+    }
+    if !led {
+        out.line("the list of executors is partial, because not every leader has responded")?;
     }
     Ok(())
 }

@@ -128,6 +128,7 @@ fn topic(name: &str) -> Option<Topic> {
         limits: Some(TopicLimits { rate_per_second: Some(100), ..TopicLimits::default() }),
         version: 3,
         counts: Some(TopicCounts { scheduled: 7, ..TopicCounts::default() }),
+        unconfirmed: Vec::from_iter((name == "partial").then_some(2)),
         ..Topic::default()
     })
 }
@@ -471,6 +472,7 @@ impl ClusterService for Fake {
         };
         ok(StatusResponse {
             cluster: "demo".into(),
+            cluster_id: String::new(),
             node: 1,
             version: "0.1.0".into(),
             nodes: vec![node(1, true), node(2, true), node(3, false)],
@@ -488,8 +490,19 @@ impl ClusterService for Fake {
                 ..PartitionStatus::default()
             }],
             replicas: 0,
+            not_member: false,
+            remote_executors: Vec::new(),
+            executor_partitions: Vec::new(),
             warnings: Vec::new(),
             alarms: vec!["node 3 is unreachable".into()],
+            copies: vec![ReplicaCopy {
+                from: 1,
+                to: 2,
+                sent_bytes: 1 << 20,
+                total_bytes: 4 << 20,
+                time_left: Some(prost_types::Duration { seconds: 9, nanos: 0 }),
+                ..ReplicaCopy::default()
+            }],
             executors: vec![ExecutorStatus {
                 executor: "e-1".into(),
                 topics: vec!["gift".into()],
@@ -528,7 +541,10 @@ impl ClusterService for Fake {
     }
 
     async fn add_node(&self, _: Request<AddNodeRequest>) -> Answer<AddNodeResponse> {
-        ok(AddNodeResponse { partitions: vec![partition(1, &[1, 2, 4]), partition(1, &[1, 2, 3])] })
+        ok(AddNodeResponse {
+            partitions: vec![partition(1, &[1, 2, 4]), partition(1, &[1, 2, 3])],
+            warnings: Vec::new(),
+        })
     }
 
     async fn remove_node(&self, _: Request<RemoveNodeRequest>) -> Answer<RemoveNodeResponse> {
@@ -537,7 +553,7 @@ impl ClusterService for Fake {
 
     async fn plan_rebalance(&self, _: Request<PlanRebalanceRequest>) -> Answer<PlanRebalanceResponse> {
         let moves = vec![ReplicaMove { partition: 0, from: 3, to: 4, voters: vec![1, 2, 4] }];
-        ok(PlanRebalanceResponse { replicas: 3, moves, objection: String::new() })
+        ok(PlanRebalanceResponse { replicas: 3, moves, ..Default::default() })
     }
 
     async fn drain_node(&self, _: Request<DrainNodeRequest>) -> Answer<DrainNodeResponse> {

@@ -11,6 +11,7 @@ mod reply;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use leader::dues::NextEntry;
 use leader::entry::{self, Commands};
 use leader::queue::{BUSY_COMMANDS, GATHER_BYTES, Limits, Queue, Waiting};
@@ -49,6 +50,8 @@ struct State {
     standing: Standing,
     /// Why the leader distrusts its clock. While it is set, commands with a relative due time are rejected.
     hold: Option<String>,
+    /// The timestamp of the last entry of this term.
+    stamped: Timestamp,
 }
 
 impl State {
@@ -72,6 +75,18 @@ pub struct Term<'a> {
     pub clock: &'a LeaderClock,
     /// The feature level that all members support.
     pub level: &'a CommonLevel,
+    pub missed: &'a Missed,
+}
+
+/// Finds the commands that a partition has missed, and that must apply before its time advances: the pauses from a time
+/// in which it had no working leader. The argument is true at the start of a term. Otherwise it usually returns `None`.
+pub type Missed = dyn Fn(bool) -> Option<BoxFuture<'static, Vec<Kind>>> + Send + Sync;
+
+impl Term<'_> {
+    /// Never below the level in force. The last applied entry may be newer than the members' reports.
+    fn level(&self) -> u32 {
+        self.level.in_term(self.term).max(self.feed.progress().borrow().level)
+    }
 }
 
 impl Proposer {
@@ -80,7 +95,12 @@ impl Proposer {
         let ProposerConfig { entry_bytes_max, outstanding_max, queue_bytes_max } = config;
         let queue =
             Queue::new(Limits { entry_bytes_max, outstanding_max, queue_bytes_max, busy_commands: BUSY_COMMANDS });
-        let state = Mutex::new(State { queue, standing: Standing::Following { leader: None }, hold: None });
+        let state = Mutex::new(State {
+            queue,
+            standing: Standing::Following { leader: None },
+            hold: None,
+            stamped: Timestamp::MIN,
+        });
         Proposer(Arc::new(Shared { partition, config, disk, began: Instant::now(), state, wake: Notify::new() }))
     }
 
@@ -171,6 +191,7 @@ impl Proposer {
     /// Starts accepting commands, because this node leads.
     pub fn lead(&self) {
         let mut state = self.lock();
+        state.stamped = Timestamp::MIN;
         if !matches!(state.standing, Standing::Stopping) {
             state.standing = Standing::Leading;
         }
@@ -258,15 +279,33 @@ impl Proposer {
         time
     }
 
+    /// Proposes the [`Missed`] commands with the time of the previous entry, so that nothing fires before them, and
+    /// waits until they are applied.
+    pub async fn catch_up(&self, term: &Term<'_>, is_new_term: bool) -> Result<(), raft::ProposeError> {
+        let Some(missed) = (term.missed)(is_new_term) else { return Ok(()) };
+        let mut proposed = Vec::new();
+        for kind in missed.await {
+            let time = self.lock().stamped.max(term.feed.watermark());
+            let payload = entry::encode(time, [Commands::of(kind)].iter(), term.level());
+            proposed.push(term.group.submit(term.term, payload).await?);
+        }
+        for pending in proposed {
+            // After a freeze, this fails until the lease is renewed.
+            pending.outcome().await?;
+        }
+        Ok(())
+    }
+
     /// Sleeps in real time, even if the partition's clock is virtual.
     async fn sleep_until(&self, at: Option<Duration>) {
         crate::time::clock::sleep_until_some(at.map(|at| self.0.began + at)).await;
     }
 
     async fn submit(&self, term: &Term<'_>, batch: Vec<Waiting<ReplyTo>>, slots: &Arc<Slots>) {
-        let time = self.stamp(term);
-        // Never write below the level in force. The last applied entry may be newer than the members' reports.
-        let level = term.level.in_term(term.term).max(term.feed.progress().borrow().level);
+        if let Err(error) = self.catch_up(term, false).await {
+            return self.reject(batch, error).await;
+        }
+        let (time, level) = (self.stamp(term), term.level());
         let payload = entry::encode(time, batch.iter().map(|waiting| &waiting.commands), level);
         let commands = batch.iter().map(|waiting| waiting.commands.count()).sum();
         crate::metrics::proposed(commands, payload.len());
@@ -276,6 +315,7 @@ impl Proposer {
         // Entries enter the log in the order of these calls, so their timestamps never decrease.
         match term.group.submit(term.term, payload).await {
             Ok(pending) => {
+                self.lock().stamped = time;
                 let this = self.clone();
                 tokio::spawn(async move {
                     let outcome = pending.outcome().await;
@@ -290,11 +330,15 @@ impl Proposer {
             Err(error) => {
                 drop(slot);
                 crate::metrics::decided(started.elapsed(), false);
-                reply::answer(partition, batch, Err(error));
-                // The term is about to end. Avoid a busy loop until then.
-                tokio::time::sleep(Duration::from_millis(5)).await;
+                self.reject(batch, error).await;
             }
         }
+    }
+
+    async fn reject(&self, batch: Vec<Waiting<ReplyTo>>, error: raft::ProposeError) {
+        reply::answer(self.0.partition, batch, Err(error));
+        // The term is about to end, or its lease to be renewed. Avoid a busy loop until then.
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

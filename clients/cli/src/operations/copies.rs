@@ -1,0 +1,79 @@
+//! Shows the progress of the replicas that are being copied, in `cluster status` and while a command waits for them.
+
+use std::io::Write;
+use std::time::Duration;
+
+use proto::admin::v1::ReplicaCopy;
+
+use crate::common::context::Context;
+use crate::common::output::remark;
+use crate::common::table::clean;
+use crate::common::{duration, json};
+
+const ASK_EVERY: Duration = Duration::from_secs(3);
+
+/// Waits for `work`, and meanwhile reports the progress of all copies on standard error.
+pub async fn watch<T>(context: &Context, work: impl Future<Output = T>) -> T {
+    let report = async {
+        let mut shown = Vec::new();
+        loop {
+            tokio::time::sleep(ASK_EVERY).await;
+            // If the cluster is unavailable, `work` reports that.
+            let Ok(status) = context.client.cluster_status().await else { continue };
+            status.copies.iter().filter(|copy| !shown.contains(*copy)).for_each(|copy| show(context, copy));
+            shown = status.copies;
+        }
+    };
+    tokio::select! {
+        outcome = work => outcome,
+        never = report => never,
+    }
+}
+
+fn show(context: &Context, copy: &ReplicaCopy) {
+    if !context.out.is_json() {
+        remark(context.out.format, &describe(copy));
+    } else if let Ok(copy) = json::value(copy) {
+        // A failed write to stderr cannot be reported anywhere.
+        let _ = writeln!(std::io::stderr(), "{}", serde_json::json!({ "copy": copy }));
+    }
+}
+
+/// Describes a copy in one line.
+pub fn describe(copy: &ReplicaCopy) -> String {
+    let ReplicaCopy { partition, from, to, sent_bytes, total_bytes, time_left, failure } = copy;
+    let (sent, total) = (size(*sent_bytes), size(*total_bytes));
+    let progress = match duration::of_proto(*time_left) {
+        _ if *total_bytes == 0 => "waiting for the next attempt".to_owned(),
+        _ if sent_bytes >= total_bytes => format!("{total} sent, catching up with the log"),
+        Some(left) => format!("{sent} of {total}, about {} left", duration::show(left)),
+        None => format!("{sent} of {total}"),
+    };
+    let failed = if failure.is_empty() { String::new() } else { format!("; it has failed: {}", clean(failure)) };
+    format!("copying partition {partition} from node {from} to node {to}: {progress}{failed}")
+}
+
+fn size(bytes: u64) -> String {
+    let (name, unit) =
+        [("GiB", 1 << 30), ("MiB", 1 << 20)].into_iter().find(|it| bytes >= it.1).unwrap_or(("KiB", 1 << 10));
+    format!("{:.1} {name}", bytes as f64 / unit as f64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_stage_of_a_copy_has_its_text() {
+        for (sent_bytes, total_bytes, seconds, failure, expected) in [
+            (512, 3 << 20, None, "", "0.5 KiB of 3.0 MiB"),
+            (300 << 20, 3 << 29, Some(80), "", "300.0 MiB of 1.5 GiB, about 1m 20s left"),
+            (1 << 20, 1 << 20, None, "", "1.0 MiB sent, catching up with the log"),
+            (0, 0, None, "no room", "waiting for the next attempt; it has failed: no room"),
+        ] {
+            let (time_left, failure) = (seconds.map(Duration::from_secs).map(duration::proto), failure.into());
+            let copy = ReplicaCopy { partition: 7, from: 1, to: 4, sent_bytes, total_bytes, time_left, failure };
+            assert_eq!(describe(&copy), format!("copying partition 7 from node 1 to node 4: {expected}"));
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Warns about nodes whose configuration would bootstrap a second cluster if they lost their disk.
+//!
+//! An empty node asks only the nodes in its `cluster.members`. The others find it by their own calls, which may come too
+//! late if they are down or cut off.
+
+use std::collections::BTreeMap;
+
+use crate::config::Config;
+use crate::node::Node;
+
+/// Returns the nodes with which this configuration would bootstrap a cluster. It is empty for a node that only joins.
+pub(super) fn of_config(config: &Config) -> Vec<u64> {
+    match (config.join, config.members.as_slice()) {
+        (true, _) => Vec::new(),
+        (false, []) => vec![config.node],
+        (false, members) => members.iter().map(|member| member.node).collect(),
+    }
+}
+
+/// Returns the warning about the members whose `cluster.members` lacks another member, if there are any.
+pub fn warning(node: &Node) -> Option<String> {
+    let mut lists = BTreeMap::from([(node.raft().id(), of_config(node.config()))]);
+    lists.extend(node.reports().lock().others.iter().map(|(id, other)| (*id, other.founders.clone())));
+    let members: Vec<u64> = node.raft().members().iter().map(|member| member.node).collect();
+    describe(&members, &lists)
+}
+
+fn describe(members: &[u64], lists: &BTreeMap<u64, Vec<u64>>) -> Option<String> {
+    let is_outgrown = |list: &Vec<u64>| !list.is_empty() && members.iter().any(|member| !list.contains(member));
+    let ids = members.iter().filter(|member| lists.get(member).is_some_and(is_outgrown));
+    let ids: Vec<String> = ids.map(u64::to_string).collect();
+    (!ids.is_empty()).then(|| {
+        format!(
+            "{} {}: the cluster has grown beyond cluster.members, so an empty disk could start a second cluster. In \
+             the section [cluster] of the configuration, write `join = \"true\"` instead of the line `members`. No \
+             restart is needed, but this warning lasts until the next one",
+            if ids.len() == 1 { "node" } else { "nodes" },
+            ids.join(", ")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_members_whose_list_lacks_another_member_are_named() {
+        let lists = BTreeMap::from([(1, vec![1, 2]), (2, vec![1, 2]), (3, vec![]), (4, vec![1, 2, 3, 4, 5])]);
+        let named = |members: &[u64]| describe(members, &lists).map(|text| text.split(':').next().unwrap().to_owned());
+        assert_eq!(named(&[1, 2]), None);
+        assert_eq!(named(&[2]), None);
+        assert_eq!(named(&[3, 4, 5]), None);
+        assert_eq!(named(&[2, 3]).unwrap(), "node 2");
+        assert_eq!(named(&[1, 2, 3, 4, 5]).unwrap(), "nodes 1, 2");
+    }
+}

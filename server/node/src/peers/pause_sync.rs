@@ -1,0 +1,206 @@
+//! Carries pauses and resumes between partitions, also while partition 0 has no leader
+//! (`docs/adr/0020-pause-and-bulk.md`).
+//!
+//! Every node asks the others for the newest ones in their replicas, and proposes them in the partitions that it leads.
+//! Partition 0 stores them as a new version of the settings, which [`settings_sync`](super::settings_sync) then copies.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use scheduler::command::{Kind, SetPause, SetTopic};
+use scheduler::read;
+use scheduler::record::default_settings;
+use scheduler::upgrade::LEVEL_FOURTH;
+
+use crate::call::Call;
+use crate::cluster::at::{NodeQuery, Query};
+use crate::cluster::pauses::Pauses;
+use crate::error::Error;
+use crate::node::Node;
+use crate::partition::commands::require_level;
+use crate::partition::{Partition, Replica};
+
+const COMPARE_EVERY: Duration = Duration::from_secs(2);
+/// The age at which a new leader does not rely on the last comparison.
+const COMPARISON_LASTS: Duration = Duration::from_secs(5);
+const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const OFFER_EVERY: Duration = Duration::from_millis(100);
+
+/// Lets the other nodes send the queries of this module.
+pub(crate) fn serve(node: &Node) {
+    node.serve::<Offer>();
+    node.serve_node::<NewestQuery>((node.pauses().clone(), node.partitions().to_vec()));
+}
+
+/// Returns whether the cluster has reached the feature level at which pauses have stamps.
+pub fn is_enabled(node: &Node) -> bool {
+    node.partitions().iter().any(|partition| partition.writes_at() >= LEVEL_FOURTH)
+}
+
+/// Keeps this node and the partitions that it leads up to date, until dropped.
+pub(crate) async fn run(node: Node) {
+    loop {
+        compare(&node, ANSWER_WITHIN).await;
+        // A leader without a majority waits for its proposal until its term ends.
+        let _ = tokio::time::timeout(COMPARE_EVERY, join_all(node.led().iter().map(|led| update(&node, led)))).await;
+        tokio::time::sleep(COMPARE_EVERY).await;
+    }
+}
+
+/// Finds the pauses that a partition of this leader has [missed](crate::leadership::proposer::Missed). It waits for
+/// other nodes only if this node has just started, was cut off, or was frozen.
+pub(crate) fn missed(node: &Node, partition: &Partition, is_new_term: bool) -> Option<BoxFuture<'static, Vec<Kind>>> {
+    if !(is_new_term || node.pauses().woke_at().is_some()) || partition.writes_at() < LEVEL_FOURTH {
+        return None;
+    }
+    let (node, partition) = (node.clone(), partition.clone());
+    Some(Box::pin(async move {
+        let known = node.pauses();
+        if known.compared_at().is_none_or(|at| at.elapsed() >= COMPARISON_LASTS) {
+            compare(&node, ANSWER_WITHIN).await;
+        }
+        // The first requests after a freeze fail, because the other nodes have closed their connections.
+        while known.woke_at() > known.compared_at() {
+            tokio::time::sleep(OFFER_EVERY).await;
+            compare(&node, ANSWER_WITHIN).await;
+        }
+        let Some(replica) = partition.local() else { return Vec::new() };
+        let stored = Pauses::of(&replica);
+        let pauses = known.all().into_iter().filter(|newest| newest.pause.is_some() && !stored.covers(newest));
+        pauses.filter_map(|pause| command(&replica, pause).ok()).collect()
+    }))
+}
+
+/// Learns the newest pauses and resumes from this node's replicas, and from the members that respond in time.
+pub async fn compare(node: &Node, within: Duration) {
+    let pauses = node.pauses();
+    let began = pauses.begin_comparison();
+    read_replicas(pauses, node.partitions());
+    if !is_enabled(node) {
+        return;
+    }
+    let (members, digest) = (node.raft().members(), pauses.digest());
+    let others = members.iter().map(|member| member.node).filter(|id| *id != node.raft().id());
+    let asked = others.map(|id| async move {
+        let answer = tokio::time::timeout(within, node.at_node(id, &node.partitions()[0], NewestQuery { digest }));
+        answer.await.ok()?.ok().map(|newest| pauses.merge(newest.pauses))
+    });
+    let informed = 1 + join_all(asked).await.into_iter().flatten().count();
+    if !members.is_empty() && informed * 2 > members.len() {
+        pauses.set_compared(began);
+    }
+}
+
+/// Offers a pause or resume to the leader of a partition, until that has stored it or a newer one.
+pub async fn bring(node: &Node, partition: &Partition, pause: &SetPause) {
+    let offer = Offer { pause: pause.clone() };
+    while !node.at(partition, &offer, Call::within(ANSWER_WITHIN)).await.unwrap_or(false) {
+        tokio::time::sleep(OFFER_EVERY).await;
+    }
+    node.pauses().merge([offer.pause]);
+}
+
+fn read_replicas(pauses: &Pauses, partitions: &[Partition]) {
+    partitions.iter().filter_map(Partition::local).for_each(|replica| pauses.merge(Pauses::of(&replica).all()));
+}
+
+/// Stores the known pauses and resumes that a partition of this leader lacks.
+async fn update(node: &Node, replica: &Replica) {
+    let (mut known, stored) = (node.pauses().all(), Pauses::of(replica));
+    // The leader of partition 0 sends a resume after the settings that preceded it, such as a lower rate.
+    if let Some(first) = node.partitions()[0].local().filter(|first| first.has_leader()) {
+        let is_behind = |resume: &SetPause| version_in(replica, resume) < version_in(&first, resume);
+        known.retain(|newest| !stored.covers(newest) && (newest.pause.is_some() || !is_behind(newest)));
+    }
+    if let Err(error) = store(replica, known).await {
+        tracing::debug!(partition = replica.number(), %error, "cannot store a pause or a resume");
+    }
+}
+
+/// Returns the version of the settings that a pause or resume belongs to. It is 0 if the replica cannot be read.
+fn version_in(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> u64 {
+    let version = replica.find_local(|rows| match topic.as_str() {
+        "" => Ok(read::namespace(rows, namespace)?.version),
+        _ => Ok(read::find_topic(rows, namespace, topic)?.map_or(0, |found| found.version)),
+    });
+    version.unwrap_or(0)
+}
+
+/// Proposes those of `wanted` that the partition lacks, and waits for the replies.
+async fn store(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(), Error> {
+    let stored = Pauses::of(replica);
+    wanted.retain(|newest| !stored.covers(newest));
+    // Pauses first: a partition that missed the pause of a topic and the resume of its namespace must not run between.
+    wanted.sort_by_key(|newest| newest.pause.is_none());
+    let mut replies = Vec::new();
+    for pause in wanted {
+        require_level(replica, LEVEL_FOURTH)?;
+        replies.push(replica.proposer().propose_internal(command(replica, pause)?)?.answer());
+    }
+    join_all(replies).await.into_iter().try_for_each(|reply| reply?.accepted(replica.number()).map(drop))
+}
+
+fn command(replica: &Replica, pause: SetPause) -> Result<Kind, Error> {
+    if replica.number() == 0 { next_version(replica, &pause) } else { Ok(Kind::SetPause(pause)) }
+}
+
+/// Returns the next version of the settings in partition 0, with this pause or resume. If a concurrent change takes
+/// that version, the command has no effect, and the next round repeats it.
+fn next_version(first: &Replica, pause: &SetPause) -> Result<Kind, Error> {
+    let (namespace, topic) = (pause.namespace.clone(), pause.topic.clone());
+    if topic.is_empty() {
+        let mut row = first.find_local(|rows| read::namespace(rows, &namespace))?;
+        row.update_pause(pause);
+        row.version += 1;
+        return Ok(Kind::SetNamespace(row.into()));
+    }
+    let stored = first.find_local(|rows| read::find_topic(rows, &namespace, &topic))?;
+    let (mut settings, version) = stored.map_or_else(|| (default_settings(), 0), |it| (it.settings, it.version));
+    pause.update_topic(&mut settings);
+    Ok(Kind::SetTopic(SetTopic { namespace, topic, version: version + 1, settings: Some(settings) }))
+}
+
+/// Asks a leader to store a pause or resume. The response is true if the partition now has it, or a newer one.
+#[derive(prost::Message)]
+struct Offer {
+    #[prost(message, required, tag = "1")]
+    pause: SetPause,
+}
+
+impl Query for Offer {
+    const NAME: &'static str = "pauses.offer";
+    const LEADER_ONLY: bool = true;
+    type Response = bool;
+
+    async fn run(&self, replica: &Replica) -> Result<bool, Error> {
+        store(replica, vec![self.pause.clone()]).await?;
+        Ok(Pauses::of(replica).covers(&self.pause))
+    }
+}
+
+/// Asks a node for the pauses and resumes that it knows of.
+#[derive(prost::Message)]
+struct NewestQuery {
+    /// The digest of the sender's. The response is empty if the receiver has the same.
+    #[prost(fixed64, tag = "1")]
+    digest: u64,
+}
+
+#[derive(prost::Message)]
+struct Newest {
+    #[prost(message, repeated, tag = "1")]
+    pauses: Vec<SetPause>,
+}
+
+impl NodeQuery for NewestQuery {
+    const NAME: &'static str = "pauses.newest";
+    type Response = Newest;
+    type State = (Pauses, Vec<Partition>);
+
+    async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<Newest, Error> {
+        let (pauses, partitions) = &*state;
+        read_replicas(pauses, partitions);
+        Ok(Newest { pauses: if pauses.digest() == self.digest { Vec::new() } else { pauses.all() } })
+    }
+}

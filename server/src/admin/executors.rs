@@ -1,0 +1,60 @@
+//! Collects the executors of all partitions from their leaders, for the status.
+
+use node::Node;
+use node::call::Call;
+use node::cluster::at::Query;
+use node::error::Error;
+use node::health::report;
+use node::leadership::{canary, dispatch};
+use node::partition::{Partition, Replica, backlog};
+use proto::admin::v1::ExecutorStatus;
+
+/// Lets the other nodes ask for the executors of the partitions that this node leads.
+pub(crate) fn serve(node: &Node) {
+    node.serve::<ExecutorsQuery>();
+}
+
+/// Returns the executors, and the partitions whose leaders have reported theirs in time.
+pub(super) async fn collect(node: &Node) -> (Vec<ExecutorStatus>, Vec<u32>) {
+    let answers = futures::future::join_all(node.partitions().iter().map(|partition| ask(node, partition))).await;
+    let partitions = (0..).zip(&answers).filter(|(_, answer)| answer.is_some()).map(|(number, _)| number).collect();
+    (answers.into_iter().flatten().flatten().collect(), partitions)
+}
+
+async fn ask(node: &Node, partition: &Partition) -> Option<Vec<ExecutorStatus>> {
+    if !partition.has_leader() {
+        return None;
+    }
+    let answer = node.at(partition, &ExecutorsQuery {}, Call::within(report::QUICK));
+    Some(tokio::time::timeout(report::QUICK, answer).await.ok()?.ok()?.executors)
+}
+
+#[derive(prost::Message)]
+struct ExecutorsQuery {}
+
+#[derive(prost::Message)]
+struct Executors {
+    #[prost(message, repeated, tag = "1")]
+    executors: Vec<ExecutorStatus>,
+}
+
+impl Query for ExecutorsQuery {
+    const NAME: &'static str = "status.executors";
+    const LEADER_ONLY: bool = true;
+    type Response = Executors;
+
+    async fn run(&self, replica: &Replica) -> Result<Executors, Error> {
+        let standing = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
+        let sessions = standing.status.sessions.iter().filter(|session| !canary::is_session(session));
+        let executors = sessions.map(|session| ExecutorStatus {
+            executor: session.executor.to_string(),
+            partition: replica.number(),
+            topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
+            subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
+            in_flight: session.in_flight,
+            credit: session.credit,
+            polls: dispatch::is_poller(session),
+        });
+        Ok(Executors { executors: executors.collect() })
+    }
+}

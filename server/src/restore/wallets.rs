@@ -1,0 +1,162 @@
+//! Finds the payments on which a wallet and an order disagree, because their partitions are restored as of different
+//! times. An operator corrects them: whether a user can pay depends on charges that only the operator can repeat.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::ControlFlow;
+
+use domain::payment::{self, Payment};
+use domain::wallet::{self, Movement};
+use domain::{keys, recovery, subject};
+use node::replica::routing;
+use serde::Serialize;
+
+use super::Error;
+use super::replica::Replica;
+
+/// The most by which the times of two running partitions are assumed to differ.
+const SKEW_MAX_MS: u64 = 10 * 60_000;
+
+/// A payment from a wallet, of which one side is lost.
+#[derive(Debug, Serialize)]
+pub(super) struct Difference {
+    kind: Kind,
+    namespace: String,
+    user: String,
+    sale: String,
+    order: String,
+    won: u64,
+}
+
+/// The side that is missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(into = "&'static str")]
+enum Kind {
+    /// The wallet has paid, but the order or its payment is lost.
+    Order,
+    /// The order is paid, but the wallet still has the money.
+    Debit,
+    /// The order was refunded, but the wallet lacks the money.
+    Refund,
+    /// The wallet has got a refund, but the order is not cancelled.
+    Cancellation,
+}
+
+/// A payment that changed on one side after the time of the other side.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Suspect {
+    namespace: String,
+    user: String,
+    payment: String,
+    debit_id: String,
+}
+
+/// Compares the wallets and orders of all partitions of the old cluster. Call it before the epoch changes.
+pub(super) fn compare(replicas: &[Replica]) -> Result<Vec<Difference>, Error> {
+    let home = |namespace: &str, id: &str| &replicas[routing::partition(namespace, id, replicas.len() as u32) as usize];
+    let mut suspects = BTreeSet::new();
+    for replica in replicas {
+        wallet::each_step(&replica.rows(), |namespace, user, debit_id, Movement { reference, at, .. }| {
+            if subject::order_of(&reference).is_some_and(|(sale, _)| may_lack(home(&namespace, sale), at)) {
+                suspects.insert(Suspect { namespace, user, payment: reference, debit_id });
+            }
+        })?;
+        recovery::each(&replica.rows(), keys::PAYMENT, |namespace, found: Payment| {
+            let at = found.captured_at.max(found.refunded_at);
+            if found.is_from_wallet() && may_lack(home(&namespace, &found.payment_key), at) {
+                let debit_id = payment::debit_id(&namespace, &found);
+                suspects.insert(Suspect { namespace, user: found.payment_key, payment: found.id, debit_id });
+            }
+            ControlFlow::Continue(())
+        })?;
+    }
+    let mut differences = Vec::new();
+    for Suspect { namespace, user, payment, debit_id } in suspects {
+        let Some((sale, order)) = subject::order_of(&payment) else { continue };
+        let debit = wallet::debit(&home(&namespace, &user).rows(), &namespace, &user, &debit_id)?;
+        // An order can be paid again after a failed payment, which replaces the row.
+        let found = payment::get(&home(&namespace, sale).rows(), &namespace, &payment)?
+            .filter(|found| payment::debit_id(&namespace, found) == debit_id);
+        if let Some((kind, won)) = difference(debit.as_ref(), found.as_ref()) {
+            differences.push(Difference { kind, namespace, user, sale: sale.into(), order: order.into(), won });
+        }
+    }
+    Ok(differences)
+}
+
+/// Returns whether a partition may lack the other side of a change that was made at this time. This excludes orders
+/// that were deleted after their retention, and the differences that an earlier restore has reported: an epoch is the
+/// time of its restore in seconds.
+fn may_lack(replica: &Replica, at_ms: u64) -> bool {
+    at_ms + SKEW_MAX_MS >= replica.watermark().as_millis() && at_ms >= replica.epoch() * 1_000
+}
+
+/// Returns the missing side and its amount. Debits and refunds in flight are no difference, because they are repeated.
+fn difference(debit: Option<&Movement>, payment: Option<&Payment>) -> Option<(Kind, u64)> {
+    let granted_won = |payment: &Payment| payment.refunded_won() + payment.refunding_won();
+    let (kind, won) = match (debit, payment) {
+        (None, None) => return None,
+        (Some(debit), None) => (Kind::Order, debit.won.saturating_sub(debit.refunded_won)),
+        (None, Some(payment)) => (Kind::Debit, payment.captured_won.saturating_sub(granted_won(payment))),
+        (Some(debit), Some(payment)) if payment.refunded_won() > debit.refunded_won => {
+            (Kind::Refund, payment.refunded_won() - debit.refunded_won)
+        }
+        (Some(debit), Some(payment)) => (Kind::Cancellation, debit.refunded_won.saturating_sub(granted_won(payment))),
+    };
+    (won > 0).then_some((kind, won))
+}
+
+impl From<Kind> for &'static str {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Order => "ORDER_MISSING",
+            Kind::Debit => "DEBIT_MISSING",
+            Kind::Refund => "REFUND_MISSING",
+            Kind::Cancellation => "CANCELLATION_MISSING",
+        }
+    }
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Difference { kind, namespace, user, sale, order, won } = self;
+        let kind: &str = (*kind).into();
+        write!(f, "{kind}: {won} won, wallet {user}, order {order} of sale {sale}, namespace {namespace}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use domain::payment::RefundState;
+
+    use super::*;
+
+    #[test]
+    fn only_what_will_not_be_repeated_is_a_difference() {
+        let debit = |refunded_won| Some(Movement { won: 900, refunded_won, ..Movement::default() });
+        let paid = |refund: RefundState| Payment { captured_won: 900, refund: refund.into(), ..Payment::default() };
+        // 100 won are refunded, 200 are in flight, and 300 wait for that.
+        let in_parts =
+            || Payment { part: 2, parts_won: 100, part_won: 200, next_part_won: 300, ..paid(RefundState::Requested) };
+        for (debit, payment, expected) in [
+            (debit(0), Some(paid(RefundState::None)), None),
+            (debit(900), Some(paid(RefundState::Done)), None),
+            (None, Some(Payment::default()), None),
+            (debit(0), Some(Payment::default()), None),
+            (debit(0), Some(paid(RefundState::Requested)), None),
+            (debit(900), Some(paid(RefundState::Requested)), None),
+            (debit(600), Some(in_parts()), None),
+            (debit(900), None, None),
+            (None, Some(paid(RefundState::Done)), None),
+            (debit(100), None, Some((Kind::Order, 800))),
+            (None, Some(paid(RefundState::None)), Some((Kind::Debit, 900))),
+            (None, Some(in_parts()), Some((Kind::Debit, 300))),
+            (debit(0), Some(paid(RefundState::Done)), Some((Kind::Refund, 900))),
+            (debit(0), Some(in_parts()), Some((Kind::Refund, 100))),
+            (debit(900), Some(paid(RefundState::None)), Some((Kind::Cancellation, 900))),
+            (debit(900), Some(in_parts()), Some((Kind::Cancellation, 300))),
+        ] {
+            assert_eq!(difference(debit.as_ref(), payment.as_ref()), expected, "{debit:?} {payment:?}");
+        }
+    }
+}

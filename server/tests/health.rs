@@ -1,0 +1,215 @@
+//! Health in situations where every node responds to the others: a replica that lags, and a client port that fails.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use futures::future::join_all;
+use node::config::Config;
+use node::health::drain;
+use node::time::clock::Clock;
+use proto::admin::v1::cluster_service_client::ClusterServiceClient;
+use proto::admin::v1::{DrainNodeRequest, StatusRequest};
+use proto::v1::scheduler_service_client::SchedulerServiceClient;
+use server::start::{Listeners, Server};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+
+use crate::support::{after, channel, page, unlocked, until, within};
+
+/// The payload of a trigger that a throttled [`relay`] does not pass.
+const MARKER: &[u8] = b"an entry that does not arrive";
+
+/// Three nodes with one partition. The client and peer ports stay bound between starts.
+struct Site {
+    dir: tempfile::TempDir,
+    ports: [[TcpListener; 2]; 3],
+    members: Vec<raft::Member>,
+}
+
+fn bind() -> TcpListener {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    listener
+}
+
+fn address(listener: &TcpListener) -> String {
+    listener.local_addr().unwrap().to_string()
+}
+
+impl Site {
+    fn new() -> Site {
+        let ports = [(); 3].map(|()| [bind(), bind()]);
+        let member = |(node, [client, peers]): (u64, &[TcpListener; 2])| raft::Member {
+            node,
+            endpoint: address(client),
+            peer_endpoint: address(peers),
+        };
+        Site { dir: tempfile::tempdir().unwrap(), members: (1..).zip(&ports).map(member).collect(), ports }
+    }
+
+    /// Starts a node. One that is not among the members waits to be added.
+    async fn start(&self, node: u64) -> Server {
+        let member = self.members.get(node as usize - 1);
+        let config = Config {
+            node,
+            partitions: 1,
+            join: member.is_none(),
+            members: member.map(|_| self.members.clone()).unwrap_or_default(),
+            advertise_client: member.map(|member| member.endpoint.clone()),
+            advertise_peers: member.map(|member| member.peer_endpoint.clone()),
+            log_segment_bytes: 2 << 20,
+            ..Config::for_tests(self.dir.path().join(node.to_string()))
+        };
+        unlocked(&config.data).await;
+        let listen = |port: &TcpListener| tokio::net::TcpListener::from_std(port.try_clone().unwrap()).unwrap();
+        let [client, peers] = self.ports[node as usize - 1].each_ref().map(listen);
+        within(Server::start(config, Listeners { client, peers, admin: listen(&bind()) }, Clock::real())).await.unwrap()
+    }
+
+    async fn start_all(&self) -> Vec<Server> {
+        let servers = join_all((1..=3).map(|node| self.start(node))).await;
+        within(join_all(servers.iter().map(|server| server.node().ready()))).await;
+        servers
+    }
+}
+
+/// Where a [`relay`] sends its connections. A change closes those that are open.
+#[derive(Clone)]
+enum Route {
+    To(String),
+    /// Like `To`, but a connection stalls at the first [`MARKER`].
+    Throttled(String),
+    /// Connections stay open, and get no response.
+    Nowhere,
+}
+
+/// Starts a TCP relay, and returns its address and the switch of its route.
+fn relay(route: Route) -> (String, watch::Sender<Route>) {
+    let (listener, (switch, routes)) = (bind(), watch::channel(route));
+    let endpoint = address(&listener);
+    let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut caller, _)) = listener.accept().await {
+            let mut routes = routes.clone();
+            let route = routes.borrow_and_update().clone();
+            tokio::spawn(async move {
+                tokio::select! {
+                    _ = pass(&mut caller, route) => {}
+                    _ = routes.changed() => {}
+                }
+            });
+        }
+    });
+    (endpoint, switch)
+}
+
+async fn pass(caller: &mut TcpStream, route: Route) -> std::io::Result<()> {
+    let (Route::To(target) | Route::Throttled(target)) = &route else { return std::future::pending().await };
+    let mut target = TcpStream::connect(target).await?;
+    caller.set_nodelay(true).and(target.set_nodelay(true))?;
+    let ((mut requests, mut to_caller), (mut responses, mut to_target)) = (caller.split(), target.split());
+    let forward = async {
+        let mut buffer = vec![0; 1 << 16];
+        loop {
+            let read = requests.read(&mut buffer).await?;
+            if read == 0 {
+                return Ok(());
+            }
+            if matches!(route, Route::Throttled(_)) && buffer[..read].windows(MARKER.len()).any(|it| it == MARKER) {
+                return std::future::pending().await;
+            }
+            to_target.write_all(&buffer[..read]).await?;
+        }
+    };
+    tokio::select! {
+        ended = forward => ended,
+        ended = tokio::io::copy(&mut responses, &mut to_caller) => ended.map(drop),
+    }
+}
+
+fn admin(server: &Server) -> ClusterServiceClient<tonic::transport::Channel> {
+    ClusterServiceClient::new(channel(&server.addresses().client.to_string()))
+}
+
+/// Waits until the alarms in the status of each server satisfy `holds`.
+async fn until_alarms(servers: &[Server], holds: impl Fn(&[String]) -> bool) {
+    for server in servers {
+        until(async || holds(&admin(server).status(StatusRequest {}).await.ok()?.into_inner().alarms).then_some(()))
+            .await;
+    }
+}
+
+/// Node 3 gets heartbeats, but lacks a few entries. Fails if contact with the leader is enough for readiness, the
+/// status, a drain or a removal, or if one of them judges the lag by a large count of entries.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_node_counts_only_when_it_has_caught_up() {
+    let mut site = Site::new();
+    let peer_port = site.members[2].peer_endpoint.clone();
+    let (relayed, switch) = relay(Route::To(peer_port.clone()));
+    site.members[2].peer_endpoint = relayed;
+    let mut servers = site.start_all().await;
+    within(servers.remove(2).stop()).await;
+    switch.send_replace(Route::Throttled(peer_port.clone()));
+    let request = proto::v1::ScheduleRequest { payload: MARKER.into(), ..after("a", "t", Duration::from_secs(3_600)) };
+    let mut client = SchedulerServiceClient::new(channel(&site.members[0].endpoint));
+    until(async || client.schedule(request.clone()).await.ok()).await;
+
+    servers.push(site.start(3).await);
+    let is_lag = |alarm: &String| alarm.starts_with("node 3 is catching up") && alarm.contains("behind in partition 0");
+    until_alarms(&servers, |alarms| alarms.iter().any(is_lag)).await;
+    let readiness = page(servers[2].addresses().admin, "/readyz").await;
+    assert!(readiness.starts_with("HTTP/1.1 503"), "{readiness}");
+    let first = servers[0].node();
+    until(async || {
+        let (stop, removal) =
+            tokio::join!(drain::check_stop(first, 2, Duration::ZERO), drain::check_removal(first, 2, Duration::ZERO));
+        let names_lag = |reason: &String| reason.contains("stall partition 0: node 3 is") && reason.contains("behind");
+        [stop.unwrap_err(), removal.unwrap_err()].iter().all(names_lag).then_some(())
+    })
+    .await;
+    assert_eq!(drain::check_stop(first, 3, drain::CATCH_UP_WITHIN).await, Ok(()), "the lagging node itself may stop");
+
+    // The drain waits for node 3.
+    switch.send_replace(Route::To(peer_port));
+    within(admin(&servers[0]).drain_node(DrainNodeRequest { node: 2, ..Default::default() })).await.expect("drained");
+    until(async || servers[2].node().is_available().then_some(())).await;
+    until_alarms(&servers, <[String]>::is_empty).await;
+    within(join_all(servers.into_iter().map(Server::stop))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_reports_a_client_port_that_does_not_lead_to_its_node() {
+    let mut site = Site::new();
+    let (own_port, other_port) = (site.members[2].endpoint.clone(), site.members[1].endpoint.clone());
+    let (relayed, switch) = relay(Route::To(other_port));
+    site.members[2].endpoint.clone_from(&relayed);
+    let servers = site.start_all().await;
+    let until_reported = async |reason: &str| {
+        let expected = format!("node 1 cannot forward calls to node 3 at {relayed}: {reason}");
+        let is_it = |alarm: &String| alarm.starts_with(&expected) && alarm.contains("listen.advertise_client");
+        until_alarms(&servers, |alarms| alarms.iter().any(is_it)).await;
+    };
+    until_reported("node 2 responds there").await;
+    switch.send_replace(Route::Nowhere);
+    until_reported("it does not respond").await;
+    switch.send_replace(Route::To(own_port));
+    until_alarms(&servers, <[String]>::is_empty).await;
+    within(join_all(servers.into_iter().map(Server::stop))).await;
+}
+
+/// An orchestrator must not stop another node while an emptied one is being replaced.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_is_not_ready_until_it_has_filled_the_gap_among_the_voters() {
+    let mut site = Site::new();
+    let third = site.members.pop().unwrap();
+    let servers = join_all((1..=3).map(|node| site.start(node))).await;
+    let (raft, new) = (servers[0].node().raft(), servers[2].node());
+    until(async || raft.join(third.clone()).await.ok()).await;
+    until(async || new.is_ready().then_some(())).await;
+    let readiness = page(servers[2].addresses().admin, "/readyz").await;
+    assert!(readiness.starts_with("HTTP/1.1 503") && readiness.contains("not vote in partition 0"), "{readiness}");
+    until(async || raft.place(0, &[1, 2, 3]).await.ok()).await;
+    until(async || new.is_available().then_some(())).await;
+    within(join_all(servers.into_iter().map(Server::stop))).await;
+}
