@@ -31,10 +31,11 @@ const MOVE_LASTS: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug, Parser)]
 #[command(name = "bosingak-chaos", version)]
 pub struct Arguments {
-    /// Duration of fault injection, in minutes. Every fault runs at least once, which takes about 2.5 minutes.
+    /// Duration of fault injection, in minutes. Every fault runs at least once, which takes about 3 minutes.
     #[arg(long, default_value_t = 10.0, value_parser = minutes)]
     pub minutes: f64,
-    /// Number of nodes, 3 to 7. With more than 3, each of 8 partitions has replicas on 3 of them.
+    /// Number of nodes, 3 to 7. With more than 3, each of 8 partitions has replicas on 3 of them. Only 6 or more
+    /// nodes have every fault.
     #[arg(long, default_value_t = REPLICAS, value_parser = clap::value_parser!(u8).range(3..=7))]
     pub nodes: u8,
     /// Random seed that selects the order, targets and durations of the faults.
@@ -109,10 +110,13 @@ impl Arguments {
         self.nodes > REPLICAS
     }
 
-    /// Fails if the arguments ask for moves in a cluster that has no node to move a replica to.
+    /// Fails if the arguments ask for moves or faults that need more nodes.
     pub fn check(&self) -> Result<(), String> {
-        if !self.is_placed() && (self.moves.is_some() || self.only.contains(&Fault::KillDuringMove)) {
+        if !self.is_placed() && self.moves.is_some() {
             return Err(format!("--nodes {}: moves need more than {REPLICAS} nodes", self.nodes));
+        }
+        if let Some(fault) = self.only.iter().find(|fault| self.nodes < fault.nodes_min()) {
+            return Err(format!("--nodes {}: {fault} needs at least {} nodes", self.nodes, fault.nodes_min()));
         }
         Ok(())
     }
@@ -130,7 +134,7 @@ impl Arguments {
     #[must_use]
     pub fn listed(&self) -> Vec<Fault> {
         let listed = |fault: &Fault| self.only.is_empty() || self.only.contains(fault);
-        let is_possible = |fault: &Fault| self.is_placed() || *fault != Fault::KillDuringMove;
+        let is_possible = |fault: &Fault| self.nodes >= fault.nodes_min();
         Fault::ALL
             .into_iter()
             .filter(|it| !self.crash_points && self.moves.is_none() && is_possible(it) && listed(it))
@@ -170,7 +174,9 @@ mod tests {
     fn only_some_faults_can_be_listed() {
         let some = read(&["--only", "pause,kill-all"]).unwrap();
         assert_eq!(some.listed(), [Fault::KillAll, Fault::Pause]);
-        assert_eq!(read(&["--nodes", "5"]).unwrap().listed(), Fault::ALL);
+        assert_eq!(read(&["--nodes", "6"]).unwrap().listed(), Fault::ALL);
+        let too_few = read(&["--nodes", "5", "--only", "wipe-disks"]).unwrap();
+        assert_eq!(too_few.check().unwrap_err(), "--nodes 5: wipe-disks needs at least 6 nodes");
         assert!(!read(&[]).unwrap().listed().contains(&Fault::KillDuringMove));
     }
 

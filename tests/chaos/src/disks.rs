@@ -56,6 +56,11 @@ impl Disk {
         self.mount()
     }
 
+    /// Deletes the data directory. The node must not be running.
+    pub fn wipe(&self) -> io::Result<()> {
+        std::fs::remove_dir_all(self.data())
+    }
+
     fn filler(&self) -> PathBuf {
         self.mounted.join("filler")
     }

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use crate::membership::ZONED_NODES;
+use crate::moves::REPLICAS;
+
 /// A fault the nemesis can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Fault {
@@ -43,10 +46,22 @@ pub enum Fault {
     KillDuringSnapshot,
     /// A party of a move dies. Only a cluster with more nodes than replicas has this fault.
     KillDuringMove,
+    /// The cluster starts as node 1 alone, and the other members are added under load. This happens once in a run.
+    Grow,
+    /// A node restarts with an empty disk and an unchanged configuration, and is then replaced.
+    WipeDisk,
+    /// Two nodes that share no partition do that at once.
+    WipeDisks,
+    /// The other nodes reach the peer port of the leading node, but not its client port.
+    BlockClientPort,
+    /// A voter restarts far behind its leaders, and another one stops as soon as its drain is accepted.
+    FollowerBehind,
+    /// Partition 0 loses its majority while other partitions keep theirs, and an operator pauses the delivery.
+    LosePartitionZero,
 }
 
 impl Fault {
-    pub const ALL: [Fault; 19] = [
+    pub const ALL: [Fault; 25] = [
         Fault::KillLeader,
         Fault::KillFollower,
         Fault::KillAll,
@@ -66,7 +81,23 @@ impl Fault {
         Fault::KillDuringRemove,
         Fault::KillDuringSnapshot,
         Fault::KillDuringMove,
+        Fault::Grow,
+        Fault::WipeDisk,
+        Fault::WipeDisks,
+        Fault::BlockClientPort,
+        Fault::FollowerBehind,
+        Fault::LosePartitionZero,
     ];
+
+    /// Returns the size of the smallest cluster that can have this fault.
+    #[must_use]
+    pub fn nodes_min(self) -> u8 {
+        match self {
+            Fault::KillDuringMove | Fault::LosePartitionZero => REPLICAS + 1,
+            Fault::WipeDisks => ZONED_NODES,
+            _ => REPLICAS,
+        }
+    }
 
     /// Returns the name used on the command line and in the result table.
     #[must_use]
@@ -91,6 +122,12 @@ impl Fault {
             Fault::KillDuringRemove => "kill-during-remove",
             Fault::KillDuringSnapshot => "kill-during-snapshot",
             Fault::KillDuringMove => "kill-during-move",
+            Fault::Grow => "grow",
+            Fault::WipeDisk => "wipe-disk",
+            Fault::WipeDisks => "wipe-disks",
+            Fault::BlockClientPort => "block-client-port",
+            Fault::FollowerBehind => "follower-behind",
+            Fault::LosePartitionZero => "lose-partition-0",
         }
     }
 

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use checkers::Violation;
@@ -98,8 +98,9 @@ pub fn settings(directory: &Path) -> Result<Vec<(String, String)>> {
 /// Returns the setting that starts a node's clock behind. Use it only for the first start: a restarted node must have
 /// the real time, like the others.
 #[must_use]
-pub fn behind() -> (&'static str, String) {
-    ("clock.behind", format!("\"{}s\"", BEHIND.as_secs()))
+pub fn behind() -> (&'static str, &'static str) {
+    static VALUE: LazyLock<String> = LazyLock::new(|| format!("\"{}s\"", BEHIND.as_secs()));
+    ("clock.behind", &VALUE)
 }
 
 /// Copies the executors' logs and the providers' messages from the directory of a run to `kept`.

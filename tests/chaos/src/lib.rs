@@ -11,8 +11,11 @@
 //! - [`overlap`]: background faults that overlap the main one.
 //! - [`crashes`]: crashes at the crash points of the Raft layer.
 //! - [`moves`]: crashes while replicas move between nodes.
+//! - [`membership`]: growth from one node, and wiped disks.
+//! - [`partition_zero`]: a pause while partition 0 has no majority.
+//! - [`status`], [`probes`], [`findings`]: the checker of status and drain, its writes, and its results.
 //! - [`workload`], `gifts`, [`sales`]: the load.
-//! - [`network`], [`switch`], [`disks`], [`clocks`], [`os`]: the environment of each node.
+//! - [`network`], [`switch`], [`disks`], [`clocks`], [`logs`], [`os`]: the environment of each node.
 //! - [`leftovers`]: the final check of the data directories.
 //! - [`drill`]: runbook drills, which use a separate cluster on loopback.
 
@@ -22,15 +25,21 @@ pub mod crashes;
 pub mod disks;
 pub mod drill;
 pub mod faults;
+pub mod findings;
 pub mod gifts;
 pub mod leftovers;
+pub mod logs;
+pub mod membership;
 pub mod moves;
 pub mod nemesis;
 pub mod network;
 pub mod os;
 pub mod outcome;
 pub mod overlap;
+pub mod partition_zero;
+pub mod probes;
 pub mod run;
 pub mod sales;
+pub mod status;
 pub mod switch;
 pub mod workload;

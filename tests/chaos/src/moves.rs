@@ -4,8 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::io::{Read, Seek, SeekFrom};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use harness::caller::{self, Caller};
@@ -14,6 +12,7 @@ use proto::admin::v1 as admin;
 use rand::RngExt;
 
 use crate::crashes::order_file;
+use crate::logs::LogEnd;
 use crate::nemesis::{Attempt, World};
 
 /// The number of replicas of each partition in a cluster with more nodes than that.
@@ -93,7 +92,7 @@ impl World {
         }
         let text = step.map_or_else(|| CREATED.to_owned(), |step| format!("crash point {step} reached"));
         let reached = wait::until(&text, MOVED_WITHIN, || async {
-            if logs.iter().any(|(log, end)| has_since(log, *end, &text)) { Ok(()) } else { Err("no node logged it") }
+            if logs.iter().any(|log| log.is_followed_by(&text)) { Ok(()) } else { Err("no node logged it") }
         });
         // The move goes on when its call is dropped.
         let reached = tokio::select! {
@@ -196,29 +195,20 @@ impl World {
         self.members.iter().try_for_each(|node| self.disarm(*node))
     }
 
-    /// Returns each member's log file and its present length.
-    fn log_ends(&self) -> Result<Vec<(PathBuf, u64)>> {
-        let logs = self.members.iter().map(|node| self.cluster.node((*node).into()).directory.join("log"));
-        logs.map(|log| Ok((log.clone(), log.metadata()?.len()))).collect()
+    fn log_ends(&self) -> Result<Vec<LogEnd>> {
+        self.members.iter().map(|node| LogEnd::of(&self.cluster, *node)).collect()
     }
 
     /// Returns a caller for slow cluster calls.
     pub(crate) fn admin(&self) -> Result<Caller> {
-        let endpoints: Vec<String> =
-            self.members.iter().map(|node| self.cluster.node((*node).into()).endpoint()).collect();
-        let mut caller = Caller::new(&endpoints)?;
+        self.admin_of(&self.members)
+    }
+
+    /// Like [`Self::admin`], for calls to only these nodes.
+    pub(crate) fn admin_of(&self, nodes: &[u8]) -> Result<Caller> {
+        let mut caller = Caller::new(&self.endpoints(nodes))?;
         caller.attempt_within = Duration::from_secs(20);
         caller.call_within = Duration::from_secs(60);
         Ok(caller)
     }
-}
-
-/// Returns whether a file has `text` after `offset`.
-fn has_since(file: &std::path::Path, offset: u64, text: &str) -> bool {
-    let mut added = Vec::new();
-    let read = std::fs::File::open(file).and_then(|mut file| {
-        file.seek(SeekFrom::Start(offset))?;
-        file.read_to_end(&mut added)
-    });
-    read.is_ok() && String::from_utf8_lossy(&added).contains(text)
 }

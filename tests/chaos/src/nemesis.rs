@@ -14,6 +14,7 @@ use rand::{Rng, RngExt};
 use crate::clocks::NodeClock;
 use crate::disks::{self, Disk};
 use crate::faults::Fault;
+use crate::findings::Findings;
 use crate::network::{CALLERS, Network};
 use crate::switch::Line;
 use crate::workload::Workload;
@@ -25,7 +26,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How long a healed cluster may take to agree on leaders.
 const HEALED_WITHIN: Duration = Duration::from_secs(60);
 /// A link so slow that a snapshot transfer can be observed.
-const SLOW: Line = Line { cut: false, delay: Duration::from_millis(150), jitter: Duration::ZERO, loss_per_mille: 0 };
+const SLOW: Line =
+    Line { cut: false, delay: Duration::from_millis(150), jitter: Duration::ZERO, loss_per_mille: 0, filter: None };
 
 /// The system under test, with everything that faults act on.
 pub struct World {
@@ -44,6 +46,9 @@ pub struct World {
     pub orders: PathBuf,
     /// The source of all random choices of the nemesis.
     pub dice: StdRng,
+    /// The settings that a member needs for its first start only.
+    pub first_settings: Vec<(&'static str, &'static str)>,
+    pub findings: Findings,
 }
 
 /// The result of an attempt to inject a fault.
@@ -108,6 +113,12 @@ impl World {
             Fault::KillDuringRemove => self.change_members(false, true).await?,
             Fault::KillDuringSnapshot => self.kill_during_snapshot().await?,
             Fault::KillDuringMove => self.kill_during_move().await?,
+            Fault::Grow => self.grow().await?,
+            Fault::WipeDisk => self.wipe_disk().await?,
+            Fault::WipeDisks => self.wipe_disks().await?,
+            Fault::BlockClientPort => self.block_client_port().await?,
+            Fault::FollowerBehind => self.follower_behind().await?,
+            Fault::LosePartitionZero => self.lose_partition_zero().await?,
         };
         self.healed().await?;
         Ok(attempt)
@@ -145,6 +156,27 @@ impl World {
             }
         }
         Ok(counts)
+    }
+
+    /// Returns the voters of each partition, as its leader reports them.
+    pub(crate) async fn voters(&self) -> Result<Vec<Vec<u8>>> {
+        wait::until("leader of every partition", HEALED_WITHIN, || async {
+            let mut voters = BTreeMap::new();
+            for &node in &self.members {
+                let status = self.cluster.status(node.into()).await.map_err(|status| status.to_string())?;
+                for led in status.partitions.into_iter().filter(|partition| partition.leader == u64::from(node)) {
+                    let members = self.members.iter().copied().filter(|it| led.voters.contains(&u64::from(*it)));
+                    voters.insert(led.partition, members.collect());
+                }
+            }
+            let is_complete = voters.len() == self.cluster.partition_count() as usize;
+            if is_complete { Ok(voters.into_values().collect()) } else { Err(format!("{voters:?}")) }
+        })
+        .await
+    }
+
+    pub(crate) fn endpoints(&self, nodes: &[u8]) -> Vec<String> {
+        nodes.iter().map(|node| self.cluster.node((*node).into()).endpoint()).collect()
     }
 
     pub(crate) async fn follower(&mut self) -> Result<u8> {
@@ -237,7 +269,7 @@ impl World {
         Ok(Attempt::Survived)
     }
 
-    fn disk(&self, node: u8) -> &Disk {
+    pub(crate) fn disk(&self, node: u8) -> &Disk {
         &self.disks[usize::from(node) - 1]
     }
 
@@ -260,7 +292,7 @@ impl World {
     }
 
     async fn hold_cut(&mut self, when: &str) -> Result<Attempt> {
-        self.hold(2_000, 5_000).await;
+        self.hold_and_check(2_000, 5_000).await;
         let went_on = self.progress(when).await;
         self.network.switch().heal();
         went_on.map(|()| Attempt::Survived)
@@ -268,15 +300,15 @@ impl World {
 
     async fn bad_network(&mut self) -> Result<Attempt> {
         let line = Line {
-            cut: false,
             delay: Duration::from_millis(self.dice.random_range(1..15)),
             jitter: Duration::from_millis(self.dice.random_range(0..20)),
             loss_per_mille: self.dice.random_range(1..30),
+            ..Line::default()
         };
         for &from in &self.members {
             self.others(from).into_iter().for_each(|to| self.network.switch().set(from, to, line));
         }
-        self.hold(3_000, 6_000).await;
+        self.hold_and_check(3_000, 6_000).await;
         let went_on = self.progress("over a bad network").await;
         self.network.switch().heal();
         went_on.map(|()| Attempt::Survived)
@@ -287,7 +319,7 @@ impl World {
         self.cluster.kill(node.into())?;
         let delay = format!("\"{}ms\"", self.dice.random_range(30..150));
         self.cluster.spawn_set(node.into(), &[("raft.sync_delay", &delay)])?;
-        self.hold(3_000, 5_000).await;
+        self.hold_and_check(3_000, 5_000).await;
         self.progress("beside a slow disk").await?;
         self.cluster.kill(node.into())?;
         self.cluster.spawn(node.into())?;
@@ -297,7 +329,7 @@ impl World {
     async fn full_disk(&mut self) -> Result<Attempt> {
         let node = self.follower().await?;
         self.disk(node).fill()?;
-        self.hold(3_000, 5_000).await;
+        self.hold_and_check(3_000, 5_000).await;
         let went_on = self.progress("beside a full disk").await;
         self.disk(node).empty()?;
         self.progress("after there was room again").await?;

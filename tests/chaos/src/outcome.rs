@@ -6,6 +6,7 @@ use std::fmt;
 use checkers::{PROMISES, Verdict};
 
 use crate::faults::Fault;
+use crate::findings::Findings;
 use crate::gifts::Seen;
 use crate::nemesis::Attempt;
 use crate::overlap::Beside;
@@ -58,6 +59,8 @@ pub struct Outcome {
     pub gifts: Option<Seen>,
     /// The orders, uses and refunds that were checked, or `None` if there were no sales.
     pub sales: Option<sales::Checked>,
+    /// The results of the checks during the run.
+    pub findings: Findings,
 }
 
 /// The overall verdict of a run.
@@ -87,7 +90,7 @@ impl Outcome {
     /// Returns the overall verdict.
     #[must_use]
     pub fn last_word(&self) -> LastWord {
-        let fine = self.stuck.is_none() && self.damage.is_empty();
+        let fine = self.stuck.is_none() && self.damage.is_empty() && self.findings.violations.is_empty();
         let Some(verdict) = self.verdict.as_ref().filter(|verdict| verdict.is_good() && fine) else {
             return LastWord::Broken;
         };
@@ -95,7 +98,7 @@ impl Outcome {
         let enough = checked.answered >= ENOUGH && checked.deliveries >= ENOUGH && checked.completions >= ENOUGH;
         // Gifts that were sent after the last fault prove nothing.
         let enough = enough && self.gifts.is_none_or(|seen| seen.meanwhile >= seen.gifts / 4);
-        let enough = enough && self.sales.is_none_or(sales::Checked::is_enough);
+        let enough = enough && self.sales.is_none_or(sales::Checked::is_enough) && self.findings.is_enough();
         if enough && self.missing().is_empty() { LastWord::Proven } else { LastWord::NotProven }
     }
 
@@ -134,6 +137,7 @@ impl Outcome {
             "sales": self.sales.map(|checked| serde_json::json!({
                 "orders": checked.orders, "uses": checked.uses, "refunds": checked.refunds,
             })),
+            "findings": self.findings.json(),
             "packets": {"passed": self.packets.passed, "delayed": self.packets.delayed,
                         "lost": self.packets.lost, "cut": self.packets.cut},
         })
@@ -177,6 +181,7 @@ impl fmt::Display for Outcome {
         if let Some(sales::Checked { orders, uses, refunds }) = self.sales {
             writeln!(f, "sales: {orders} orders, {uses} uses of gift cards and {refunds} refunded orders checked")?;
         }
+        write!(f, "{}", self.findings)?;
         if let Some(stuck) = &self.stuck {
             writeln!(f, "stuck: {stuck}")?;
         }
@@ -225,7 +230,20 @@ mod tests {
             packets: Counts::default(),
             gifts: None,
             sales: None,
+            findings: Findings::default(),
         }
+    }
+
+    /// Fails if a run passes although the status was wrong, or was seldom healthy.
+    #[test]
+    fn a_status_must_be_right_and_often_healthy() {
+        let with = |well_after_healing, violations| Outcome {
+            findings: Findings { healings: 10, well_after_healing, violations, ..Findings::default() },
+            ..outcome(1)
+        };
+        assert_eq!(with(5, vec![]).last_word(), LastWord::Proven);
+        assert_eq!(with(4, vec![]).last_word(), LastWord::NotProven);
+        assert_eq!(with(10, vec![(crate::findings::WRITABLE, "no write".into())]).last_word(), LastWord::Broken);
     }
 
     /// Fails if gifts that were sent only after the faults count as proof.

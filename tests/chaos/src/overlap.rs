@@ -36,8 +36,13 @@ impl Beside {
         let same = match drawn {
             Beside::BadWeather => fault == Fault::BadNetwork,
             Beside::NoExecutor => fault == Fault::KillExecutor,
-            // A majority of the clocks must stay correct.
-            Beside::WrongClock => fault == Fault::ClockStep || !clocks,
+            Beside::WrongClock => match fault {
+                // A majority of the clocks must stay correct.
+                Fault::ClockStep | Fault::WipeDisks | Fault::LosePartitionZero => true,
+                // The alarm about the clock would hide a missing alarm about the fault.
+                Fault::BlockClientPort | Fault::FollowerBehind => true,
+                _ => !clocks,
+            },
         };
         (!same).then_some(drawn)
     }
@@ -65,10 +70,10 @@ impl World {
         match beside {
             Beside::BadWeather => {
                 let line = Line {
-                    cut: false,
                     delay: Duration::from_millis(self.dice.random_range(1..10)),
                     jitter: Duration::from_millis(self.dice.random_range(0..10)),
                     loss_per_mille: self.dice.random_range(1..20),
+                    ..Line::default()
                 };
                 self.set_weather(line);
             }

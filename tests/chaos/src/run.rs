@@ -7,17 +7,19 @@ use std::time::{Duration, Instant};
 
 use harness::cluster::{Cluster, Host, Options};
 use harness::{Error, Result, record, wait};
-use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
 
 use crate::arguments::Arguments;
 use crate::clocks::{NodeClock, Shim};
 use crate::crashes::{self, Crash};
 use crate::disks::Disk;
 use crate::faults::Fault;
+use crate::findings::Findings;
 use crate::gifts::{self, Falling, Gifts, Healed};
 use crate::leftovers;
+use crate::membership::{ZONED_NODES, ZONES};
 use crate::moves::{Interruption, REPLICAS};
 use crate::nemesis::{Attempt, World};
 use crate::network::{self, Network};
@@ -79,21 +81,42 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         settings.push(("cluster.replicas".to_owned(), REPLICAS.to_string()));
         partitions = PLACED_PARTITIONS;
     }
-    let cluster = Cluster::prepare(Options {
+    let grows = arguments.listed().contains(&Fault::Grow);
+    let mut cluster = Cluster::prepare(Options {
         nodes: arguments.nodes.into(),
+        founders: grows.then_some(1),
         partitions,
+        zones: if arguments.nodes >= ZONED_NODES { ZONES.map(String::from).into() } else { Vec::new() },
         settings,
         server: server.into(),
         within: Some(directory.path().to_owned()),
         hosts: hosts(&network, &disks, &clocks, directory.path()),
         ..Options::default()
     })?;
-    let (cluster, falling, selling) = open(cluster, arguments, directory.path()).await?;
+    let first_settings = Vec::from_iter(arguments.has_commerce().then(gifts::behind));
+    for node in cluster.ids() {
+        if cluster.is_founder(node) {
+            cluster.spawn_set(node, &first_settings)?;
+        }
+    }
+    cluster.ready_within(STARTED_WITHIN).await?;
     let endpoints = cluster.endpoints();
     let workload = Workload::start(endpoints, arguments.seed).await?;
     let dice = StdRng::seed_from_u64(arguments.seed);
     let orders = directory.path().to_owned();
-    let mut world = World { cluster, members, leaving: 1, workload, network, disks, clocks, orders, dice };
+    let mut world = World {
+        cluster,
+        members,
+        leaving: 1,
+        workload,
+        network,
+        disks,
+        clocks,
+        orders,
+        dice,
+        first_settings,
+        findings: Findings::default(),
+    };
     let points = if arguments.crash_points { &raft::crash::POINTS[..] } else { &[] };
     let interruptions = arguments.interruptions();
     let crashes = points.iter().map(ToString::to_string).chain(interruptions.iter().map(ToString::to_string));
@@ -109,8 +132,17 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         packets: world.network.switch().counts(),
         gifts: None,
         sales: None,
+        findings: Findings::default(),
     };
-    let injected = if arguments.crash_points {
+    // Gifts and sales need all members, because they advance the clock of each.
+    let growth = Turn { fault: Fault::Grow, beside: None, stopped: None };
+    let grown = if grows { inject_one(&mut world, growth, Instant::now(), &mut outcome).await } else { Ok(()) };
+    let has_commerce = arguments.has_commerce() && grown.is_ok();
+    let (falling, selling) =
+        if has_commerce { Some(open(&world.cluster, arguments, directory.path()).await?) } else { None }.unzip();
+    let injected = if grown.is_err() {
+        grown
+    } else if arguments.crash_points {
         let deck = Crash::deck(&mut world.dice).into_iter().map(Placed::AtPoint).collect();
         crash_everywhere(&mut world, arguments, deck, &mut outcome.crashes).await
     } else if arguments.moves.is_some() {
@@ -120,6 +152,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         inject_all(&mut world, arguments, &mut outcome).await
     };
     outcome.packets = world.network.switch().counts();
+    outcome.findings = world.findings.clone();
     selling.iter().for_each(Selling::stop);
     let mut dumps = Vec::new();
     match settled(&mut world, injected, falling).await {
@@ -174,60 +207,68 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Starts the nodes, reserves gifts that become due during the run, and opens the sales.
-async fn open(
-    mut cluster: Cluster,
-    arguments: &Arguments,
-    directory: &Path,
-) -> Result<(Cluster, Option<Falling>, Option<Selling>)> {
-    let (key, behind) = gifts::behind();
-    for node in cluster.ids() {
-        if arguments.has_commerce() {
-            cluster.spawn_set(node, &[(key, &behind)])?;
-        } else {
-            cluster.spawn(node)?;
-        }
-    }
-    cluster.ready_within(STARTED_WITHIN).await?;
-    if !arguments.has_commerce() {
-        return Ok((cluster, None, None));
-    }
+/// Reserves gifts that become due during the run, and opens the sales.
+async fn open(cluster: &Cluster, arguments: &Arguments, directory: &Path) -> Result<(Falling, Selling)> {
     let addresses: Vec<_> = cluster.nodes().iter().map(|node| node.client).collect();
     let sales = Sales::announce(addresses.clone()).await?;
     let reserved = Gifts::reserve(addresses, arguments.length(), directory).await?;
     let falling = reserved.fall_due(arguments.seed).await?;
-    Ok((cluster, Some(falling), Some(sales.open(arguments.seed, arguments.length()))))
+    Ok((falling, sales.open(arguments.seed, arguments.length())))
 }
 
 /// Injects the faults in rounds. Each round has every fault once, in an order that the seed selects. From the second
-/// round on, a background fault may overlap.
+/// round on, a background fault may overlap, and a random node may be drained and stopped as soon as a fault is healed.
 async fn inject_all(world: &mut World, arguments: &Arguments, outcome: &mut Outcome) -> Result<()> {
     let began = Instant::now();
     let until = Duration::from_secs_f64(arguments.minutes * 60.0);
+    let mut deck = arguments.listed();
+    deck.retain(|fault| *fault != Fault::Grow);
     let mut first = true;
-    while first || began.elapsed() < until {
-        let mut deck = arguments.listed();
+    while !deck.is_empty() && (first || began.elapsed() < until) {
         deck.shuffle(&mut world.dice);
-        for fault in deck {
+        for &fault in &deck {
             if !first && began.elapsed() >= until {
                 break;
             }
             let beside = if first { None } else { Beside::draw(fault, !world.clocks.is_empty(), &mut world.dice) };
-            let named = beside.map_or_else(|| fault.to_string(), |beside| format!("{fault}, {beside}"));
-            eprintln!("{:>6.1} s  {named}", began.elapsed().as_secs_f64());
-            let wrong = |error: Error| Error(format!("{named}: {error}"));
-            if let Some(beside) = beside {
-                world.begin(beside).map_err(wrong)?;
-                *outcome.beside.entry(beside).or_default() += 1;
-            }
-            let attempt = world.inject(fault).await.map_err(wrong)?;
-            if let Some(beside) = beside {
-                world.end(beside).await.map_err(wrong)?;
-            }
-            outcome.faults.entry(fault).or_default().count(attempt);
+            let stopped = (!first && world.dice.random_bool(0.25)).then(|| world.anyone());
+            inject_one(world, Turn { fault, beside, stopped }, began, outcome).await?;
         }
         first = false;
     }
+    Ok(())
+}
+
+/// One injection of a fault.
+#[derive(Clone, Copy)]
+struct Turn {
+    fault: Fault,
+    beside: Option<Beside>,
+    /// The node to drain and stop afterwards.
+    stopped: Option<u8>,
+}
+
+/// Injects and heals one fault, and checks the status afterwards.
+async fn inject_one(world: &mut World, turn: Turn, began: Instant, outcome: &mut Outcome) -> Result<()> {
+    let Turn { fault, beside, stopped } = turn;
+    let named = beside.map_or_else(|| fault.to_string(), |beside| format!("{fault}, {beside}"));
+    eprintln!("{:>6.1} s  {named}", began.elapsed().as_secs_f64());
+    let wrong = |error: Error| Error(format!("{named}: {error}"));
+    if let Some(beside) = beside {
+        world.begin(beside).map_err(wrong)?;
+        *outcome.beside.entry(beside).or_default() += 1;
+    }
+    let attempt = world.inject(fault).await.map_err(wrong)?;
+    if let Some(beside) = beside {
+        world.end(beside).await.map_err(wrong)?;
+    }
+    if let Some(node) = stopped {
+        eprintln!("{:>6.1} s  drain node {node}", began.elapsed().as_secs_f64());
+        world.drain_and_stop(node).await.map_err(wrong)?;
+        world.healed().await.map_err(wrong)?;
+    }
+    world.check_healed().await;
+    outcome.faults.entry(fault).or_default().count(attempt);
     Ok(())
 }
 

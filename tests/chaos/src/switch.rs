@@ -25,6 +25,24 @@ pub struct Line {
     pub jitter: Duration,
     /// The number of packets lost per 1,000.
     pub loss_per_mille: u32,
+    /// A rule that drops some packets.
+    pub filter: Option<Filter>,
+}
+
+/// A rule that drops the packets to one TCP port, as a firewall or a link with too small an MTU does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Filter {
+    pub port: u16,
+    /// The size of the largest packet that still passes. 0 blocks the port.
+    pub bytes_max: usize,
+}
+
+impl Filter {
+    fn drops(self, packet: &[u8]) -> bool {
+        // The destination port is the second field after the IP header, whose length is given in words.
+        let header = packet.first().map_or(0, |first| usize::from(first & 0x0f) * 4);
+        packet.len() > self.bytes_max && packet.get(header + 2..header + 4) == Some(&self.port.to_be_bytes())
+    }
 }
 
 /// Packet counts.
@@ -36,7 +54,7 @@ pub struct Counts {
     pub delayed: u64,
     /// Packets that were dropped at random.
     pub lost: u64,
-    /// Packets that were dropped because the link was cut.
+    /// Packets that were dropped because the link was cut or filtered.
     pub cut: u64,
 }
 
@@ -170,7 +188,7 @@ impl Shared {
             let Ok(length) = (&self.ports[from].1).read(&mut buffer) else { return };
             let packet = &buffer[..length];
             let Some(to) = destination(packet).and_then(|last| self.port(last)) else { continue };
-            let fate = self.lock().fate(from, to);
+            let fate = self.lock().fate(from, to, packet);
             match fate {
                 Fate::Gone => {}
                 Fate::Now => self.put(to, packet),
@@ -212,9 +230,9 @@ impl Shared {
 }
 
 impl State {
-    fn fate(&mut self, from: usize, to: usize) -> Fate {
+    fn fate(&mut self, from: usize, to: usize, packet: &[u8]) -> Fate {
         let line = self.lines[from][to];
-        if line.cut {
+        if line.cut || line.filter.is_some_and(|filter| filter.drops(packet)) {
             self.counts.cut += 1;
             return Fate::Gone;
         }
@@ -255,16 +273,28 @@ mod tests {
     #[test]
     fn a_cut_is_one_way() {
         let mut state = state(Line { cut: true, ..Line::default() });
-        assert_eq!((state.fate(0, 1), state.fate(1, 0)), (Fate::Gone, Fate::Now));
+        assert_eq!((state.fate(0, 1, &[]), state.fate(1, 0, &[])), (Fate::Gone, Fate::Now));
         assert_eq!(state.counts, Counts { passed: 1, cut: 1, ..Counts::default() });
+    }
+
+    /// Fails if a filter drops short packets, or those to another port.
+    #[test]
+    fn a_filter_drops_long_packets_to_its_port() {
+        let mut state = state(Line { filter: Some(Filter { port: 7301, bytes_max: 100 }), ..Line::default() });
+        for (port, bytes, fate) in [(7301u16, 101, Fate::Gone), (7301, 100, Fate::Now), (7300, 101, Fate::Now)] {
+            let mut packet = vec![0; bytes];
+            packet[0] = 0x45;
+            packet[22..24].copy_from_slice(&port.to_be_bytes());
+            assert_eq!(state.fate(0, 1, &packet), fate, "{bytes} bytes to port {port}");
+        }
     }
 
     /// Fails if the loss rate is far from the requested one, or if packets are not delayed.
     #[test]
     fn packets_are_lost_and_late_as_asked() {
         let delay = Duration::from_millis(20);
-        let mut state = state(Line { delay, jitter: delay, loss_per_mille: 100, cut: false });
-        let fates: Vec<Fate> = (0..10_000).map(|_| state.fate(0, 1)).collect();
+        let mut state = state(Line { delay, jitter: delay, loss_per_mille: 100, ..Line::default() });
+        let fates: Vec<Fate> = (0..10_000).map(|_| state.fate(0, 1, &[])).collect();
         let lost = fates.iter().filter(|fate| **fate == Fate::Gone).count();
         assert!((800..1_200).contains(&lost), "{lost}");
         let late = |fate: &Fate| matches!(fate, Fate::After(by) if (delay..delay * 2).contains(by));

@@ -1,10 +1,11 @@
 //! The trigger workload: the callers and executors that run during the faults.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use checkers::history::{History, Outcome};
+use harness::call::Problem;
 use harness::caller::Caller;
 use harness::record::{self, Recorder, Session};
 use harness::worker::{Act, Setup, Worker};
@@ -13,6 +14,8 @@ use proto::v1;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::task::JoinSet;
+
+use crate::probes::{self, Probe, Probes};
 
 /// The only topic.
 pub const TOPIC: &str = "chaos";
@@ -30,6 +33,8 @@ const HEAVY: usize = 60;
 const HEAVY_BYTES: usize = 48 << 10;
 /// The number of executors.
 const EXECUTORS: usize = 3;
+/// The id in the history of the first client that makes a probe.
+const FIRST_PROBER: u64 = 10_000;
 
 /// The running callers and executors.
 pub struct Workload {
@@ -40,6 +45,7 @@ pub struct Workload {
     executors: Vec<Worker>,
     started: usize,
     filled: usize,
+    next_prober: AtomicU64,
 }
 
 impl Workload {
@@ -53,6 +59,7 @@ impl Workload {
             executors: Vec::new(),
             started: 0,
             filled: 0,
+            next_prober: AtomicU64::new(FIRST_PROBER),
         };
         for _ in 0..EXECUTORS {
             workload.start_executor().await?;
@@ -127,6 +134,25 @@ impl Workload {
         });
         futures::future::join_all(calls).await;
         Ok(())
+    }
+
+    /// Starts probes in a cluster with this many partitions. Their calls are part of the history.
+    pub fn probe(&mut self, probes: Vec<Probe>, partitions: u32) -> Probes {
+        let (running, prober) = Probes::new(&probes);
+        for probe in probes {
+            let client = self.next_prober.fetch_add(1, Ordering::Relaxed);
+            self.callers.spawn(prober.clone().run(probe, TOPIC, partitions, self.recorder.clone(), client));
+        }
+        running
+    }
+
+    /// Schedules an overdue trigger in a partition, and returns whether it has fired. Only a pause prevents that.
+    pub async fn fires(&self, caller: &Caller, partition: u32, partitions: u32) -> Result<bool, Problem> {
+        let client = self.next_prober.fetch_add(1, Ordering::Relaxed);
+        let session = Session { caller, recorder: &self.recorder, client };
+        let id = probes::id_in(&format!("overdue-{client}"), partition, partitions);
+        session.schedule(record::request(&id, TOPIC, clock::now_ms() - 1_000)).await?;
+        Ok(session.get("default", &id).await?.state() != v1::TriggerState::Scheduled)
     }
 
     /// Stops the callers after their current calls. The executors keep running.

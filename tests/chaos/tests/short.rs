@@ -28,7 +28,8 @@ fn proven(arguments: &[&str]) -> serde_json::Value {
 /// Injects every fault once, under load and with a fixed seed. Every guarantee must hold.
 ///
 /// Fails if an append is acknowledged before its sync (a power cut then loses it), if a cut-off leader keeps
-/// delivering, or if a membership change cannot finish after the leader died.
+/// delivering, or if a membership change cannot finish after the leader died. Also fails if the founder of a grown
+/// cluster bootstraps again, or if status or drain overlook a blocked client port or a follower that is behind.
 #[test]
 fn every_fault_once() {
     let report = proven(&["--minutes", "0", "--seed", "7"]);
@@ -41,6 +42,16 @@ fn every_fault_once() {
             .output()
             .is_ok_and(|list| { !String::from_utf8_lossy(&list.stdout).contains("bosingak-") })
     );
+}
+
+/// Injects the faults that only a cluster with placed replicas can have, apart from moves.
+///
+/// Fails if two nodes of a zone cannot be replaced after both lost their disks, or if a pause needs partition 0.
+#[test]
+fn every_fault_of_six_nodes_once() {
+    let only = "wipe-disks,lose-partition-0";
+    let report = proven(&["--nodes", "6", "--only", only, "--triggers-only", "--minutes", "0"]);
+    assert_eq!((&report["findings"]["wiped_founders"], &report["findings"]["pauses"]), (&2.into(), &1.into()));
 }
 
 /// With syncs disabled, a power cut on all nodes loses acknowledged writes, and the run must report that.
@@ -94,8 +105,18 @@ fn a_move_survives_the_crash_of_each_party() {
 /// The commands of one runbook stop a midnight burst. `./dev chaos --drill` runs all runbooks.
 #[test]
 fn the_drill_of_a_pause_passes() {
+    drill("PauseDelivery");
+}
+
+/// The commands of QuorumLost recover five nodes that have lost a partition, from two survivors and a backup.
+#[test]
+fn the_drill_of_lost_partitions_passes() {
+    drill("PartitionsLost");
+}
+
+fn drill(name: &str) {
     let directory = tempfile::tempdir().unwrap();
-    let output = chaos(&["--drill", "PauseDelivery"], directory.path());
+    let output = chaos(&["--drill", name], directory.path());
     let said = format!("{}{}", String::from_utf8_lossy(&output.stderr), String::from_utf8_lossy(&output.stdout));
-    assert!(output.status.success() && said.contains("PauseDelivery: passed"), "{said}");
+    assert!(output.status.success() && said.contains(&format!("{name}: passed")), "{said}");
 }

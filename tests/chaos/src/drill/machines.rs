@@ -1,8 +1,9 @@
-//! Three nodes with the files from `bosingak setup`, started and stopped as systemd would.
+//! Nodes with the files from `bosingak setup`, started and stopped as systemd would.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{self, UnixDatagram};
 use std::path::{Path, PathBuf};
@@ -13,15 +14,23 @@ use harness::ports::Ports;
 use harness::process::{Process, Program};
 use harness::{binary, wait};
 
-pub const NODES: [usize; 3] = [1, 2, 3];
 /// How long a node may take to start or stop.
 const WITHIN: Duration = Duration::from_secs(60);
+
+/// The size of a drill's cluster. Each partition has three replicas.
+#[derive(Clone, Copy, Debug)]
+pub struct Size {
+    pub nodes: usize,
+    pub partitions: u32,
+}
 
 /// The nodes of a drill. Dropping this value kills them.
 pub struct Machines {
     /// Each process, and the socket on which it reports that it is ready.
     running: BTreeMap<usize, (Process, UnixDatagram)>,
     server: PathBuf,
+    /// The nodes that have lost their data.
+    pub lost: BTreeSet<usize>,
     /// The offset by which a node's clock is behind when the node starts.
     pub behind: Duration,
     /// The folder of the drill.
@@ -33,26 +42,31 @@ pub struct Machines {
 
 impl Machines {
     /// Bootstraps the cluster `shop`.
-    pub async fn found(place: &Path, server: &str, behind: Duration) -> Result<Machines> {
+    pub async fn found(place: &Path, server: &str, size: Size, behind: Duration) -> Result<Machines> {
         let (mut ports, mut addresses) = (Ports::reserve()?, Vec::new());
         let mut setup = tokio::process::Command::new(binary::find("bosingak")?);
-        setup.arg("setup").arg(place.join("shop"));
-        for node in NODES {
+        setup.arg("setup").arg(place.join("shop")).arg(format!("--partitions={}", size.partitions));
+        for node in 1..=size.nodes {
             addresses.push([ports.take()?, ports.take()?, ports.take()?]);
             setup.arg(format!("--node={node}={}", addresses[node - 1][0]));
         }
         let output = setup.output().await?;
         ensure!(output.status.success(), "setup: {}", String::from_utf8_lossy(&output.stderr));
-        let (running, server) = (BTreeMap::new(), binary::find(server)?);
-        let mut machines = Machines { running, server, behind, place: place.into(), addresses, _ports: ports };
-        for node in NODES {
+        let (running, lost, server) = (BTreeMap::new(), BTreeSet::new(), binary::find(server)?);
+        let mut machines = Machines { running, server, lost, behind, place: place.into(), addresses, _ports: ports };
+        for node in machines.nodes() {
             machines.install(node)?;
             machines.spawn(node)?;
         }
-        for node in NODES {
+        for node in machines.nodes() {
             machines.ready(node).await?;
         }
         Ok(machines)
+    }
+
+    /// Returns the ids of all nodes.
+    pub fn nodes(&self) -> RangeInclusive<usize> {
+        1..=self.addresses.len()
     }
 
     /// Returns the path of a file or folder on a node's machine.
@@ -93,6 +107,7 @@ impl Machines {
     /// Kills a node and deletes its data.
     pub fn lose(&mut self, node: usize) -> Result<()> {
         self.running.remove(&node);
+        self.lost.insert(node);
         Ok(fs::remove_dir_all(self.path(node, "data"))?)
     }
 

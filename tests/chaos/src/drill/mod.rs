@@ -17,9 +17,10 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 
+use self::machines::Size;
 use self::scene::Scene;
 
-/// A page of docs/runbooks that describes a task.
+/// A drill. It follows the page of docs/runbooks with its name, unless it names another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "verbatim")]
 pub enum Runbook {
@@ -35,8 +36,23 @@ pub enum Runbook {
     Restore,
     /// Two of three nodes lose their data.
     QuorumLost,
+    /// Three of five nodes lose their data, and with it all replicas of a partition. Follows QuorumLost.
+    PartitionsLost,
     /// A partition halts at a log entry.
     PoisonEntry,
+}
+
+impl Runbook {
+    fn page(self) -> String {
+        format!("{:?}", if self == Runbook::PartitionsLost { Runbook::QuorumLost } else { self })
+    }
+
+    fn size(self) -> Size {
+        match self {
+            Runbook::PartitionsLost => Size { nodes: 5, partitions: 5 },
+            _ => Size { nodes: 3, partitions: 16 },
+        }
+    }
 }
 
 /// Runs these drills, or all if none is named. The files of a failed drill stay in `directory`, and the error names the
@@ -67,6 +83,7 @@ async fn drill(runbook: Runbook, place: &Path) -> anyhow::Result<()> {
         Runbook::RenewCertificates => stories::renew_certificates(scene).await,
         Runbook::Restore => stories::restore(scene).await,
         Runbook::QuorumLost => stories::quorum_lost(scene).await,
+        Runbook::PartitionsLost => stories::partitions_lost(scene).await,
         Runbook::PoisonEntry => stories::poison_entry(scene).await,
     }?;
     scene.judge().await

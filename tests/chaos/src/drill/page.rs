@@ -1,10 +1,9 @@
 //! Parses the commands of a runbook.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 
-use anyhow::{Context, Result, ensure};
-
-use super::machines::NODES;
+use anyhow::{Context, Result, bail, ensure};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/runbooks");
 
@@ -17,14 +16,23 @@ pub struct Page {
     pub steps: VecDeque<Step>,
 }
 
-/// One block of commands, to be run on one machine.
+/// One block of commands.
 #[derive(Debug)]
 pub struct Step {
     /// The heading above the block.
     pub heading: String,
-    /// The node that runs the block, or `None` for the operator's machine.
-    pub node: Option<usize>,
+    pub place: Place,
     pub script: String,
+}
+
+/// Where a block runs. Its first line names that.
+#[derive(Clone, Copy, Debug)]
+pub enum Place {
+    Operator,
+    First,
+    All,
+    Others,
+    OtherSurvivors,
 }
 
 impl Page {
@@ -39,8 +47,8 @@ impl Page {
             heading = line.strip_prefix("## ").unwrap_or(heading);
             if line == "```sh" {
                 let block: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
-                let machines = machines(block.first().unwrap_or(&""))?.into_iter();
-                steps.extend(machines.map(|node| Step { heading: heading.into(), node, script: block.join("\n") }));
+                let place = Place::parse(block.first().unwrap_or(&""))?;
+                steps.push_back(Step { heading: heading.into(), place, script: block.join("\n") });
             }
         }
         let examples = steps.pop_front().context("expected a block of variables")?.script;
@@ -56,12 +64,28 @@ impl Page {
     }
 }
 
-fn machines(first_line: &str) -> Result<Vec<Option<usize>>> {
-    let Some(place) = first_line.strip_prefix("# on ") else { return Ok(vec![None]) };
-    let is_named = |node: &usize| place.starts_with("every node") || place.contains(&node.to_string());
-    let nodes: Vec<_> = NODES.into_iter().filter(is_named).map(Some).collect();
-    ensure!(!nodes.is_empty(), "expected \"every node\" or nodes from 1 to 3, got {first_line:?}");
-    Ok(nodes)
+impl Place {
+    fn parse(first_line: &str) -> Result<Place> {
+        let Some(place) = first_line.strip_prefix("# on ") else { return Ok(Place::Operator) };
+        Ok(match place.split(',').next().unwrap_or(place) {
+            "node 1" => Place::First,
+            "every node" => Place::All,
+            "every other node" => Place::Others,
+            "every other node that has its data" => Place::OtherSurvivors,
+            _ => bail!("expected a place that docs/runbooks/README.md lists, got {first_line:?}"),
+        })
+    }
+
+    /// Returns the machines: nodes, or `None` for the operator's.
+    pub fn machines(self, nodes: RangeInclusive<usize>, lost: &BTreeSet<usize>) -> Vec<Option<usize>> {
+        match self {
+            Place::Operator => vec![None],
+            Place::First => vec![Some(1)],
+            Place::All => nodes.map(Some).collect(),
+            Place::Others => nodes.skip(1).map(Some).collect(),
+            Place::OtherSurvivors => nodes.skip(1).filter(|node| !lost.contains(node)).map(Some).collect(),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -85,10 +109,12 @@ mod tests {
     #[test]
     fn blocks_run_where_they_say() {
         let page = |block| Page::parse(&format!("```sh\nA=1\n```\n```text\noutput\n```\n```sh\n{block}\n```"));
-        let nodes = |block| page(block).unwrap().steps.iter().map(|step| step.node).collect::<Vec<_>>();
+        let nodes = |block| page(block).unwrap().steps[0].place.machines(1..=3, &[2].into());
         assert_eq!(nodes("true"), [None]);
-        assert_eq!(nodes("# on nodes 2 and 3"), [Some(2), Some(3)]);
-        assert_eq!(nodes("# on every node, one at a time"), NODES.map(Some));
+        assert_eq!(nodes("# on node 1"), [Some(1)]);
+        assert_eq!(nodes("# on every other node"), [Some(2), Some(3)]);
+        assert_eq!(nodes("# on every other node that has its data"), [Some(3)]);
+        assert_eq!(nodes("# on every node, one at a time"), [1, 2, 3].map(Some));
         assert!(page("# on the leader").is_err());
         assert!(page("ls /var/lib/bosingak").is_err());
     }

@@ -1,4 +1,4 @@
-//! The starting state of every drill: three nodes with TLS and keys, an executor, the fake providers, and paid gifts.
+//! The starting state of every drill: nodes with TLS and keys, an executor, the fake providers, and paid gifts.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use gifts::{Midnight, Options, World};
 use harness::wait;
 use jiff::Timestamp;
 
-use super::machines::{Machines, NODES};
+use super::machines::Machines;
 use super::page::Page;
 use super::{Runbook, shell};
 
@@ -29,9 +29,9 @@ pub struct Scene {
 
 impl Scene {
     pub async fn start(runbook: Runbook, place: &Path) -> Result<Scene> {
-        let page = Page::read(&format!("{runbook:?}"))?;
+        let page = Page::read(&runbook.page())?;
         let server = if runbook == Runbook::PoisonEntry { "bosingakd-next" } else { "bosingakd" };
-        let machines = Machines::found(place, server, BEHIND).await?;
+        let machines = Machines::found(place, server, runbook.size(), BEHIND).await?;
         let options = Options { executors: 1, concurrency: 4, access: Some(machines.access()), ..Options::default() };
         let world = World::around(machines.addresses.iter().map(|[client, ..]| *client).collect(), &options).await?;
         let due = Timestamp::from_second(Timestamp::now().as_second())?;
@@ -89,12 +89,12 @@ impl Scene {
         Ok(())
     }
 
-    /// Checks the end state of every drill: three healthy nodes accept writes, no gift is lost or duplicated, and the
+    /// Checks the end state of every drill: all nodes are healthy and accept writes, no gift is lost or duplicated, and the
     /// ledger matches the provider's.
     pub async fn judge(&mut self) -> Result<()> {
         ensure!(self.page.steps.is_empty(), "a part of the page was not run");
         let status = self.run(None, "until bosingak cluster status >status; do sleep 1; done; cat status").await?;
-        ensure!(status.matches(" UP ").count() == NODES.len(), "expected three nodes that are up");
+        ensure!(status.matches(" UP ").count() == self.machines.addresses.len(), "expected all nodes to be up");
         self.run(None, "bosingak trigger schedule --topic afterwards --in 1h").await?;
         let violations = self.gifts.judge(&self.world, 0).await?;
         ensure!(violations.is_empty(), "{violations:?}");
@@ -105,11 +105,13 @@ impl Scene {
         let mut printed = String::new();
         for step in self.page.steps.drain(..count).collect::<Vec<_>>() {
             eprintln!("## {}", step.heading);
-            // A reader has only the variables that the runbook defines.
-            let mut variables = self.variables_on(step.node);
-            variables.retain(|(name, _)| self.page.variables.contains(name));
-            printed +=
-                &shell::run(&mut self.machines, step.node, variables, &step.script).await.context(step.heading)?;
+            for node in step.place.machines(self.machines.nodes(), &self.machines.lost) {
+                // A reader has only the variables that the runbook defines.
+                let mut variables = self.variables_on(node);
+                variables.retain(|(name, _)| self.page.variables.contains(name));
+                let ran = shell::run(&mut self.machines, node, variables, &step.script).await;
+                printed += &ran.with_context(|| step.heading.clone())?;
+            }
         }
         Ok(printed)
     }

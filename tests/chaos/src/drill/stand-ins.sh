@@ -1,10 +1,15 @@
 # shellcheck shell=bash
-# Runs before each block of a drill. One user owns all files, and the drill plays systemd.
+# Runs before each block of a drill. One user on one machine owns all files, and the drill plays systemd.
 set -euo pipefail
 exec 2>&1 3<&0 </dev/null
 
 sudo() {
     if [ "$1" = -u ]; then shift 2; fi
+    "$@"
+}
+
+ssh() {
+    shift
     "$@"
 }
 
