@@ -24,6 +24,7 @@ spec:
   ports:
     - { name: client, port: 7300 }
 ---
+# A ready pod can be evicted only while all others are ready. This also protects rollouts.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -44,10 +45,14 @@ spec:
   ordinals:
     start: 1
   serviceName: bosingak-nodes
-  # No node is ready without a majority, so they must start together.
+  # No node is ready without a majority, so a pod must never wait for another one to become ready.
   podManagementPolicy: Parallel
-  # During a rolling update, a restarted node gets this long to catch up before the next one stops.
-  minReadySeconds: 30
+  # A RollingUpdate ignores the disruption budget, and stops a pod even while another one is down. After a change of the
+  # template, run packaging/kubernetes-rollout, which evicts the pods instead.
+  updateStrategy:
+    type: OnDelete
+    # Removes the defaults of RollingUpdate from an existing StatefulSet, which would make the update invalid.
+    rollingUpdate: null
   selector:
     matchLabels:
       app.kubernetes.io/name: bosingak
@@ -58,6 +63,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # More than the preStop hook and three times shutdown.grace.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -111,6 +117,10 @@ spec:
             httpGet: { path: /readyz, port: admin }
             periodSeconds: 2
             timeoutSeconds: 2
+          # The node keeps serving until every machine has removed it from the Service.
+          lifecycle:
+            preStop:
+              sleep: { seconds: 5 }
           # There is no CPU limit, because throttling delays heartbeats. The node sizes its caches by the memory limit.
           resources:
             requests: { cpu: "2", memory: 4Gi }

@@ -11,6 +11,9 @@ export PATH=$PATH:$CACHE/tools/bin
 # The release from which a rolling upgrade must work.
 # shellcheck disable=SC2034  # the scripts that source this file use it
 PREVIOUS_RELEASE=0.3.0
+# The control planes on which the manifest is checked.
+# shellcheck disable=SC2034
+KUBERNETES_VERSIONS=(1.33 1.34)
 
 say() { printf '\033[1m==>\033[0m %s\n' "$*" >&2; }
 die() { printf 'error: %s\n' "$*" >&2; exit 1; }
