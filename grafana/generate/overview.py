@@ -101,8 +101,8 @@ QUORUM = [
     number(
         "Nodes up",
         "short",
-        """Nodes that responded to the last scrape. Normal is all nodes. Every partition needs a majority of them: see
-        BosingakMembersDown.""",
+        """Nodes that responded to the last scrape. Normal is all nodes. Every partition needs a majority of its
+        replicas: see BosingakMembersDown.""",
         f'sum(up{{job="bosingak", {CLUSTER}}})',
     ),
     number(

@@ -78,7 +78,7 @@ PROPOSALS = [
         "Commit latency",
         "s",
         """The time from proposing an entry until it is applied, including a round trip and a sync on a majority of
-        disks. Normal is 1 to 10 ms. If it is higher, compare "Log sync time" and "Round-trip time" to find the
+        replicas. Normal is 1 to 10 ms. If it is higher, compare "Log sync time" and "Round-trip time" to find the
         cause.""",
         quantiles("bosingak_raft_proposal_seconds", 'result="applied"', ["node"], "node {{node}}"),
         width=6,
@@ -130,9 +130,9 @@ LOG = [
     graph(
         "Log sync time",
         "s",
-        """The time to sync the log to disk. Every write waits for a sync on a majority of nodes. Normal is below 10 ms,
-        and below 1 ms on an SSD with power-loss protection. A p99 above 0.5 s raises BosingakSyncSlow: look for another
-        process that writes to the disk.""",
+        """The time to sync the log to disk. Every write waits for a sync on a majority of replicas. Normal is below
+        10 ms, and below 1 ms on an SSD with power-loss protection. A p99 above 0.5 s raises BosingakSyncSlow: look for
+        another process that writes to the disk.""",
         quantiles("bosingak_log_sync_seconds", "", ["node"], "node {{node}}"),
         red_from=0.5,
     ),

@@ -27,8 +27,8 @@ groups:
         annotations:
           summary: "Nodes of cluster {{ $labels.cluster }} do not respond: {{ $value }}"
           description: >-
-            {{ $value }} of the nodes could not be scraped for ten minutes. Triggers keep firing while a majority is up,
-            but one more failure may stop them.
+            {{ $value }} of the nodes could not be scraped for ten minutes. A partition keeps firing while a majority of
+            its replicas is up, so one more failure may stop some.
           runbook_url: docs/runbooks/BosingakMembersDown.md
 
       - alert: BosingakMembersDown
@@ -40,8 +40,8 @@ groups:
         annotations:
           summary: At least half of the nodes of cluster {{ $labels.cluster }} do not respond
           description: >-
-            These nodes could not be scraped for a minute, so the cluster may have lost its majority. Without one,
-            triggers do not fire and cannot be scheduled. Nothing is lost, and they fire when a majority is back.
+            These nodes could not be scraped for a minute, so partitions may have lost the majority of their replicas.
+            Their triggers do not fire and cannot be scheduled. Nothing is lost, and they fire when a majority is back.
           runbook_url: docs/runbooks/BosingakMembersDown.md
 
       - alert: BosingakCertificateEnds
@@ -129,7 +129,7 @@ groups:
           summary: The disk of node {{ $labels.node }} of cluster {{ $labels.cluster }} is slow
           description: >-
             The 99th percentile of the log sync time is {{ $value | humanizeDuration }}. Every write waits for a sync on
-            a majority of the nodes.
+            a majority of its partition's replicas.
           runbook_url: docs/runbooks/BosingakSyncSlow.md
 
       - alert: BosingakSyncSlow

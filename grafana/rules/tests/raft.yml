@@ -103,12 +103,12 @@ tests:
           - exp_labels: {cluster: 'c', node: '1', severity: 'warning'}
             exp_annotations:
               summary: 'The disk of node 1 of cluster c is slow'
-              description: 'The 99th percentile of the log sync time is 950ms. Every write waits for a sync on a majority of the nodes.'
+              description: 'The 99th percentile of the log sync time is 950ms. Every write waits for a sync on a majority of its partition''s replicas.'
               runbook_url: 'docs/runbooks/BosingakSyncSlow.md'
           - exp_labels: {cluster: 'c', node: '2', severity: 'warning'}
             exp_annotations:
               summary: 'The disk of node 2 of cluster c is slow'
-              description: 'The 99th percentile of the log sync time is 2.35s. Every write waits for a sync on a majority of the nodes.'
+              description: 'The 99th percentile of the log sync time is 2.35s. Every write waits for a sync on a majority of its partition''s replicas.'
               runbook_url: 'docs/runbooks/BosingakSyncSlow.md'
           - exp_labels: {cluster: 'c', node: '2', severity: 'critical'}
             exp_annotations:

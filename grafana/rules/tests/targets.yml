@@ -69,7 +69,7 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
               summary: 'Nodes of cluster c do not respond: 1'
-              description: '1 of the nodes could not be scraped for ten minutes. Triggers keep firing while a majority is up, but one more failure may stop them.'
+              description: '1 of the nodes could not be scraped for ten minutes. A partition keeps firing while a majority of its replicas is up, so one more failure may stop some.'
               runbook_url: 'docs/runbooks/BosingakMembersDown.md'
   - name: 'a restart raises no alert'
     interval: 1m
@@ -100,5 +100,5 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
               summary: 'At least half of the nodes of cluster c do not respond'
-              description: 'These nodes could not be scraped for a minute, so the cluster may have lost its majority. Without one, triggers do not fire and cannot be scheduled. Nothing is lost, and they fire when a majority is back.'
+              description: 'These nodes could not be scraped for a minute, so partitions may have lost the majority of their replicas. Their triggers do not fire and cannot be scheduled. Nothing is lost, and they fire when a majority is back.'
               runbook_url: 'docs/runbooks/BosingakMembersDown.md'
