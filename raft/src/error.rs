@@ -142,7 +142,9 @@ pub enum Error {
     /// The data directory is empty, but this node was in the cluster before. Its votes and acknowledged entries are
     /// lost.
     #[error(
-        "this node's data directory is empty, but node {peer} knows it as an earlier member, so its data was lost. Start it with cluster.join = true instead of cluster.members, and run `bosingak cluster replace-node {node} --endpoint HOST:PORT --peer-endpoint HOST:PORT`"
+        "this node's data directory is empty, but node {peer} knows it as an earlier member, so its data was \
+         lost. Start it with cluster.join = true instead of cluster.members, and run \
+         `bosingak cluster replace-node {node} --endpoint HOST:PORT --peer-endpoint HOST:PORT`"
     )]
     Amnesia {
         node: u64,
@@ -152,7 +154,12 @@ pub enum Error {
     /// This node began to bootstrap with an empty directory, but a cluster that its settings do not name counts it as a
     /// member.
     #[error(
-        "node {peer} counts this node as a member of a cluster that existed before its data directory {dir}, so its data was lost. Move that directory aside, start this node with cluster.join = true instead of cluster.members, and run `bosingak cluster replace-node {node} --endpoint HOST:PORT --peer-endpoint HOST:PORT`. Writes that this node has acknowledged since the loss are only in that directory. If node {peer} is instead left over from an abandoned cluster, stop it, delete the file CONFLICT in that directory, and start this node again",
+        "node {peer} counts this node as a member of a cluster that existed before its data directory {dir}, so \
+         its data was lost. Move that directory aside, start this node with cluster.join = true instead of \
+         cluster.members, and run `bosingak cluster replace-node {node} --endpoint HOST:PORT --peer-endpoint HOST:PORT`. \
+         Writes that this node has acknowledged since the loss are only in that directory. If node {peer} is instead \
+         left over from an abandoned cluster, stop it, delete the file CONFLICT in that directory, and start this \
+         node again",
         dir = dir.display()
     )]
     Conflict {

@@ -32,6 +32,8 @@ struct State {
     term: u64,
     newest: u64,
     noted_at: Option<Instant>,
+    /// The last index that the leader knows to be stored here, and when it said so.
+    confirmed: Option<(u64, Instant)>,
     /// The indexes that may not be applied yet, oldest first.
     samples: VecDeque<Sample>,
 }
@@ -55,6 +57,19 @@ impl Lag {
         if let Some(commit) = &request.leader_commit {
             self.note(term, commit.index, commit.leader_id.term == term, Instant::now());
         }
+    }
+
+    /// Records a heartbeat, whose position is the last index that the leader knows to be stored here.
+    pub(crate) fn note_heartbeat(&self, request: &AppendEntriesRequest<TypeConfig>) {
+        self.note_request(request);
+        lock(&self.0).confirmed = Some((request.prev_log_id.map_or(0, |id| id.index), Instant::now()));
+    }
+
+    /// Returns the index of a recent heartbeat. A leader whose appends have timed out learns only later what arrived,
+    /// and until then the replica helps no majority.
+    pub(crate) fn confirmed(&self, now: Instant) -> Option<u64> {
+        let recent = lock(&self.0).confirmed.filter(|(_, at)| now.saturating_duration_since(*at) < CAUGHT_UP_AT);
+        recent.map(|(index, _)| index)
     }
 
     /// Records that the replica has to apply `index`. `is_current` means that no later entry was committed.
@@ -147,6 +162,17 @@ mod tests {
         assert_eq!(lag.behind(5, begin), None);
         lag.note(1, 8, true, begin + 60_000 * MS);
         assert_eq!(lag.behind(5, begin + 60_000 * MS), Some(3));
+    }
+
+    #[test]
+    fn only_a_recent_heartbeat_tells_what_the_leader_knows() {
+        let (lag, log_id) = (Lag::new(true), crate::types::log_id);
+        let (vote, prev_log_id, leader_commit) =
+            (crate::types::Vote::new(1, 1), Some(log_id(1, 4)), Some(log_id(1, 9)));
+        let before = Instant::now();
+        lag.note_heartbeat(&AppendEntriesRequest { vote, prev_log_id, leader_commit, entries: Vec::new() });
+        assert_eq!((lag.confirmed(before), lag.behind(4, before)), (Some(4), Some(5)));
+        assert_eq!(lag.confirmed(Instant::now() + CAUGHT_UP_AT), None);
     }
 
     #[test]

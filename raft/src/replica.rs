@@ -221,7 +221,8 @@ impl Replica {
         let flushed = self.raft.watch_log_progress().get().and_then(|flushed| flushed.last_log_id);
         // The position is unknown until the first sync after a start or a vote.
         let stored = flushed.or_else(|| self.rows.progress.durable_mark().applied).map_or(0, |id| id.index);
-        let done = if leads(&raft_metrics) { applied } else { applied.min(stored) };
+        let confirmed = self.lag.confirmed(now).filter(|_| self.is_reopened).unwrap_or(stored);
+        let done = if leads(&raft_metrics) { applied } else { applied.min(stored).min(confirmed) };
         // A leader needs a moment to find a restarted replica.
         self.lag.behind(done, now).filter(|_| is_led || self.opened.elapsed() < timing.election_max * 4)
     }

@@ -307,7 +307,7 @@ async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Bo
         Some(Body::Append(append)) => {
             let request: AppendEntriesRequest<TypeConfig> = append.try_into().map_err(odd)?;
             let replica = replica()?;
-            replica.lag.note_request(&request);
+            replica.lag.note_heartbeat(&request);
             replica.contact.note(request.vote.leader_id.term, node);
             let response = replica.gate.call(replica.raft.append_entries(request)).await;
             let response = response.map_err(|e| e.to_string())?;

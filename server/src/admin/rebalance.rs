@@ -246,8 +246,8 @@ impl AdminHandler {
             return Err(wrong_state(
                 0,
                 format!(
-                    "without node {without}, fewer than {replicas} nodes could store {}. Start or add a node first, use \
-                     `bosingak cluster replace-node`, or lower the count with --replicas",
+                    "without node {without}, fewer than {replicas} nodes could store {}. Start or add a node first, \
+                     use `bosingak cluster replace-node`, or lower the count with --replicas",
                     partition_list(&short)
                 ),
             ));
@@ -264,8 +264,8 @@ impl AdminHandler {
         let is_urgent = is_empty || matches!(survey.get(&without), Some(Err(_)));
         if without != 0 && !is_urgent && !crowded.is_empty() {
             let reason = format!(
-                "{} would lose a zone, because a node that could take the replica does not respond. Start that node, or \
-                 remove it first",
+                "{} would lose a zone, because a node that could take the replica does not respond. Start that node, \
+                 or remove it first",
                 partition_list(&crowded)
             );
             return Err(wrong_state(0, reason));

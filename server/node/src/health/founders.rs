@@ -1,7 +1,7 @@
 //! Warns about nodes whose configuration would bootstrap a second cluster if they lost their disk.
 //!
-//! An empty node asks only the nodes in its `cluster.members`. The others find it by their own calls, which may come too
-//! late if they are down or cut off.
+//! An empty node asks only the nodes in its `cluster.members`. The others find it by their own calls, which may come
+//! too late if they are down or cut off.
 
 use std::collections::BTreeMap;
 

@@ -89,8 +89,8 @@ impl Scene {
         Ok(())
     }
 
-    /// Checks the end state of every drill: all nodes are healthy and accept writes, no gift is lost or duplicated, and the
-    /// ledger matches the provider's.
+    /// Checks the end state of every drill: all nodes are healthy and accept writes, no gift is lost or duplicated,
+    /// and the ledger matches the provider's.
     pub async fn judge(&mut self) -> Result<()> {
         ensure!(self.page.steps.is_empty(), "a part of the page was not run");
         let status = self.run(None, "until bosingak cluster status >status; do sleep 1; done; cat status").await?;

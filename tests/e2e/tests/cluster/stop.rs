@@ -165,7 +165,7 @@ async fn pauses_survive_a_restart_and_work_on_a_full_disk(scene: &mut Scene) {
     assert_eq!(json(scene, "topic get window").await["paused"], true);
 }
 
-/// A leader that was frozen together with its followers keeps its term. Fails if it fires before it learns of the pause.
+/// A leader that was frozen with its followers keeps its term. Fails if it fires before it learns of the pause.
 #[tokio::test]
 async fn a_partition_that_was_frozen_during_a_pause_fires_nothing() {
     let options = Options { nodes: 4, partitions: 2, ..Options::default() }.with("cluster.replicas", "2");
