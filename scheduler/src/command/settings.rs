@@ -50,7 +50,7 @@ pub struct TopicSettings {
     /// The longest that one attempt may take; 0 is unlimited. Since feature level 3.
     #[prost(uint64, tag = "11")]
     pub max_run_ms: u64,
-    /// The [stamp](SetPause::stamp) of `paused` and `pause`. Since feature level 4.
+    /// The [stamp](super::SetPause::stamp) of `paused` and `pause`. Since feature level 4.
     #[prost(uint64, tag = "12")]
     pub pause_stamp: u64,
 }
@@ -103,7 +103,7 @@ pub struct SetNamespace {
     /// Absent if the namespace has no quota and no payload encryption.
     #[prost(message, optional, tag = "4")]
     pub settings: Option<NamespaceSettings>,
-    /// The [stamp](SetPause::stamp) of `pause`. Since feature level 4.
+    /// The [stamp](super::SetPause::stamp) of `pause`. Since feature level 4.
     #[prost(uint64, tag = "5")]
     pub pause_stamp: u64,
 }
