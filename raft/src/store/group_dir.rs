@@ -63,7 +63,12 @@ impl GroupDir {
             let path = entry?.path();
             let incoming = keep.is_some() && path.file_name() == Some(INCOMING.as_ref());
             if path.is_dir() && Some(path.as_path()) != keep && !incoming {
-                fs::remove_dir_all(path)?;
+                // The receiver of a snapshot may add files until their directory is gone.
+                while let Err(error) = fs::remove_dir_all(&path) {
+                    if error.kind() != io::ErrorKind::DirectoryNotEmpty {
+                        return Err(error);
+                    }
+                }
             }
         }
         Ok(())
