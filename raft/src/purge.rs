@@ -79,7 +79,7 @@ async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64,
     }
 }
 
-/// Returns whether a group must release its log, whoever needs it. `log_bytes` is the size of the log of all groups,
+/// Returns whether a group must purge its log even during a copy. `log_bytes` is the size of the log of all groups,
 /// because one group's entries keep whole segments. It may take half of the space that the node has left for it.
 fn is_too_long(limits: &Checkpoints, pinned_bytes: u64, log_bytes: u64, spare_bytes: u64) -> bool {
     pinned_bytes > limits.log_bytes_max && (log_bytes > spare_bytes || pinned_bytes > COPY_LOG_BYTES_MAX)

@@ -40,7 +40,7 @@ pub(crate) enum Lane {
     Control,
 }
 
-/// What a peer says about itself when it connects.
+/// The identity that a peer sends when it connects.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Caller {
     pub(crate) node: u64,

@@ -24,7 +24,7 @@ const ATTEMPT_WITHIN: Duration = Duration::from_secs(12);
 const CALL_WITHIN: Duration = Duration::from_secs(5);
 const NAMESPACE: &str = "default";
 
-/// What a pause applies to. Both include the triggers of the workload.
+/// The scope of a pause. Both scopes include the triggers of the workload.
 #[derive(Clone, Copy, Debug)]
 enum Scope {
     Topic,
