@@ -1,9 +1,8 @@
-//! Delivers the server's alerts to the operators' channel.
+//! Delivers the server's alerts, and the messages that services schedule for a named Slack channel.
 
 use futures::future::BoxFuture;
-use proto::gift::v1::Channel;
 
-use super::messengers::{Messenger, Messengers};
+use super::messengers::{ALERT, Messenger, Messengers};
 use super::report;
 use crate::delivery::Delivery;
 use crate::handler::Handler;
@@ -24,10 +23,21 @@ struct Alert {
     text: String,
 }
 
+/// The handler of `notify.slack`. It delivers at least once, like [`SendAlert`].
+#[derive(Clone)]
+pub(super) struct SendToChannel(pub(super) Messengers);
+
+#[derive(serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ChannelMessage {
+    channel: String,
+    text: String,
+}
+
 impl SendAlert {
     /// Creates the handler, or returns `None` if the operators' channel has no provider.
     pub fn new(messengers: &Messengers) -> Option<Self> {
-        messengers.on(Channel::Operator).cloned().map(SendAlert)
+        messengers.for_operators(ALERT).cloned().map(SendAlert)
     }
 
     async fn send(self, delivery: Delivery) -> Outcome {
@@ -35,26 +45,61 @@ impl SendAlert {
             Ok(alert) => alert,
             Err(error) => return Outcome::fail(format!("payload: expected JSON with a text: {error}")),
         };
-        let message = Message {
-            to: Address::operators(),
-            title: "Bosingak alert".to_owned(),
-            body: input::text::cut(&input::text::line(&alert.text), TEXT_CHARS_MAX).to_owned(),
-            link: None,
-            template: None,
-            idempotency_key: delivery.idempotency_key(),
-            language: Language::English,
+        let text = input::text::cut(&input::text::line(&alert.text), TEXT_CHARS_MAX).to_owned();
+        post(&self.0, &delivery, "Bosingak alert", text).await
+    }
+}
+
+impl SendToChannel {
+    async fn send(self, delivery: Delivery) -> Outcome {
+        let ChannelMessage { channel, text } = match serde_json::from_slice(delivery.payload()) {
+            Ok(message) => message,
+            Err(error) => return Outcome::fail(format!("payload: expected JSON with a channel and a text: {error}")),
         };
-        match self.0.send(&message).await {
-            SendOutcome::Accepted { .. } => Outcome::Success,
-            SendOutcome::Later { after, error } => report::wait(&delivery, after, error),
-            SendOutcome::Unknown { error } => Outcome::retry(error),
-            SendOutcome::Rejected { code, message } => Outcome::fail(format!("{code}: {message}")),
-            SendOutcome::Unregistered => Outcome::fail("the operators' channel does not exist"),
+        let text = input::text::lines(&text).replace(|c: char| c.is_control() && c != '\n', " ");
+        let length = text.chars().count();
+        if !(1..=TEXT_CHARS_MAX).contains(&length) {
+            return Outcome::fail(format!("payload.text: expected 1 to {TEXT_CHARS_MAX} characters, not {length}"));
         }
+        let channels = self.0.named();
+        let Some(messenger) = channels.get(input::text::line(&channel).trim_start_matches('#')) else {
+            // Another executor may have the channel, or this one after a reload. The name is not repeated, because a
+            // caller may have put a webhook's URL there.
+            let names = channels.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+            return Outcome::retry(format!(
+                "payload.channel: expected a name in the executor's slack.channels: {names}"
+            ));
+        };
+        post(messenger, &delivery, "Bosingak message", text).await
+    }
+}
+
+async fn post(messenger: &Messenger, delivery: &Delivery, title: &str, body: String) -> Outcome {
+    let message = Message {
+        to: Address::operators(),
+        title: title.to_owned(),
+        body,
+        link: None,
+        template: None,
+        idempotency_key: delivery.idempotency_key(),
+        language: Language::English,
+    };
+    match messenger.send(&message).await {
+        SendOutcome::Accepted { .. } => Outcome::Success,
+        SendOutcome::Later { after, error } => report::wait(delivery, after, error),
+        SendOutcome::Unknown { error } => Outcome::retry(error),
+        SendOutcome::Rejected { code, message } => Outcome::fail(format!("{code}: {message}")),
+        SendOutcome::Unregistered => Outcome::fail("the operators' channel does not exist"),
     }
 }
 
 impl Handler for SendAlert {
+    fn handle(&self, delivery: Delivery) -> BoxFuture<'static, Outcome> {
+        Box::pin(self.clone().send(delivery))
+    }
+}
+
+impl Handler for SendToChannel {
     fn handle(&self, delivery: Delivery) -> BoxFuture<'static, Outcome> {
         Box::pin(self.clone().send(delivery))
     }

@@ -38,7 +38,9 @@
 //!
 //! [slack]                                 # the operators' channel
 //! webhook_file = "slack.url"
-//! rate_per_s = 1                          # default
+//! rate_per_s = 1                          # default; for each channel
+//! channels = { review = "review.url" }    # up to 30 further channels with their webhook files, for notify.slack
+//! routes = { attention = "review" }       # alert, attention or terminal_locked. Default: the operators' channel
 //!
 //! [templates.gift.ko]                     # Kakao: one template per subject and language
 //! id = "KA01TP…"
@@ -55,6 +57,8 @@
 //!   channels, but all that have `[solapi]` must use the same account.
 //! - An unknown key is an error.
 
+mod slack;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -63,10 +67,11 @@ use client::Client;
 use serde::Deserialize;
 
 use crate::providers::message::Language;
-use crate::providers::{self, EndpointConfig, fcm::Fcm, slack::Slack, smtp, smtp::Smtp, solapi::Solapi, toss::Toss};
-use crate::providers::{fcm, slack, solapi, toss};
+use crate::providers::{self, EndpointConfig, fcm::Fcm, smtp, smtp::Smtp, solapi::Solapi, toss::Toss};
+use crate::providers::{fcm, solapi, toss};
 
 use super::{MESSAGE_TOPICS, PAYMENT_TOPICS, Services, Subject, TemplateConfig};
+use slack::SlackSection;
 
 const SETTLE_MS_MAX: u64 = 180_000;
 const RATE_MAX: u32 = 100_000;
@@ -177,15 +182,6 @@ enum Tls {
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct SlackSection {
-    webhook_file: PathBuf,
-    timeout_ms: Option<u64>,
-    ca_file: Option<PathBuf>,
-    rate_per_s: Option<u32>,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
 struct TemplateSection {
     id: String,
     #[serde(default)]
@@ -280,13 +276,7 @@ impl Config {
             messengers = messengers.with(smtp, rate("smtp", section.rate_per_s)?);
         }
         if let Some(section) = &self.slack {
-            let mut config = slack::Config::new(self.file(&section.webhook_file));
-            if let Some(ms) = section.timeout_ms {
-                config.timeout = Duration::from_millis(ms);
-            }
-            config.ca_file = section.ca_file.as_ref().map(|file| self.file(file));
-            let slack = Slack::new(config).map_err(|error| Error::of("slack", error))?;
-            messengers = messengers.with(slack, rate("slack", section.rate_per_s)?.or(Some(slack::MESSAGES_PER_S)));
+            messengers = section.add_to(messengers, &self.directory)?;
         }
         services.messengers = messengers;
         Ok(())

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use proto::gift::v1::Channel;
 use tokio::time::Instant;
 
+use super::waiting_list::WaitingList;
 use crate::metrics;
 use crate::pace::Pace;
 use crate::providers::address::Address;
@@ -18,10 +19,22 @@ const WORKED_WITHIN: Duration = Duration::from_secs(60);
 const REMEMBERED_MARGIN: Duration = Duration::from_secs(180);
 /// A rate limit reduces a provider's concurrency to the messages of two seconds, but not below this.
 const CONCURRENCY_MIN: usize = 16;
+/// The limit of named channels for operators.
+pub(super) const NAMED_MAX: usize = 30;
+/// The kind of the server's alerts.
+pub(super) const ALERT: &str = "alert";
+/// The kinds of notification that can go to a named channel: alerts, and the names of the subjects for operators.
+pub(super) const ROUTED: [&str; 3] = [ALERT, "attention", "terminal_locked"];
 
 /// A set of message providers, with at most one for each channel. Clones share the providers.
 #[derive(Clone, Default)]
-pub struct Messengers(Arc<BTreeMap<Channel, Messenger>>);
+pub struct Messengers {
+    by_channel: Arc<BTreeMap<Channel, Messenger>>,
+    /// The further channels for operators, by name.
+    named: Arc<BTreeMap<String, Messenger>>,
+    /// The channel for each of [`ROUTED`]. Empty without named channels.
+    routes: Arc<BTreeMap<&'static str, Messenger>>,
+}
 
 /// A provider, with its rate limit and the time at which it last worked.
 #[derive(Clone)]
@@ -32,6 +45,8 @@ pub(super) struct Messenger {
     concurrency: usize,
     pace: Pace,
     worked: Arc<Mutex<Option<Instant>>>,
+    /// Set if other channels use the same handlers.
+    waiting: Option<Arc<WaitingList>>,
 }
 
 impl Messengers {
@@ -60,17 +75,45 @@ impl Messengers {
             message::Channel::Push => Channel::Push,
             message::Channel::Operator => Channel::Operator,
         };
-        let paced = rate_per_s.filter(|rate| *rate > 0).map(|rate| (rate as usize * 2).max(CONCURRENCY_MIN));
-        let concurrency = provider.concurrency().min(paced.unwrap_or(usize::MAX)).max(1);
-        let (provider, pace) = (Arc::new(provider), Pace::new(rate_per_s));
-        let messenger = Messenger { provider, can_send, concurrency, pace, worked: Arc::default() };
-        Arc::make_mut(&mut self.0).insert(channel, messenger);
+        Arc::make_mut(&mut self.by_channel).insert(channel, Messenger::new(provider, rate_per_s, can_send));
         self
+    }
+
+    /// Sets the named channels for operators. `routes` names the channel for some of [`ROUTED`]. The other kinds go to
+    /// the operators' channel, which must have been added.
+    ///
+    /// A trigger has only one channel, so that its retry cannot repeat a message in another.
+    pub(super) fn with_named(
+        self,
+        providers: Vec<(String, impl MessageProvider)>,
+        routes: &BTreeMap<String, String>,
+        rate_per_s: u32,
+    ) -> Self {
+        let list = || Some(Arc::new(WaitingList::new(Duration::from_secs(1) / rate_per_s)));
+        let messenger = |provider| Messenger { waiting: list(), ..Messenger::new(provider, Some(rate_per_s), true) };
+        let named: BTreeMap<_, _> = providers.into_iter().map(|(name, one)| (name, messenger(one))).collect();
+        let route = |kind: &'static str| {
+            let messenger = routes.get(kind).and_then(|name| named.get(name)).or(self.on(Channel::Operator))?;
+            // No kind waits behind the backlog of another. Alerts have their handlers to themselves.
+            Some((kind, Messenger { waiting: if kind == ALERT { None } else { list() }, ..messenger.clone() }))
+        };
+        let routes = Arc::new(ROUTED.into_iter().filter_map(route).collect());
+        Messengers { named: Arc::new(named), routes, ..self }
+    }
+
+    /// Returns the named channels for operators.
+    pub(super) fn named(&self) -> &BTreeMap<String, Messenger> {
+        &self.named
+    }
+
+    /// Returns the provider for this kind of notification to operators.
+    pub(super) fn for_operators(&self, kind: &str) -> Option<&Messenger> {
+        self.routes.get(kind).or(self.on(Channel::Operator))
     }
 
     /// Returns whether the set has no provider.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.by_channel.is_empty()
     }
 
     /// Returns the provider that sends on this channel.
@@ -80,7 +123,7 @@ impl Messengers {
 
     /// Returns the provider to ask about a message on this channel. It may be unable to send.
     pub(super) fn lookup_on(&self, channel: Channel) -> Option<&Messenger> {
-        self.0.get(&channel)
+        self.by_channel.get(&channel)
     }
 
     /// Returns how many messages keep the providers of these channels busy, or `None` if they have none.
@@ -90,6 +133,13 @@ impl Messengers {
 }
 
 impl Messenger {
+    fn new(provider: impl MessageProvider, rate_per_s: Option<u32>, can_send: bool) -> Self {
+        let paced = rate_per_s.filter(|rate| *rate > 0).map(|rate| (rate as usize * 2).max(CONCURRENCY_MIN));
+        let concurrency = provider.concurrency().min(paced.unwrap_or(usize::MAX)).max(1);
+        let (provider, pace) = (Arc::new(provider), Pace::new(rate_per_s));
+        Messenger { provider, can_send, concurrency, pace, worked: Arc::default(), waiting: None }
+    }
+
     pub(super) fn name(&self) -> &'static str {
         self.provider.name()
     }
@@ -107,6 +157,10 @@ impl Messenger {
     }
 
     pub(super) async fn send(&self, message: &Message) -> SendOutcome {
+        let _place = match self.waiting.as_deref().map(WaitingList::enter).transpose() {
+            Ok(place) => place,
+            Err(after) => return SendOutcome::throttled(Some(after), "earlier messages wait for this channel"),
+        };
         self.wait_for_rate_limit().await;
         self.send_now(message).await
     }

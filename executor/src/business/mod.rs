@@ -11,12 +11,13 @@
 //! | `gift.find` | `SendWork` | [`FindGift`] | `SendFound` |
 //! | `notify.kakao`, `.sms`, `.email`, `.push`, `.operator` | `Notice` | [`Notify`] | `Told` |
 //! | `operator.alert`, with `notify.operator` and Slack | JSON with a `text` | [`SendAlert`] | none |
+//! | `notify.slack`, with `notify.operator` and named channels | JSON with a `channel` and a `text` | built in | none |
 //!
 //! The server applies a report atomically with the completion of its trigger. If it rejects the report, the trigger is
 //! delivered again. Handlers keep no state between deliveries, so any executor can continue the work of another.
 //!
 //! The handlers of payments, gifts and notifications act only on triggers that the server created, and snooze all
-//! others.
+//! others. Callers may schedule on `operator.alert` and `notify.slack`.
 //!
 //! Each topic has its own [pool](Builder::pool) of handlers, and `gift.send` divides its pool among the providers. A
 //! provider that hangs therefore delays only the work that needs it.
@@ -42,6 +43,7 @@ mod report;
 mod send;
 mod texts;
 mod turns;
+mod waiting_list;
 
 use std::time::Duration;
 
@@ -62,6 +64,7 @@ pub use texts::{Subject, TEMPLATE_FIELDS, TemplateConfig, Templates};
 
 use crate::builder::Builder;
 use crate::providers::message::Language;
+use alert::SendToChannel;
 use capacity::{MAIL, PHONE};
 
 /// The topics of payments. [`Services::register`] adds `payment.refund-part` to `payment.refund`.
@@ -77,6 +80,8 @@ const LONGEST: Duration = Duration::from_secs(1_200);
 const PUSH_HANDLERS: usize = 256;
 /// The handlers of each topic of the operators' channel, which takes one message a second.
 const OPERATOR_HANDLERS: usize = 4;
+/// The handlers of a topic that named channels share. They suffice even if all channels hang.
+const NAMED_HANDLERS: usize = (messengers::NAMED_MAX + 2) * waiting_list::PLACES;
 /// The handlers of a topic whose channel has no provider. Its notifications go to their next channel.
 const OTHER_HANDLERS: usize = 64;
 
@@ -129,7 +134,12 @@ impl Services {
 
     fn add(&self, builder: Builder, topic: &str, concurrency: Option<usize>) -> Builder {
         let Services { client, payments, messengers, templates, operators, settle } = self.clone();
-        let size = concurrency.unwrap_or_else(|| self.default_concurrency(topic));
+        let has_named_channels = topic == "notify.operator" && !messengers.named().is_empty();
+        let size = match has_named_channels {
+            // The waiting lists limit the calls. With fewer handlers, one channel could occupy them all.
+            true => NAMED_HANDLERS,
+            false => concurrency.unwrap_or_else(|| self.default_concurrency(topic)),
+        };
         let builder = match topic {
             "payment.confirm" => builder.handler(topic, ConfirmPayment::new(payments)),
             "payment.query" => builder.handler(topic, QueryPayment::new(payments)),
@@ -146,8 +156,17 @@ impl Services {
             "gift.find" => builder.handler(topic, FindGift::new(client, messengers, settle)),
             topic if MESSAGE_TOPICS.contains(&topic) => {
                 let builder = match SendAlert::new(&messengers).filter(|_| topic == "notify.operator") {
-                    Some(alerts) => builder.handler("operator.alert", alerts).pool(["operator.alert"], size),
+                    Some(alerts) => builder
+                        .handler("operator.alert", alerts)
+                        .pool(["operator.alert"], concurrency.unwrap_or(OPERATOR_HANDLERS)),
                     None => builder,
+                };
+                let builder = match has_named_channels {
+                    true => builder
+                        .handler("notify.slack", SendToChannel(messengers.clone()))
+                        .pool(["notify.slack"], size)
+                        .never_alone(["notify.slack"]),
+                    false => builder,
                 };
                 builder.handler(topic, Notify::new(client, messengers, templates, operators, settle))
             }

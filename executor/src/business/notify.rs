@@ -145,7 +145,11 @@ impl Notify {
         channel: Channel,
         link: &str,
     ) -> Result<Route<'_>, &'static str> {
-        let provider = self.messengers.on(channel).ok_or("NOT_CONFIGURED")?;
+        let provider = match channel {
+            Channel::Operator => self.messengers.for_operators(subject.name()),
+            _ => self.messengers.on(channel),
+        };
+        let provider = provider.ok_or("NOT_CONFIGURED")?;
         let reader = notice.to.clone().unwrap_or_default();
         let to = recipient::address(&reader, channel).ok_or("NO_ADDRESS")?;
         let language = if channel == Channel::Operator { self.operators } else { recipient::language(&reader) };

@@ -17,5 +17,6 @@ mod refunds;
 mod restored;
 mod runtime;
 mod searches;
+mod slack;
 mod waits;
 mod world;

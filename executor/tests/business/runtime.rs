@@ -2,7 +2,7 @@
 
 #[path = "../fake/mod.rs"]
 #[expect(dead_code, reason = "the tests of the runtime itself use the rest")]
-mod fake;
+pub mod fake;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

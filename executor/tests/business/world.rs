@@ -101,8 +101,21 @@ impl World {
     /// Replaces the services by those of an executor whose settings lack every line with one of these keys.
     pub fn restart_without(&mut self, keys: &[&str]) {
         let lines = self.settings.lines().filter(|line| !keys.iter().any(|key| line.contains(key)));
+        self.restart(&lines.collect::<Vec<_>>().join("\n"));
+    }
+
+    /// Writes the file `NAME.url` for each of these channels of the fake, and adds settings to the section `[slack]`.
+    pub fn restart_with_slack(&mut self, channels: &[&str], settings: &str) {
+        for name in channels {
+            let url = format!("{}{}/{name}", self.fakes.url_of(fakes::slack::NAME), fakes::slack::PATH);
+            std::fs::write(self.files.path().join(format!("{name}.url")), url).expect("written");
+        }
+        self.restart(&self.settings.replace("[slack]", &format!("[slack]{settings}")));
+    }
+
+    fn restart(&mut self, settings: &str) {
         let path = self.files.path().join("gift.toml");
-        std::fs::write(&path, lines.collect::<Vec<_>>().join("\n")).expect("written");
+        std::fs::write(&path, settings).expect("written");
         let config = Config::read(&path).expect("settings");
         (self.services, _) = config.services(self.cluster.client()).expect("settings are right");
     }

@@ -4,11 +4,12 @@
 //! | route | |
 //! |---|---|
 //! | `POST /services/T0/B0/fakes` | [`PATH`]; delivers the message to the inbox of `operators` |
+//! | `POST /services/T0/B0/fakes/NAME` | the webhook of another channel; delivers to the inbox of `#NAME` |
 //!
-//! Switches can select the call `send`. A failure's code becomes the response body. After a short burst, the webhook
+//! Switches can select the call `send`. A failure's code becomes the response body. After a short burst, each webhook
 //! accepts one message per second, and responds to others with 429 ([`rates`](crate::rates)).
 
-use axum::extract::State;
+use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
@@ -24,7 +25,7 @@ use crate::switches::Failure;
 
 /// The provider's name in switches and on the command line.
 pub const NAME: &str = "slack";
-/// The path of the only webhook.
+/// The path of the operators' webhook.
 pub const PATH: &str = "/services/T0/B0/fakes";
 /// Slack allows short bursts, but does not document their size.
 const RATE: Rate = Rate { interval: SignedDuration::from_secs(1), burst: 5 };
@@ -32,6 +33,7 @@ const RATE: Rate = Rate { interval: SignedDuration::from_secs(1), burst: 5 };
 pub(crate) fn provider(inbox: &Inbox, rates: &Rates) -> Provider {
     let api = Router::new()
         .route(PATH, post(take))
+        .route(&format!("{PATH}/{{channel}}"), post(take))
         .route("/services/{*other}", post(|| async { (StatusCode::NOT_FOUND, "no_service") }))
         .with_state((inbox.clone(), rates.clone()));
     Provider { name: NAME, api, control: Router::new(), call_of, failure }
@@ -45,8 +47,9 @@ fn failure(failure: &Failure) -> Response {
     failure.response(failure.code.clone())
 }
 
-async fn take(State((inbox, rates)): State<(Inbox, Rates)>, body: Bytes) -> Response {
-    if !rates.admit(OPERATORS, RATE) {
+async fn take(State((inbox, rates)): State<(Inbox, Rates)>, channel: Option<Path<String>>, body: Bytes) -> Response {
+    let to = channel.map_or_else(|| OPERATORS.to_owned(), |Path(name)| format!("#{name}"));
+    if !rates.admit(&to, RATE) {
         return failure(&Failure::new(429, "rate_limited").retry_after(1));
     }
     let Ok(payload) = serde_json::from_slice::<Value>(&body) else {
@@ -55,7 +58,11 @@ async fn take(State((inbox, rates)): State<(Inbox, Rates)>, body: Bytes) -> Resp
     let Some(text) = payload["text"].as_str().filter(|text| !text.trim().is_empty()) else {
         return (StatusCode::BAD_REQUEST, "no_text").into_response();
     };
-    let (body, links) = read(text);
+    let (body, links) = match payload.get("blocks").map(read_blocks) {
+        None => read(text),
+        Some(Some(shown)) => shown,
+        Some(None) => return (StatusCode::BAD_REQUEST, "invalid_blocks").into_response(),
+    };
     // A bold first line is the headline, as in Slack's own layouts.
     let (title, body) = match body.strip_prefix('*').and_then(|rest| rest.split_once("*\n")) {
         Some((title, rest)) if !title.contains('\n') => (Some(title.to_owned()), rest.to_owned()),
@@ -65,7 +72,7 @@ async fn take(State((inbox, rates)): State<(Inbox, Rates)>, body: Bytes) -> Resp
         provider: NAME,
         channel: "operator",
         provider_id: String::new(),
-        to: OPERATORS.to_owned(),
+        to,
         from: "bosingak".to_owned(),
         title,
         body,
@@ -76,7 +83,26 @@ async fn take(State((inbox, rates)): State<(Inbox, Rates)>, body: Bytes) -> Resp
     "ok".into_response()
 }
 
-/// Returns the text as Slack displays it, and its links of the form `<address|label>`.
+/// Returns the text and the links of one `rich_text` section, or `None` for other blocks. Bold text gets asterisks.
+fn read_blocks(blocks: &Value) -> Option<(String, Vec<Link>)> {
+    let section = &blocks[0]["elements"][0];
+    if blocks[0]["type"] != "rich_text" || section["type"] != "rich_text_section" {
+        return None;
+    }
+    let (mut shown, mut links) = (String::new(), Vec::new());
+    for element in section["elements"].as_array()? {
+        let text = element["text"].as_str().filter(|text| !text.is_empty())?;
+        match element["type"].as_str()? {
+            "text" if element["style"]["bold"] == true => shown.push_str(&format!("*{text}*")),
+            "text" => shown.push_str(text),
+            "link" => links.push(Link { label: text.to_owned(), url: element["url"].as_str()?.to_owned() }),
+            _ => return None,
+        }
+    }
+    Some((shown.trim().to_owned(), links))
+}
+
+/// Returns the text as Slack displays it, and its links: those of the form `<address|label>`, and bare URLs.
 fn read(text: &str) -> (String, Vec<Link>) {
     let plain = |text: &str| text.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&");
     let (mut shown, mut links, mut rest) = (String::new(), Vec::new(), text);
@@ -88,6 +114,8 @@ fn read(text: &str) -> (String, Vec<Link>) {
         rest = after;
     }
     shown.push_str(&plain(rest));
+    let urls = shown.split_whitespace().filter(|word| word.starts_with("https://") || word.starts_with("http://"));
+    links.extend(urls.map(|url| Link { label: url.to_owned(), url: url.to_owned() }));
     (shown.trim().to_owned(), links)
 }
 

@@ -114,6 +114,24 @@ async fn call_limits_out_of_range_are_rejected() {
 }
 
 #[tokio::test]
+async fn errors_about_slack_channels_name_the_key_and_show_no_webhook() {
+    let files = Files::new();
+    let too_many: String = (0..31).map(|number| format!("channels.c{number} = 'slack.url'\n")).collect();
+    for (setting, expected) in [
+        ("channels.a = 'none.url'", "slack.channels.a: "),
+        ("channels.a = 'solapi.secret'", "slack.channels.a: "),
+        ("channels.a = 'http://127.0.0.1:9/SECRET'", "slack.channels.a: expected the name of a file"),
+        ("channels.'#a' = 'slack.url'", "slack.channels: expected names of 1 to 80"),
+        (too_many.as_str(), "slack.channels: expected at most 30 channels, not 31"),
+        ("routes.alert = 'a'", "slack.routes.alert: expected the name of a channel"),
+        ("channels.a = 'slack.url'\nroutes.alerts = 'a'", "slack.routes.alerts: expected one of the keys alert, "),
+    ] {
+        let error = files.wrong(&format!("[slack]\nwebhook_file = 'slack.url'\n{setting}"));
+        assert!(error.starts_with(expected) && !error.contains("SECRET"), "{expected}: {error}");
+    }
+}
+
+#[tokio::test]
 async fn topics_are_those_of_what_is_configured() {
     let files = Files::new();
     let toss = "[toss]\nsecret_key_file = \"toss.key\"\nbase_url = \"http://127.0.0.1:9\"\n";
