@@ -451,6 +451,14 @@ SAFETY = [
         ],
         width=6,
     ),
+    graph(
+        "Erased data overdue",
+        "s",
+        """The time for which erased personal data has stayed in a node's files beyond storage.erase_within. Normal is
+        0. Otherwise, see BosingakErasedDataOverdue.""",
+        query(f"max by (node) (bosingak_erased_data_overdue_seconds{{{NODES}}})", "node {{node}}"),
+        width=6,
+    ),
 ]
 
 DASHBOARD = dashboard(

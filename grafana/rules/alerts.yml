@@ -74,6 +74,17 @@ groups:
           description: If all nodes were lost now, the writes of the last {{ $value | humanizeDuration }} would be lost too.
           runbook_url: docs/runbooks/BosingakBackupOld.md
 
+      - alert: BosingakErasedDataOverdue
+        # A node that was down or has received a replica needs a moment to catch up.
+        expr: max by (cluster, node) (bosingak_erased_data_overdue_seconds) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} still has erased data on disk
+          description: It should have been removed {{ $value | humanizeDuration }} ago. New backups may contain it.
+          runbook_url: docs/runbooks/BosingakErasedDataOverdue.md
+
   - name: bosingak-raft
     rules:
       - alert: BosingakNoLeader

@@ -45,6 +45,7 @@
 //! state/P/CURRENT      the replica of partition P, and its rows directory
 //! state/P/rows-N/      the RocksDB store
 //! state/P/SKIPPED      entries that an operator has skipped
+//! state/P/SCRUBBED     how far its log and checkpoints are free of erased data
 //! state/P/incoming/    a snapshot being received
 //! state/P/outgoing/    checkpoints being sent or backed up
 //! ```
@@ -68,7 +69,8 @@
 //!    `membership` (adding and removing nodes), `placement` and `hints` (where the
 //!    replicas and leaders are), `moves` (moving replicas), `stale` (deleting those that missed their removal),
 //!    `removal` (a node that missed its own).
-//! 8. Operations: [`backup`], [`restore`], [`verify`], `skip` and `skipped` (skipping an entry).
+//! 8. Operations: [`backup`], [`restore`], [`verify`], [`scrub`] (removing erased data from the files), `skip` and
+//!    `skipped` (skipping an entry).
 //! 9. Test support: [`crash`] (crash points), `fuzzing`, `golden`.
 
 mod acks;
@@ -114,6 +116,7 @@ mod removal;
 mod replica;
 pub mod restore;
 mod running;
+pub mod scrub;
 mod skip;
 mod skipped;
 mod spread;

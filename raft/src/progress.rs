@@ -31,6 +31,8 @@ pub(crate) struct Progress {
     failure: OnceLock<Failure>,
     /// Whether a snapshot is being received.
     pub(crate) installing: AtomicBool,
+    /// The index up to which a [scrub](crate::scrub) waits for the log to be purged.
+    pub(crate) scrubbing: AtomicU64,
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

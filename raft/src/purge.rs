@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use openraft::RaftMetrics;
@@ -54,7 +55,9 @@ async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64,
     }
 
     let (bytes, age) = progress.since_checkpoint();
-    if (bytes >= limits.log_bytes || (bytes > 0 && age >= limits.age))
+    let is_awaited =
+        progress.scrubbing.load(Ordering::Relaxed) > progress.durable_mark().applied.map_or(0, |id| id.index);
+    if (is_awaited || bytes >= limits.log_bytes || (bytes > 0 && age >= limits.age))
         && replica.gate.call(replica.raft.trigger().snapshot()).await.is_err()
     {
         return;
@@ -147,8 +150,9 @@ fn floor(
         }
     } else {
         // A follower does not know what the others need. It may become the leader, so it keeps as much as a leader
-        // keeps for an unresponsive follower.
-        upto = upto.min(progress.checkpoint_before(limits.follower_patience));
+        // keeps for an unresponsive follower. During a scrub, only the leader keeps that.
+        let scrubbing = progress.scrubbing.load(Ordering::Relaxed);
+        upto = upto.min(progress.checkpoint_before(limits.follower_patience).max(scrubbing));
     }
     match progress.held() {
         Some(held) => upto.min(held),
@@ -209,6 +213,15 @@ mod tests {
         assert_eq!(floor(&raft_metrics(true), &progress(), &limits(), 0, None, NO_COPIES), 0);
         let hasty = Checkpoints { follower_patience: Duration::ZERO, ..limits() };
         assert_eq!(floor(&raft_metrics(true), &progress(), &hasty, 0, None, NO_COPIES), 90);
+    }
+
+    #[test]
+    fn a_scrub_hurries_a_follower_but_not_a_leader() {
+        let progress = progress();
+        progress.scrubbing.store(70, Ordering::Relaxed);
+        assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, None, NO_COPIES), 70);
+        let led_for = Some(Duration::from_secs(600));
+        assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 40);
     }
 
     #[test]

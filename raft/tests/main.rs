@@ -11,6 +11,7 @@ mod log_suite;
 mod log_support;
 mod members;
 mod placement;
+mod scrub;
 mod skip;
 mod store;
 mod verify;

@@ -6,12 +6,14 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use crate::command::{Abort, Cancel, Drop, Reschedule, Schedule};
+use crate::erasure;
 use crate::keys;
 use crate::lane::Generation;
 use crate::machine::{ApplyContext, Stop};
 use crate::reply::{Effect, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
+use crate::upgrade::LEVEL_FOURTH;
 
 /// A business domain, or several composed into one.
 ///
@@ -143,6 +145,14 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         Ok(())
     }
 
+    /// Records that this entry has removed personal data, so that nodes remove it from their files too
+    /// ([`crate::erasure`]). Does nothing below feature level 4.
+    pub fn erased(&mut self) {
+        if self.level() >= LEVEL_FOURTH {
+            erasure::record(self.context.overlay, self.context.index, self.context.now);
+        }
+    }
+
     /// Notifies watchers that a domain record changed. The domain chooses `id`. An id with a space cannot collide with
     /// a trigger's id.
     pub fn changed(&mut self, namespace: &str, id: &str) {
@@ -200,6 +210,17 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     /// Drops a dead letter, as the Drop command does.
     pub fn drop_dead_letter(&mut self, command: Drop) -> Result<Result<Reply, Refusal>, DomainError> {
         answer(self.context.drop_dead(command))
+    }
+
+    /// Returns the payload of a trigger, for as long as it is stored.
+    pub fn payload(&self, namespace: &str, id: &str) -> Result<Option<Bytes>, DomainError> {
+        Ok(self.context.payload(namespace, id)?)
+    }
+
+    /// Replaces the stored payload of a trigger and clears its last error, and returns whether that changed anything.
+    /// A delivery that the leader has read already keeps the old payload.
+    pub fn redact(&mut self, namespace: &str, id: &str, payload: Bytes) -> Result<bool, DomainError> {
+        Ok(self.context.redact(namespace, id, payload)?)
     }
 
     /// Changes the due time of a trigger, as the Reschedule command does.

@@ -560,6 +560,9 @@ fn deletions(golden: &mut Golden) {
     golden.bytes("key-deleted-version", &keys::deleted_version());
     let decode = |kept: Bytes| decode_deleted_version(&kept).unwrap();
     golden.value("deleted-version", 5, |version| encode_deleted_version(*version), decode);
+    golden.bytes("key-erased", &keys::erased(5));
+    let decode = |kept: Bytes| crate::record::decode_erased(&kept).unwrap();
+    golden.value("erased", Timestamp::from_millis(7), |time| crate::record::encode_erased(*time), decode);
 }
 
 /// Fails if any field of a record, key or command changes its position, number or width.

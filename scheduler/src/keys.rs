@@ -38,6 +38,8 @@ pub const DONE: u8 = 0x19;
 pub const NAMESPACE: u8 = 0x1a;
 /// The highest version of the settings of any deleted topic, in a single row. Since feature level 4.
 pub const DELETED_VERSION: u8 = 0x1b;
+/// Index of an entry that erased personal data → its time. Since feature level 4.
+pub const ERASED: u8 = 0x1c;
 /// Tags from here on belong to the business domains.
 pub const DOMAIN_FIRST: u8 = 0x80;
 
@@ -89,6 +91,13 @@ pub fn meta() -> [u8; 1] {
 
 pub fn deleted_version() -> [u8; 1] {
     [DELETED_VERSION]
+}
+
+/// Returns the key that records an erasure by the entry `index`.
+pub fn erased(index: u64) -> [u8; 9] {
+    let mut key = [ERASED; 9];
+    put(&mut key, 1, &index.to_be_bytes());
+    key
 }
 
 /// Returns the key of a topic's number. Names contain no zero byte.

@@ -37,7 +37,8 @@
 //! 3. State: `trigger_state` derives a trigger's state from its rows, and [`read`] has the queries. [`Topics`] and
 //!    `cache` keep frequently used data in memory.
 //! 4. The state [`machine`], with a file per command. It uses [`retry`] for backoff, [`domain`] to call business
-//!    domains, and [`upgrade`] for feature levels. [`retention`] is the compaction filter.
+//!    domains, and [`upgrade`] for feature levels. [`retention`] is the compaction filter, and [`erasure`] records
+//!    when personal data was removed.
 //! 5. Timing: the [`wheel`] counts what is due when, and [`forecast`] summarises it for operators.
 //! 6. Delivery: the [`dispatcher`], which runs only on the leader. [`shares`] divides the limits of topics among the
 //!    partitions.
@@ -49,6 +50,7 @@ mod cache;
 pub mod command;
 pub mod dispatcher;
 pub mod domain;
+pub mod erasure;
 pub mod forecast;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]

@@ -31,6 +31,7 @@ pub async fn page(node: &Node) -> String {
     Scheduling::write_metrics(&mut page, node, &led).await;
     Commerce::write_metrics(&mut page, node, &led).await;
     crate::backup::age(&mut page, node);
+    crate::admin::scrub::write_metric(&mut page, node).await;
     page.into_text()
 }
 

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::placement::bootstrap;
-use crate::{admin_port, router};
+use crate::{admin, admin_port, router};
 
 /// The ports of a node. They are bound first, so that port 0 is resolved before the addresses are advertised.
 pub struct Listeners {
@@ -89,7 +89,8 @@ impl Server {
 
         let serving = (TaskTracker::new(), CancellationToken::new());
         let working = (TaskTracker::new(), CancellationToken::new());
-        for task in [tasks::background(&node), scheduling.tasks(), commerce.tasks()].into_iter().flatten() {
+        let scrub = vec![admin::scrub::task(&node, &scheduling.calls())];
+        for task in [tasks::background(&node), scheduling.tasks(), commerce.tasks(), scrub].into_iter().flatten() {
             working.0.spawn(working.1.clone().run_until_cancelled_owned(task));
         }
         let sockets = TaskTracker::new();

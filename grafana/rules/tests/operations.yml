@@ -159,3 +159,20 @@ tests:
       - eval_time: 19m
         alertname: BosingakBackupOld
         exp_alerts: []
+  - name: 'node 1 stays overdue with erased data, and node 2 catches up in ten minutes'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_erased_data_overdue_seconds{cluster="c", node="1"}', values: '0+60x20'}
+      - {series: 'bosingak_erased_data_overdue_seconds{cluster="c", node="2"}', values: '7200x9 0x10'}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: BosingakErasedDataOverdue
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: BosingakErasedDataOverdue
+        exp_alerts:
+          - exp_labels: {cluster: 'c', node: '1', severity: 'warning'}
+            exp_annotations:
+              summary: 'Node 1 of cluster c still has erased data on disk'
+              description: 'It should have been removed 20m 0s ago. New backups may contain it.'
+              runbook_url: 'docs/runbooks/BosingakErasedDataOverdue.md'

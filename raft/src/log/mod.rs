@@ -8,6 +8,7 @@
 //!   record (`queue`) and returns. The writer (`writer`) reports in order when records are durable.
 //! - A segment is deleted or recycled (`spare`) when no group has live entries in it. If a group that purges late pins
 //!   an old segment, its live entries are copied to the end of the log.
+//! - Purged entries stay in segments and recycled files. `scrub` replaces all of those files.
 //! - At startup the whole log is read (`recover`). A torn last write is cut off. Damage to acknowledged records
 //!   prevents the start.
 //! - A failed write or sync is final: all queued requests and later calls fail, and [`Log::failed`] reports the error.
@@ -26,6 +27,7 @@ mod membership;
 pub mod metrics;
 mod queue;
 mod recover;
+mod scrub;
 mod segment;
 mod spare;
 mod store;
@@ -36,7 +38,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -180,6 +182,7 @@ impl Log {
             config,
             groups: Mutex::new(groups.collect()),
             segments: Mutex::new(segments.into_iter().map(|s| (s.seq, Arc::new(s))).collect()),
+            fresh: AtomicU32::new(0),
             cached_bytes: AtomicUsize::new(0),
             sync_began: Mutex::new(None),
             failed: watch::Sender::new(None),
@@ -255,6 +258,8 @@ struct Shared {
     queue: Queue,
     groups: Mutex<BTreeMap<u32, Arc<Group>>>,
     segments: Mutex<BTreeMap<u32, Arc<Segment>>>,
+    /// The segment with which the last scrub continued the log, or 0.
+    fresh: AtomicU32,
     cached_bytes: AtomicUsize,
     sync_began: Mutex<Option<Instant>>,
     failed: watch::Sender<Option<Arc<Error>>>,

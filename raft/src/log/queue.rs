@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use openraft::storage::IOFlushed;
@@ -31,6 +32,10 @@ pub enum Op {
     Forget(Done),
     /// Sync all earlier requests and reply.
     Barrier(Done),
+    /// Continue in the new file at this path, and reply. No earlier file is recycled after that.
+    Seal(PathBuf, Done),
+    /// Reply, and then copy some of the live entries that precede the last [`Op::Seal`].
+    Evacuate(Done),
 }
 
 /// An [`Op`] of a group.
@@ -58,7 +63,9 @@ impl Op {
         let error = || io::Error::other(error.clone());
         match self {
             Op::Append(_, done) => done.io_completed(Err(error())),
-            Op::Vote(_, done) | Op::Forget(done) | Op::Barrier(done) => drop(done.send(Err(error()))),
+            Op::Vote(_, done) | Op::Forget(done) | Op::Barrier(done) | Op::Seal(_, done) | Op::Evacuate(done) => {
+                drop(done.send(Err(error())));
+            }
             Op::Truncate(_) | Op::Purge(_) | Op::Committed(_) => {}
         }
     }

@@ -68,6 +68,15 @@ impl Spares {
         Ok(())
     }
 
+    /// Makes `fresh` the next file, and deletes the ready one, which may hold old records.
+    pub fn replace(&mut self, fresh: &Path) -> Result<(), Error> {
+        let file = self.io.open(fresh).map_err(Error::io("open", fresh))?;
+        match self.ready.replace((fresh.to_owned(), file)) {
+            Some((path, _)) => self.remove(&path),
+            None => Ok(()),
+        }
+    }
+
     /// Deletes a segment and syncs the directory, because segments must disappear in order.
     pub fn remove(&self, path: &Path) -> Result<(), Error> {
         self.io.remove(path).map_err(Error::io("remove", path))?;

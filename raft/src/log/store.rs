@@ -316,6 +316,6 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 /// Returns the writer's reply, or [`Error::Closed`] if the writer has ended.
-fn heard(told: Result<io::Result<()>, oneshot::error::RecvError>) -> io::Result<()> {
+pub(super) fn heard(told: Result<io::Result<()>, oneshot::error::RecvError>) -> io::Result<()> {
     told.unwrap_or_else(|_| Err(io::Error::other(Error::Closed)))
 }

@@ -21,6 +21,8 @@ use crate::crash;
 
 /// Most bytes taken from the queue for one write.
 const BATCH_BYTES_MAX: usize = 8 << 20;
+/// Bytes copied for one [`Op::Evacuate`], which delays the next write.
+const EVACUATE_BYTES: u64 = 1 << 20;
 /// A sync that takes longer is logged.
 const SLOW_SYNC: Duration = Duration::from_secs(1);
 
@@ -107,11 +109,12 @@ impl Writer {
             crash::point("purge-written");
         }
         let freed = batch.iter().any(|r| matches!(r.op, Op::Purge(_) | Op::Truncate(_) | Op::Forget(_)));
+        let evacuates = batch.iter().any(|request| matches!(request.op, Op::Evacuate(_)));
         tell(batch);
         crash::point("log-told");
         self.evict();
-        if freed || self.condemned.is_some() || self.sealed.len() > self.shared.config.segments_max {
-            self.collect()?;
+        if freed || evacuates || self.condemned.is_some() || self.sealed.len() > self.shared.config.segments_max {
+            self.collect(evacuates)?;
         }
         Ok(())
     }
@@ -149,7 +152,13 @@ impl Writer {
                 self.put(gid, Kind::Forget, &|_| {})?;
                 self.marks.remove(&gid);
             }
-            Op::Barrier(_) => {}
+            Op::Seal(path, _) => {
+                self.flush(true)?;
+                self.spares.replace(path)?;
+                self.roll()?;
+                self.shared.fresh.store(self.segment.seq, Ordering::Relaxed);
+            }
+            Op::Barrier(_) | Op::Evacuate(_) => {}
         }
         Ok(matches!(request.op, Op::Append(..) | Op::Vote(..) | Op::Forget(_) | Op::Barrier(_)))
     }
@@ -256,8 +265,9 @@ impl Writer {
         metrics::cached(cached);
     }
 
-    /// Deletes the oldest segments while they hold no live entries, and compacts them if there are too many.
-    fn collect(&mut self) -> Result<(), Error> {
+    /// Deletes the oldest segments while they hold no live entries, and compacts them if there are too many. With
+    /// `evacuates`, it compacts a part of one that precedes the last [`Op::Seal`].
+    fn collect(&mut self, mut evacuates: bool) -> Result<(), Error> {
         while let Some(&oldest) = self.sealed.front() {
             if let Some((seq, after)) = self.condemned
                 && seq == oldest
@@ -279,7 +289,9 @@ impl Writer {
             if pins.is_empty() {
                 self.condemned = Some((oldest, self.shared.queue.pushed()));
             } else if self.sealed.len() > self.shared.config.segments_max && 4 * bytes <= self.segment.bytes {
-                self.rewrite(oldest)?;
+                self.rewrite(oldest, u64::MAX)?;
+            } else if oldest < self.shared.fresh.load(Ordering::Relaxed) && std::mem::take(&mut evacuates) {
+                self.rewrite(oldest, EVACUATE_BYTES)?;
             } else {
                 return Ok(());
             }
@@ -287,14 +299,17 @@ impl Writer {
         Ok(())
     }
 
-    /// Copies the live entries of a segment to the end of the log.
-    fn rewrite(&mut self, seq: u32) -> Result<(), Error> {
+    /// Copies the live entries of a segment to the end of the log, until it has copied `bytes_max`.
+    fn rewrite(&mut self, seq: u32, bytes_max: u64) -> Result<(), Error> {
         let segment = self.shared.segments()[&seq].clone();
         let mut moved = Vec::new();
         let mut bytes = 0;
         for (gid, group) in self.shared.groups() {
             let live = group.lock().places.in_segment(seq);
             for (index, old) in live {
+                if bytes >= bytes_max {
+                    break;
+                }
                 let body = segment.read(gid, old).map_err(Error::io("read", &segment.path))?;
                 let new = self.put(gid, Kind::Rewrite, &|buf| buf.extend_from_slice(&body))?;
                 bytes += u64::from(new.bytes);
@@ -321,6 +336,7 @@ impl Writer {
         let segment = self.shared.segments().remove(&seq);
         metrics::segments(self.sealed.len() + 1);
         match segment.map(Arc::try_unwrap) {
+            Some(Ok(segment)) if seq < self.shared.fresh.load(Ordering::Relaxed) => self.spares.remove(&segment.path),
             Some(Ok(segment)) => self.spares.recycle(segment),
             // A reader still uses the file, so it can be unlinked but not recycled.
             Some(Err(segment)) => self.spares.remove(&segment.path),
@@ -368,7 +384,9 @@ fn tell(batch: &mut Vec<Request>) {
         match request.op {
             Op::Append(_, done @ IOFlushed::Notify(_)) => drop(appended.insert(request.gid, done)),
             Op::Append(_, done) => done.io_completed(Ok(())),
-            Op::Vote(_, done) | Op::Forget(done) | Op::Barrier(done) => drop(done.send(Ok(()))),
+            Op::Vote(_, done) | Op::Forget(done) | Op::Barrier(done) | Op::Seal(_, done) | Op::Evacuate(done) => {
+                drop(done.send(Ok(())));
+            }
             Op::Truncate(_) | Op::Purge(_) | Op::Committed(_) => {}
         }
     }

@@ -15,6 +15,7 @@ use crate::error::Error;
 const CURRENT: &str = "CURRENT";
 const INCOMING: &str = "incoming";
 const OUTGOING: &str = "outgoing";
+const SCRUBBED: &str = "SCRUBBED";
 
 /// The content of `CURRENT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,6 +114,27 @@ impl GroupDir {
     pub(crate) fn set(&self, current: &Current) -> io::Result<()> {
         let text = checksummed::line(&format!("{} {} {}", current.replica, current.incarnation, current.epoch));
         write_atomic(&self.dir, CURRENT, text.as_bytes())
+    }
+
+    /// Lists the directories beside the rows of `current`: former rows, checkpoints, and a partly received snapshot.
+    pub(crate) fn copies(&self, current: &Current) -> Vec<PathBuf> {
+        let outgoing = fs::read_dir(self.outgoing_dir()).into_iter().flatten().flatten().map(|entry| entry.path());
+        let former = self.all_rows().into_iter().filter(|rows| *rows != self.rows(current));
+        former.chain(outgoing).chain(Some(self.incoming()).filter(|dir| dir.exists())).collect()
+    }
+
+    /// Returns the index that [`set_scrubbed`](Self::set_scrubbed) has stored for `current`. A damaged file counts as
+    /// none, which only repeats a scrub.
+    pub(crate) fn scrubbed(&self, current: &Current) -> Option<u64> {
+        let text = fs::read_to_string(self.dir.join(SCRUBBED)).ok()?;
+        let (epoch, index) = checksummed::open(text.trim_end()).ok()?.split_once(' ')?;
+        index.parse().ok().filter(|_| epoch.parse() == Ok(current.epoch))
+    }
+
+    /// Records that the log and the [copies](Self::copies) are scrubbed up to `index`. That holds only until the rows
+    /// are replaced or deleted.
+    pub(crate) fn set_scrubbed(&self, current: &Current, index: u64) -> io::Result<()> {
+        write_atomic(&self.dir, SCRUBBED, checksummed::line(&format!("{} {index}", current.epoch)).as_bytes())
     }
 
     /// Records that the replica is deleted. Its directories become leftovers, and `CURRENT` keeps the counters.

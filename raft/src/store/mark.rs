@@ -12,6 +12,8 @@ pub(super) const FIRST_ROW: &[u8] = &[1];
 
 const APPLIED: &[u8] = &[0, 1];
 const MEMBERSHIP: &[u8] = &[0, 2];
+/// See [`Store::scrubbed`].
+pub(super) const SCRUBBED: &[u8] = &[0, 3];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {

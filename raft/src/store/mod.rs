@@ -6,6 +6,7 @@ mod group_dir;
 mod in_memory;
 mod mark;
 mod options;
+mod scrub;
 mod share;
 
 use std::ops::ControlFlow;

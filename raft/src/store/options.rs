@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompressionType, Env, MergeOperands, Options, WriteBufferManager, WriteOptions,
-    compaction_filter::Decision,
+    BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, MergeOperands, Options, WriteBufferManager,
+    WriteOptions, compaction_filter::Decision,
 };
 
 use super::files;
@@ -155,6 +155,8 @@ impl Shared {
         options.set_max_background_jobs(i32::try_from(self.config.background_threads + 1).unwrap_or(64));
         options.set_bytes_per_sync(1 << 20);
         options.set_avoid_unnecessary_blocking_io(true);
+        // Below this level, RocksDB logs the keys at which it divides a manual compaction. They may be erased later.
+        options.set_log_level(LogLevel::Warn);
         options.set_keep_log_file_num(2);
         options.set_max_log_file_size(4 << 20);
         options.set_stats_dump_period_sec(0);

@@ -31,14 +31,14 @@ impl Share {
             ("write_buffer_size", self.memtable_bytes.to_string().as_str()),
             ("arena_block_size", block_bytes.to_string().as_str()),
         ])?;
-        set_max_open_files(db, self.files)
+        set_db_option(db, c"max_open_files", self.files)
     }
 }
 
 #[expect(unsafe_code, reason = "the binding can change only the options of a column family")]
-fn set_max_open_files(db: &DB, files: i32) -> Result<(), StoreError> {
-    let value = CString::new(files.to_string()).expect("a number has no zero byte");
-    let (keys, values) = ([c"max_open_files".as_ptr()], [value.as_ptr()]);
+pub(super) fn set_db_option(db: &DB, name: &CStr, value: i32) -> Result<(), StoreError> {
+    let value = CString::new(value.to_string()).expect("a number has no zero byte");
+    let (keys, values) = ([name.as_ptr()], [value.as_ptr()]);
     let mut error: *mut c_char = std::ptr::null_mut();
     // SAFETY: the database and both zero-terminated strings outlive the call. RocksDB leaves `error` null, or sets it
     // to a zero-terminated string that it allocated, which is freed once, after the copy.

@@ -17,6 +17,7 @@ mod fast_path;
 pub(crate) mod idempotency;
 mod outcome;
 mod prune;
+mod redact;
 mod reschedule;
 mod restart;
 mod retry_now;
@@ -35,6 +36,7 @@ use prost::Message;
 use crate::cache::Cache;
 use crate::command::{Cancel, Command, Kind, Report, Reschedule, RunNow};
 use crate::domain::{Domain, DomainContext, DomainError, NoDomain};
+use crate::erasure;
 use crate::keys::{self, IdHash};
 use crate::lane::Generation;
 use crate::overlay::Overlay;
@@ -224,6 +226,12 @@ impl<D: Domain> Machine<D> {
         if now > before.watermark() || before.applied == 0 {
             overlay.put(&keys::fired(now), encode_fired(index));
             self.cache.record_firing(Fired { time: now, index });
+        }
+        // Earlier levels did not record their erasures.
+        if (before.feature_level + 1..=entry.level).contains(&LEVEL_FOURTH)
+            && erasure::is_possible(&*overlay).map_err(|error| error.to_string())?
+        {
+            erasure::record(overlay, index, now);
         }
         if is_next_release() {
             next_level(self.level(), index, overlay);

@@ -1,4 +1,4 @@
-//! The partition's metadata, and the values of fire records and releases.
+//! The partition's metadata, and the values of fire records, releases and erasures.
 
 use prost::Message;
 
@@ -74,6 +74,15 @@ pub(crate) fn encode_fired(index: u64) -> Vec<u8> {
 
 pub(crate) fn decode_fired(value: &[u8]) -> Result<u64, StoreError> {
     Fields::new("fired", value)?.u64()
+}
+
+/// Encodes the time of an erasure.
+pub(crate) fn encode_erased(time: Timestamp) -> Vec<u8> {
+    [&[FORMAT][..], &time.as_millis().to_be_bytes()].concat()
+}
+
+pub(crate) fn decode_erased(value: &[u8]) -> Result<Timestamp, StoreError> {
+    Fields::new("erased", value)?.u64().map(Timestamp::from_millis)
 }
 
 /// Encodes a release: its exclusive lower position, and the entry that fired it.

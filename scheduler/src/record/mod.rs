@@ -14,7 +14,7 @@ mod trigger_ref;
 
 pub use id::{IdRecord, Origin, Remembered, Stage, Tail};
 pub use meta::{Meta, Sweep};
-pub(crate) use meta::{decode_fired, decode_release, encode_fired, encode_release};
+pub(crate) use meta::{decode_erased, decode_fired, decode_release, encode_erased, encode_fired, encode_release};
 pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TOPIC, pauses_with_namespace};
 pub use receipt::StoredReceipt;
 pub(crate) use run::run_visible_until;

@@ -105,7 +105,7 @@ fn rule(tag: u8) -> Option<Rule> {
     Some(match tag {
         // Marks, fire records and releases describe ranges of positions, so they hold for any subset of the triggers.
         keys::META | keys::TOPIC_NAME | keys::LANE | keys::FIRED | keys::REL | keys::NAMESPACE => Rule::Copied,
-        keys::DELETED_VERSION => Rule::Copied,
+        keys::DELETED_VERSION | keys::ERASED => Rule::Copied,
         keys::TOPIC => Rule::Topics,
         keys::DUE => Rule::Triggers,
         keys::RUN => Rule::Runs,

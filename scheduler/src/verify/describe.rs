@@ -57,6 +57,7 @@ pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
         Some(&keys::LIVE) => format!("counter of waiting triggers{}", lane()),
         Some(&keys::NAMESPACE) => format!("settings of namespace {:?}", String::from_utf8_lossy(&key[1..])),
         Some(&keys::DELETED_VERSION) => "highest version of a deleted topic".to_owned(),
+        Some(&keys::ERASED) => "time of an erasure".to_owned(),
         Some(&keys::DONE) => format!("counter of completions{}", lane()),
         Some(&keys::ENDED) => match keys::ended_fields(key).filter(|_| key.len() == 25) {
             Some((until, hash)) => format!("expiry of the id with the hash {}, visible until {until}", hex(&hash.0)),

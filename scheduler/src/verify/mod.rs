@@ -29,7 +29,7 @@ use std::ops::ControlFlow;
 use crate::keys;
 use crate::lane::{Class, LaneId};
 use crate::read;
-use crate::record::{Lane, Meta, Topic};
+use crate::record::{Lane, Meta, Topic, decode_erased};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 use crate::upgrade::{LEVEL_CORRECTED, build_level};
@@ -101,6 +101,7 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
     check.ended()?;
     check.ids()?;
     check.counters()?;
+    check.erasures()?;
     check.unknown_rows()?;
     Ok(check.summary)
 }
@@ -233,10 +234,19 @@ impl Check<'_> {
         Ok(())
     }
 
+    fn erasures(&mut self) -> Result<(), StoreError> {
+        self.table(keys::ERASED, |check, key, value| {
+            if let Err(error) = decode_erased(value) {
+                check.unreadable(key, error);
+            }
+            Ok(())
+        })
+    }
+
     /// Reports rows that belong to no known table, and counts the domain rows.
     fn unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
-        let unused = keys::DELETED_VERSION + 1;
+        let unused = keys::ERASED + 1;
         for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (unused, keys::DOMAIN_FIRST)] {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;

@@ -2,6 +2,7 @@
 
 mod agreement;
 mod conditions;
+mod erasure;
 mod harness;
 mod held;
 mod model;

@@ -58,4 +58,4 @@ pub mod time;
 pub mod validate;
 pub mod wire;
 
-pub use node::Node;
+pub use node::{Node, WeakNode};

@@ -49,7 +49,7 @@ pub const SILENT_MAX: Duration = Duration::from_secs(3);
 pub struct Node(Arc<Shared>);
 
 /// A handle that does not keep the node alive.
-pub(crate) struct WeakNode(Weak<Shared>);
+pub struct WeakNode(Weak<Shared>);
 
 impl WeakNode {
     pub fn upgrade(&self) -> Option<Node> {
@@ -167,7 +167,7 @@ impl Node {
         })))
     }
 
-    pub(crate) fn downgrade(&self) -> WeakNode {
+    pub fn downgrade(&self) -> WeakNode {
         WeakNode(Arc::downgrade(&self.0))
     }
 

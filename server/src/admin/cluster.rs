@@ -22,7 +22,7 @@ use scheduler::time::{Delay, Timestamp};
 use scheduler::upgrade::build_level;
 use tonic::{Request, Response, Status};
 
-use super::{AdminHandler, counts, executors, remote_status};
+use super::{AdminHandler, counts, executors, remote_status, scrub};
 
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -153,9 +153,10 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
             let partitions = self.local_status().await;
             return Ok(v1::StatusResponse { node: me, partitions, ..Default::default() });
         }
-        let ((partitions, survey), (executors, executor_partitions), ()) = tokio::join!(
+        let ((partitions, survey), (executors, executor_partitions), erased_data, ()) = tokio::join!(
             self.complete_status(call),
             executors::collect(&self.node),
+            scrub::status(&self.node),
             self.node.raft().refresh_is_removed()
         );
         if !self.node.is_member() {
@@ -190,6 +191,7 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
             warnings: [
                 node::health::warnings::of_survey(&survey),
                 node::health::placement::warnings(&self.node, &survey),
+                scrub::warnings(&erased_data, self.node.present()),
                 scheduling::topic_warnings(&self.node).await,
                 node::health::warnings::of(&self.node, scheduling::series::warnings(&self.node).await),
             ]
@@ -201,6 +203,7 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
             replicas: self.node.layout().replicas().unwrap_or(0),
             copies: survey.values().flatten().flat_map(|report| report.copies.clone()).collect(),
             not_member: false,
+            erased_data,
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The operator's calls about the cluster: status, members, replicas, leaders, clocks and recovery.
+//! The operator's calls about the cluster: status, members, replicas, leaders, clocks, recovery and erased data.
 
 mod candidate;
 mod cluster;
@@ -10,6 +10,7 @@ mod leadership;
 mod peak;
 mod rebalance;
 mod remote_status;
+pub(crate) mod scrub;
 mod skip_entry;
 mod targets;
 mod virtual_clock;

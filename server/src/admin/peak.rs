@@ -1,6 +1,8 @@
-//! Looks for a peak, during which replicas must not move: one in the forecast, or a backlog that is being delivered.
+//! Looks for a peak, during which replicas are neither moved nor scrubbed: one in the forecast, or a backlog that is
+//! being delivered.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use node::Node;
 use node::call::Call;
@@ -11,6 +13,7 @@ use node::partition::Replica;
 use node::wire;
 use node::wire::status::Reason;
 use prost::Message;
+use proto::calls::Request;
 use proto::v1::{ForecastRequest, ForecastResponse};
 use rpc::calls::Served;
 use scheduler::lane::{Class, LaneId};
@@ -20,6 +23,12 @@ use scheduler::time::Delay;
 /// Two hours, and the current minute.
 const AHEAD: Delay = Delay::from_secs(121 * 60);
 const MINUTE: Delay = Delay::from_secs(60);
+
+/// Lets other nodes look for a peak, and returns the call `Forecast`, which must be among `calls`.
+pub(super) fn serve(node: &Node, calls: &[Arc<Served>]) -> Arc<Served> {
+    node.serve::<BacklogQuery>();
+    calls.iter().find(|served| served.call.path == ForecastRequest::CALL.path).expect("a declared call").clone()
+}
 
 /// Describes a minute of the next two hours, or else a backlog, that has `rebalance.peak_per_minute` triggers or more.
 /// `forecast` is the call of that name.
@@ -50,7 +59,7 @@ pub(super) async fn find(node: &Node, forecast: &Served, call: Call) -> Result<O
 /// Asks for the number of triggers that are due and have not ended, including retries and those that a rate limit holds
 /// back. Paused topics are left out: they cause no load, and may stay paused for days.
 #[derive(Message)]
-pub(super) struct BacklogQuery {}
+struct BacklogQuery {}
 
 impl Query for BacklogQuery {
     const NAME: &'static str = "rebalance.backlog";

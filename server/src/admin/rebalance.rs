@@ -16,7 +16,6 @@ use node::error::Error;
 use node::health::drain;
 use node::health::report;
 use proto::admin::v1;
-use proto::calls::Request;
 use rpc::calls::{Anywhere, At, Lead, Served};
 use tokio::sync::Mutex;
 
@@ -59,9 +58,7 @@ struct Plan {
 impl Mover {
     /// Creates the mover. `calls` must include `Forecast`.
     pub(crate) fn new(node: &Node, calls: &[Arc<Served>]) -> Arc<Mover> {
-        node.serve::<peak::BacklogQuery>();
-        let forecast = calls.iter().find(|served| served.call.path == proto::v1::ForecastRequest::CALL.path);
-        Arc::new(Mover { forecast: forecast.expect("a declared call").clone(), state: Mutex::default() })
+        Arc::new(Mover { forecast: peak::serve(node, calls), state: Mutex::default() })
     }
 }
 

@@ -66,6 +66,7 @@ const CALLS: &[&str] = &[
     "PATCH /v1/namespaces/{namespace}/topics/{name}",
     "POST /v1/clock/advance",
     "POST /v1/cluster/rebalance",
+    "POST /v1/cluster/scrub",
     "POST /v1/namespaces/{namespace}/batch/cancel",
     "POST /v1/namespaces/{namespace}/batch/schedule",
     "POST /v1/namespaces/{namespace}/bulk",

@@ -45,6 +45,11 @@ pub enum Verb {
         #[arg(value_name = "DIR")]
         dir: std::path::PathBuf,
     },
+    /// Removes erased personal data from the files of all nodes now. Exits with 5 if a node cannot confirm that.
+    ///
+    /// Nodes do that by themselves within `storage.erase_within`. This command does not wait for a peak to pass. If it
+    /// is interrupted, the nodes continue.
+    Scrub,
     /// Skips a log entry at which the replicas of a partition have halted. Prefer upgrading to a build that can apply
     /// it.
     SkipEntry {
@@ -119,6 +124,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Status => return status(context).await,
         Verb::Late { node, limit } => return late(context, node, limit).await,
         Verb::Backup { dir } => return crate::operations::backup::run(context, &dir).await,
+        Verb::Scrub => return super::scrub::run(context).await,
         Verb::SkipEntry { partition, index, digest, without } => {
             let answer = client.send(SkipEntryRequest { partition, index, digest, without }).await?;
             let text =
@@ -206,6 +212,9 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     }
     for copy in &status.copies {
         out.line(&super::copies::describe(copy))?;
+    }
+    for line in super::scrub::of_status(&status) {
+        out.line(&line)?;
     }
     for finding in &work {
         finding.print(out)?;

@@ -1,5 +1,5 @@
-//! Commands that set up and operate a cluster. Each module is one command; `backup`, `copies` and `rebalance` have
-//! parts of `cluster`.
+//! Commands that set up and operate a cluster. Each module is one command; `backup`, `copies`, `rebalance` and
+//! `scrub` have parts of `cluster`.
 
 pub mod alert;
 pub mod api_key;
@@ -9,5 +9,6 @@ pub mod clock;
 pub mod cluster;
 pub mod copies;
 pub mod rebalance;
+pub mod scrub;
 pub mod setup;
 pub mod top;

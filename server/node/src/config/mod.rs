@@ -118,6 +118,8 @@ pub struct Config {
     pub log_segment_bytes: u64,
     /// `storage.free_space_min`.
     pub free_space_min_bytes: u64,
+    /// `storage.erase_within`.
+    pub erase_within: Duration,
     /// `proposer.*`.
     pub proposer: ProposerConfig,
     /// `limits.call_timeout`.
@@ -301,6 +303,7 @@ impl Config {
             log_max_bytes,
             log_segment_bytes,
             free_space_min_bytes: values.size("storage.free_space_min")?,
+            erase_within: values.duration("storage.erase_within")?,
             proposer: ProposerConfig {
                 entry_bytes_max: entry_bytes_max as usize,
                 outstanding_max: values.integer("proposer.outstanding_max")? as usize,

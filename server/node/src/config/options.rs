@@ -290,6 +290,13 @@ pub const OPTIONS: &[Opt] = &[
         default: "512MiB",
     },
     Opt {
+        key: "storage.erase_within",
+        meaning: "Time after which erased personal data is in no file of this node. The node starts to remove it after \
+                  half of that time, and avoids peaks.",
+        kind: Kind::Duration(60 * SECOND, 30 * DAY),
+        default: "1d",
+    },
+    Opt {
         key: "proposer.entry_bytes_max",
         meaning: "Size at which no further command is added to a log entry. A single command may be larger.",
         kind: Kind::Size(KIB, 8 * MIB),

@@ -16,6 +16,7 @@ pub fn status(node: u64) -> StatusResponse {
     StatusResponse {
         cluster: "demo".into(),
         cluster_id: String::new(),
+        erased_data: Vec::new(),
         node,
         version: "0.1.0".into(),
         nodes: (1..=3)

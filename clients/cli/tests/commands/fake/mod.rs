@@ -492,6 +492,7 @@ impl ClusterService for Fake {
         ok(StatusResponse {
             cluster: "demo".into(),
             cluster_id: String::new(),
+            erased_data: Vec::new(),
             node: 1,
             version: "0.1.0".into(),
             nodes: vec![node(1, true), node(2, true), node(3, false)],
@@ -553,6 +554,16 @@ impl ClusterService for Fake {
 
     async fn transfer_leader(&self, request: Request<TransferLeaderRequest>) -> Answer<TransferLeaderResponse> {
         ok(TransferLeaderResponse { leader: request.into_inner().to, term: 5, pinned: true })
+    }
+
+    /// Node 2 finishes during the second call, and node 3 is down.
+    async fn scrub(&self, request: Request<proto::admin::v1::ScrubRequest>) -> Answer<proto::admin::v1::ScrubResponse> {
+        use proto::admin::v1::{ErasedData, ScrubResponse};
+        let mut remaining = vec![ErasedData { node: 3, unknown: "it does not respond".into(), ..Default::default() }];
+        if request.into_inner().erased_until.is_none() {
+            remaining.push(ErasedData { node: 2, erased_at: moment(1_802_530_000), ..Default::default() });
+        }
+        ok(ScrubResponse { erased_until: moment(1_802_530_800), remaining })
     }
 
     async fn unpin_leader(&self, _: Request<UnpinLeaderRequest>) -> Answer<UnpinLeaderResponse> {

@@ -1,0 +1,161 @@
+//! Removes the old versions of rows from a store's files. Every method blocks.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use rocksdb::{BottommostLevelCompaction, CompactOptions};
+
+use super::mark::SCRUBBED;
+use super::share::set_db_option;
+use super::{Batch, ReadRows, Store};
+use crate::error::StoreError;
+
+/// The size of the tables that one compaction rewrites. It cannot be interrupted.
+const STEP_BYTES: usize = 256 << 20;
+/// How long to wait for the readers that still see old versions.
+const READERS_WITHIN: Duration = Duration::from_secs(10);
+
+type Keys = Range<Vec<u8>>;
+
+impl Store {
+    /// Returns the index of the entry up to which the tables have been scrubbed, or 0. It describes the files, so it
+    /// differs between replicas, and travels with them in snapshots and backups.
+    pub(crate) fn scrubbed(&self) -> Result<u64, StoreError> {
+        Ok(self.get(SCRUBBED)?.and_then(|row| row.as_ref().try_into().ok()).map_or(0, u64::from_be_bytes))
+    }
+
+    /// Waits until no reader needs a version that has been overwritten so far, and divides `ranges` into the steps for
+    /// [`scrub`](Self::scrub).
+    pub(crate) fn begin_scrub(&self, ranges: &[Keys]) -> Result<Vec<Keys>, StoreError> {
+        let (sequence, begun) = (self.db().latest_sequence_number(), Instant::now());
+        // The property is 0 if there is no snapshot.
+        while (1..sequence).contains(&self.number("rocksdb.oldest-snapshot-sequence")?) {
+            if begun.elapsed() > READERS_WITHIN {
+                return Err(StoreError("a long read still uses the old rows".into()));
+            }
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        self.flush()?;
+        let tables = self.db().live_files()?.into_iter();
+        let mut tables: Vec<_> = tables.filter_map(|table| Some((table.start_key?, table.size))).collect();
+        tables.sort();
+        Ok(ranges.iter().flat_map(|range| steps(range, &tables)).collect())
+    }
+
+    /// Rewrites all tables that have keys in this range.
+    pub(crate) fn scrub(&self, keys: &Keys) -> Result<(), StoreError> {
+        // Otherwise a table that is in the last level, or is only moved there, keeps its old versions and tombstones.
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
+        let errors = self.number("rocksdb.background-errors")?;
+        self.db().compact_range_opt(Some(&keys.start), Some(&keys.end), &options);
+        // The binding drops the result of a compaction.
+        match self.number("rocksdb.background-errors")? == errors {
+            true => Ok(()),
+            false => Err(StoreError(format!("a compaction failed; see {}", self.tablet.dir.join("LOG").display()))),
+        }
+    }
+
+    /// Records durably that the tables are scrubbed up to `index`. That write begins a new MANIFEST, because the old
+    /// one has the first and last key of every former table.
+    pub(crate) fn end_scrub(&self, index: u64) -> Result<(), StoreError> {
+        let limit_manifest = |bytes, growth_percent| {
+            set_db_option(self.db(), c"max_manifest_file_size", bytes)?;
+            set_db_option(self.db(), c"max_manifest_space_amp_pct", growth_percent)
+        };
+        let mut batch = Batch::default();
+        batch.inner.put(SCRUBBED, index.to_be_bytes());
+        let written = limit_manifest(1, 0).and_then(|()| self.write(batch)).and_then(|()| self.flush());
+        // RocksDB's defaults.
+        limit_manifest(1 << 30, 500).and(written)
+    }
+
+    /// Lists the tables and MANIFESTs that are not part of the store: RocksDB is still writing them, or has yet to
+    /// delete them.
+    pub(crate) fn unused_files(&self) -> io::Result<Vec<PathBuf>> {
+        let dir = &self.tablet.dir;
+        let names = fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        let mut names = names.collect::<io::Result<Vec<String>>>()?;
+        let (tables, manifest) = (self.db().live_files(), fs::read_to_string(dir.join("CURRENT"))?);
+        let tables = tables.map_err(io::Error::other)?;
+        let used: BTreeSet<&str> =
+            tables.iter().map(|table| table.name.trim_start_matches('/')).chain([manifest.trim_end()]).collect();
+        names.retain(|name| (name.ends_with(".sst") || name.starts_with("MANIFEST-")) && !used.contains(name.as_str()));
+        Ok(names.iter().map(|name| dir.join(name)).collect())
+    }
+
+    fn number(&self, property: &str) -> Result<u64, StoreError> {
+        self.db().property_int_value(property)?.ok_or_else(|| StoreError(format!("RocksDB has no {property}")))
+    }
+}
+
+/// Divides a range into parts of about [`STEP_BYTES`]. `tables` has the first key and the size of each table, in order.
+fn steps(range: &Keys, tables: &[(Vec<u8>, usize)]) -> Vec<Keys> {
+    let (mut steps, mut from, mut bytes) = (Vec::new(), range.start.clone(), 0);
+    for (first, size) in tables.iter().filter(|(first, _)| range.contains(first)) {
+        if bytes >= STEP_BYTES {
+            steps.push(std::mem::replace(&mut from, first.clone())..first.clone());
+            bytes = 0;
+        }
+        bytes += size;
+    }
+    steps.push(from..range.end.clone());
+    steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::StoreConfig;
+    use super::*;
+
+    #[test]
+    fn the_steps_cover_their_range() {
+        let tables: Vec<_> = (0..9).map(|key| (vec![key], STEP_BYTES / 2)).collect();
+        assert_eq!(steps(&(vec![2]..vec![7]), &tables), [vec![2]..vec![4], vec![4]..vec![6], vec![6]..vec![7]]);
+    }
+
+    /// Fails if the last level is skipped, the MANIFEST is kept, or tables outside the range are rewritten.
+    #[test]
+    fn a_deleted_row_leaves_every_file_and_other_tables_stay() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open_alone(dir.path(), &StoreConfig::default(), None).unwrap();
+        let write = |change: fn(&mut Batch)| {
+            let mut batch = Batch::default();
+            change(&mut batch);
+            store.write(batch).unwrap();
+        };
+        write(|batch| batch.put(b"a-unrelated", b"kept"));
+        store.compact();
+        let unrelated = dir.path().join(store.db().live_files().unwrap()[0].name.trim_start_matches('/'));
+
+        // The reader keeps both versions in one table, which then moves to the last level without being rewritten.
+        write(|batch| batch.put(b"p-01033330001", b"Jonggak"));
+        let reader = store.snapshot();
+        write(|batch| batch.delete(b"p-01033330001"));
+        store.db().set_options(&[("disable_auto_compactions", "true")]).unwrap();
+        store.compact();
+        drop(reader);
+        let holders = |text: &str| {
+            let files = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
+            let holds = |bytes: Vec<u8>| memchr::memmem::find(&bytes, text.as_bytes()).is_some();
+            files.filter(|path| fs::read(path).is_ok_and(holds)).count()
+        };
+        assert_eq!((holders("01033330001"), holders("Jonggak")), (2, 1), "the table, and the MANIFEST for the key");
+
+        for step in store.begin_scrub(&[b"p".to_vec()..b"q".to_vec()]).unwrap() {
+            store.scrub(&step).unwrap();
+        }
+        store.end_scrub(7).unwrap();
+        let begun = Instant::now();
+        while !store.unused_files().unwrap().is_empty() {
+            assert!(begun.elapsed() < Duration::from_secs(60), "{:?}", store.unused_files());
+            std::thread::yield_now();
+        }
+        assert_eq!((holders("01033330001"), holders("Jonggak"), store.scrubbed().unwrap()), (0, 0, 7));
+        assert!(unrelated.exists());
+    }
+}

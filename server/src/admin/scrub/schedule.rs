@@ -1,0 +1,165 @@
+//! Decides when this node scrubs its files. It waits for hours, so that one rewrite covers many erasures.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use domain::ledger::Day;
+use node::Node;
+use node::call::Call;
+use node::health::report::PATIENT;
+use node::replica::machine::Rows;
+use rpc::calls::Served;
+use scheduler::erasure;
+use scheduler::time::{Delay, Timestamp};
+use tokio::sync::{Notify, watch};
+
+use super::pending::Pending;
+use crate::admin::peak;
+
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// The hours of the Korean day that are far from midnight, when most gifts are sent.
+const CALM_HOURS: Range<u64> = 2..23;
+
+// The ages of an erasure, in eighths of `storage.erase_within`.
+/// From here on, its partition is scrubbed along with another one, because all partitions share the log.
+const JOINS: u64 = 2;
+const STARTS: u64 = 4;
+const IGNORES_PEAKS: u64 = 6;
+const IGNORES_MIDNIGHT: u64 = 7;
+
+/// The state that the task shares with the queries about it.
+#[derive(Default)]
+pub(super) struct Control {
+    forced_until_ms: AtomicU64,
+    forced: Notify,
+    obstacle: watch::Sender<String>,
+}
+
+impl Control {
+    /// Makes the task remove at once what was erased until this time.
+    pub fn force(&self, until: Timestamp) {
+        if self.forced_until_ms.fetch_max(until.as_millis(), Ordering::Relaxed) < until.as_millis() {
+            self.forced.notify_one();
+        }
+    }
+
+    /// Returns the reason why the last attempt did not finish, or an empty text.
+    pub fn obstacle(&self) -> String {
+        self.obstacle.borrow().clone()
+    }
+
+    async fn pause(&self) {
+        let _ = tokio::time::timeout(LOOK_EVERY, self.forced.notified()).await;
+    }
+}
+
+/// Returns `storage.erase_within`.
+pub(super) fn within(node: &Node) -> Delay {
+    Delay::from_millis(node.config().erase_within.as_millis() as u64)
+}
+
+/// Scrubs this node whenever that is due, until dropped.
+pub(super) async fn run(node: Node, control: Arc<Control>, forecast: Arc<Served>) {
+    let task = Task { node, control, forecast };
+    loop {
+        task.control.pause().await;
+        let obstacle = task.pass().await.err().unwrap_or_default();
+        if task.control.obstacle.send_replace(obstacle.clone()) != obstacle && !obstacle.is_empty() {
+            tracing::warn!(obstacle, "removing erased data from the disk did not finish, and will be retried");
+        }
+    }
+}
+
+struct Task {
+    node: Node,
+    control: Arc<Control>,
+    forecast: Arc<Served>,
+}
+
+impl Task {
+    async fn pass(&self) -> Result<(), String> {
+        let pending = Pending::of(&self.node, Vec::new()).await;
+        let Some(oldest) = pending.oldest().filter(|oldest| self.age(*oldest) >= STARTS) else { return Ok(()) };
+        let (mut rewritten, mut result) = (Vec::new(), Ok(()));
+        for one in pending.partitions.iter().filter(|one| self.age(one.since) >= JOINS) {
+            if one.rows_since.is_some_and(|since| self.age(since) >= JOINS)
+                && let Err(reason) = self.rewrite(one.partition, oldest).await
+            {
+                result = Err(format!("partition {}: {reason}", one.partition));
+                continue;
+            }
+            rewritten.push(one.partition);
+        }
+        self.wait_for_calm(oldest).await;
+        self.node.raft().scrub_files(rewritten.clone()).await?;
+        if !rewritten.is_empty() {
+            tracing::info!(partitions = ?rewritten, "removed erased data from the disk");
+        }
+        result
+    }
+
+    async fn rewrite(&self, partition: u32, oldest: Timestamp) -> Result<(), String> {
+        self.wait_for_calm(oldest).await;
+        let raft = self.node.raft().clone();
+        let ranges = |store: &raft::Store| erasure::ranges(&Rows(store)).map_err(|error| error.to_string());
+        let mut next = Some(blocking(move || raft.rewrite(partition, &ranges)).await?);
+        while let Some(rewrite) = next {
+            self.wait_for_calm(oldest).await;
+            next = blocking(move || rewrite.step()).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for midnight and peaks to pass, as long as the erasure at this time can wait.
+    async fn wait_for_calm(&self, erased_at: Timestamp) {
+        while must_wait(self.age(erased_at), self.node.present(), self.has_peak()).await {
+            self.control.pause().await;
+        }
+    }
+
+    /// Returns false if the forecast fails, because that may last.
+    async fn has_peak(&self) -> bool {
+        matches!(peak::find(&self.node, &self.forecast, Call::within(PATIENT)).await, Ok(Some(_)))
+    }
+
+    /// Returns the age of an erasure in eighths of `storage.erase_within`. A forced one is as old as possible.
+    fn age(&self, erased_at: Timestamp) -> u64 {
+        if erased_at.as_millis() <= self.control.forced_until_ms.load(Ordering::Relaxed) {
+            return u64::MAX;
+        }
+        self.node.present().since(erased_at).as_millis() / (within(&self.node).as_millis() / 8).max(1)
+    }
+}
+
+async fn must_wait(age: u64, now: Timestamp, has_peak: impl Future<Output = bool>) -> bool {
+    let hour = now.since(Day::of(now).start()).as_millis() / 3_600_000;
+    (age < IGNORES_MIDNIGHT && !CALM_HOURS.contains(&hour)) || (age < IGNORES_PEAKS && has_peak.await)
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + Send + 'static) -> Result<T, String> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_scrub_avoids_peaks_and_midnight_until_its_deadline_is_near() {
+        let midnight = Day::of(Timestamp::from_millis(1_802_530_800_000)).start();
+        for (age, hour, has_peak, expected) in [
+            (4, 12, false, false),
+            (5, 12, true, true),
+            (6, 12, true, false),
+            (6, 23, false, true),
+            (6, 1, false, true),
+            (6, 2, false, false),
+            (7, 0, true, false),
+        ] {
+            let now = midnight.after(Delay::from_secs(hour * 3_600));
+            assert_eq!(must_wait(age, now, async { has_peak }).await, expected, "{age} {hour} {has_peak}");
+        }
+    }
+}
