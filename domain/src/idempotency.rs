@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::store::Read;
+use scheduler::upgrade::LEVEL_FOURTH;
 use sha2::{Digest, Sha256};
 
 use crate::business::Answered;
@@ -16,6 +17,8 @@ use crate::refusal::Refusal;
 
 /// The most requests that a record lists itself. When the list is full, the oldest is dropped.
 const REQUESTS_MAX: usize = 8;
+/// The number of a record's request rows from which a sender's requests get no row.
+const ROWS_MAX: usize = 100;
 /// The length of a request id.
 const REQUEST_BYTES: usize = 16;
 
@@ -34,6 +37,7 @@ pub(crate) enum RequestKind {
     RefundOrder = 29,
     ResendGift = 30,
     RefundGift = 31,
+    ReissueVoucher = 50,
 }
 
 /// The index and time of the log entry that applied a request. Zeros stand for the current entry.
@@ -55,7 +59,8 @@ impl Decided {
 }
 
 /// A request with an id. From feature level 3 on it gets a row of its own, which lasts as long as its record. Before,
-/// the record listed only its newest requests.
+/// the record listed only its newest requests. That list also takes the edits and cancellations of a gift that has
+/// [`ROWS_MAX`] rows, because a user can make any number of them, and a late duplicate moves no money.
 pub(crate) struct Request {
     asked: RequestKind,
     id: Bytes,
@@ -102,7 +107,9 @@ impl Request {
         subject: &str,
         listed: &mut Vec<Bytes>,
     ) -> Result<(), DomainError> {
-        if !cx.has_control_level() || self.id.len() != REQUEST_BYTES {
+        let is_limited = cx.level() >= LEVEL_FOURTH && matches!(self.asked, RequestKind::Edit | RequestKind::Cancel);
+        let is_full = is_limited && rows(cx, subject, ROWS_MAX)?.len() == ROWS_MAX;
+        if is_full || !cx.has_control_level() || self.id.len() != REQUEST_BYTES {
             return Ok(remember(cx, listed, self.asked, &self.id)?);
         }
         let row = Remembered { digest: self.digest.clone(), log_index: cx.index(), time: cx.now().as_millis() };
@@ -112,14 +119,20 @@ impl Request {
 
 /// Deletes up to `max` of a record's request rows, and returns their number. `max` must not be 0.
 pub(crate) fn forget(cx: &mut Context<'_, '_, '_, '_>, subject: &str, max: usize) -> Result<usize, DomainError> {
+    let found = rows(cx, subject, max)?;
+    found.iter().try_for_each(|key| cx.delete(key))?;
+    Ok(found.len())
+}
+
+/// Returns the keys of up to `max` of a record's request rows.
+fn rows(cx: &Context<'_, '_, '_, '_>, subject: &str, max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
     let (from, to) = keys::within_sale(keys::REQUEST, cx.namespace(), subject);
     let mut found = Vec::new();
     cx.scan(&from, &to, &mut |key, _| {
         found.push(key.to_vec());
         if found.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
-    found.iter().try_for_each(|key| cx.delete(key))?;
-    Ok(found.len())
+    Ok(found)
 }
 
 /// Looks a request up in a record's own list, and returns the entry that applied it.

@@ -95,6 +95,7 @@ pub const REQUEST: u8 = 0xad;
 /// (namespace, order's subject, voucher, number) → a use that the order's own row no longer holds.
 pub const VOUCHER_USE: u8 = 0xae;
 /// (namespace, order's subject, voucher, request) → the number of such a use, or a return that preceded its use.
+/// With the digest of a code and a shop in place of the request: the number of that shop's calls.
 pub const VOUCHER_REQUEST: u8 = 0xaf;
 /// (namespace, user, newest first) → a change of a wallet's balance. From feature level 3 on.
 pub const WALLET_HISTORY: u8 = 0xb0;

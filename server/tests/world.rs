@@ -33,6 +33,10 @@ pub struct Script {
     pub payments: BTreeMap<String, payment::payment_outcome::Kind>,
     /// The result of each payment's status query. The default is `Captured`.
     pub queries: BTreeMap<String, payment::payment_outcome::Kind>,
+    /// The payments that are captured as refundable only as a whole.
+    pub whole_only: BTreeSet<String>,
+    /// The deadline for refunds that each capture reports, in Unix milliseconds. The default is none.
+    pub deadlines: BTreeMap<String, u64>,
     /// The links that were sent for each gift, in order.
     pub links: BTreeMap<String, Vec<String>>,
     /// The notifications that were sent for each gift, in order.
@@ -251,9 +255,18 @@ async fn done(
             let (payment, method) = (work.payment, "카드".to_owned());
             let error = "REJECT_CARD_PAYMENT".to_owned();
             let kind = kind.into();
-            let outcome = payment::PaymentOutcome { payment, kind, captured_won, method, error, ..Default::default() };
+            let outcome = payment::PaymentOutcome {
+                whole_refund_only: script.whole_only.contains(&payment),
+                refundable_until_ms: script.deadlines.get(&payment).copied().unwrap_or_default(),
+                payment,
+                kind,
+                captured_won,
+                method,
+                error,
+            };
             Ok(Some(any("bosingak.payment.v1.PaymentOutcome", &outcome)))
         }
+        "payment.refund-part" => Err("this executor makes no partial refunds".to_owned()),
         "payment.refund" => {
             let work = payment::RefundWork::decode(payload).expect("work");
             let mut script = script.lock().expect("not poisoned");

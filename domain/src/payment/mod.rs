@@ -19,7 +19,7 @@ pub(crate) use archive::{archive, is_settled};
 pub(crate) use dead_letters::dead_lettered;
 pub use list::{list, list_possibly_unknown};
 pub(crate) use owner::{Owner, Settled};
-pub use record::{Ask, PayWork, Payment, PaymentState, RefundState, RefundWork, WALLET};
+pub use record::{Ask, PayWork, Payment, PaymentState, RefundObstacle, RefundState, RefundWork, WALLET};
 pub use refund::{RefundOutcome, SettleRefund};
 pub(crate) use refund::{refund, refund_part, settle_refund};
 pub use resolve::{NAME_CHARS_MAX, NOTE_CHARS_MAX, Resolve, ResolveRefund, RetryRefund};

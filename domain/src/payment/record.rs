@@ -1,10 +1,15 @@
 //! The stored record of a payment, and the payloads of its triggers.
 
+use scheduler::time::Timestamp;
+
 use crate::ledger::Account;
 use crate::{subject, triggers};
 
 /// The provider that takes money from a user's wallet. Its payment key is the user.
 pub const WALLET: &str = "wallet";
+
+/// The start of the error with which Toss Payments rejects every partial refund of a payment.
+const PARTS_REJECTED: &str = "NOT_ALLOWED_PARTIAL_REFUND:";
 
 /// The state of a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
@@ -61,6 +66,15 @@ impl RefundState {
     }
 }
 
+/// The reason why a provider will reject a refund.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RefundObstacle {
+    /// The amount is a part of a payment that can only be refunded as a whole.
+    WholeOnly,
+    /// The provider's deadline for refunds has passed.
+    DeadlinePassed,
+}
+
 /// A payment.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Payment {
@@ -113,7 +127,7 @@ pub struct Payment {
     /// refunded.
     #[prost(bool, tag = "17")]
     pub doubted: bool,
-    /// The number of the newest partial refund, from 1; 0: there was none.
+    /// The number of the newest partial refund, from 1; 0: there was none, or a full refund has replaced it.
     #[prost(uint32, tag = "18")]
     pub part: u32,
     /// The amount of that partial refund.
@@ -125,6 +139,12 @@ pub struct Payment {
     /// The amount that became due while a partial refund was in flight.
     #[prost(uint64, tag = "21")]
     pub next_part_won: u64,
+    /// The capture reported that only the whole amount can be refunded. Recorded from feature level 4 on.
+    #[prost(bool, tag = "22")]
+    pub whole_refund_only: bool,
+    /// The time from which the provider rejects refunds; 0: none is known. Recorded from feature level 4 on.
+    #[prost(uint64, tag = "23")]
+    pub refundable_until: u64,
 }
 
 impl Payment {
@@ -146,6 +166,33 @@ impl Payment {
     /// Returns the sum of the refunds that are owed and not complete.
     pub fn refunding_won(&self) -> u64 {
         if self.is_refunding() { self.refund_won() + self.next_part_won } else { 0 }
+    }
+
+    /// Returns whether the provider is known to reject partial refunds. If the capture did not report that, the first
+    /// rejection shows it.
+    pub fn rejects_parts(&self) -> bool {
+        self.whole_refund_only || self.error.starts_with(PARTS_REJECTED)
+    }
+
+    /// Returns the reason why the provider would reject a further refund of `won`, if one is known.
+    pub fn refund_obstacle(&self, won: u64, now: Timestamp) -> Option<RefundObstacle> {
+        if won == 0 {
+            None
+        } else if (1..=now.as_millis()).contains(&self.refundable_until) {
+            Some(RefundObstacle::DeadlinePassed)
+        } else {
+            let is_part = self.refunding_won() + won < self.captured_won;
+            (is_part && self.rejects_parts()).then_some(RefundObstacle::WholeOnly)
+        }
+    }
+
+    /// Returns whether a partial refund has failed, and one full refund can replace it and those that wait behind it.
+    ///
+    /// A full refund takes only the provider's balance, so it is safe even if the failed one did move money. A wallet
+    /// would pay both.
+    pub fn can_merge_refunds(&self) -> bool {
+        let has_failed_part = self.refund() == RefundState::Failed && self.part != 0;
+        has_failed_part && self.refunding_won() == self.captured_won && !self.is_from_wallet()
     }
 
     /// Returns the amount of the newest refund.

@@ -3,6 +3,7 @@
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::{Owner, Payment, RefundState, RefundWork, Settled, find, save};
 use crate::business::Answered;
@@ -61,7 +62,20 @@ pub(crate) fn refund_part(
     }
     payment.refund_reason = reason.to_owned();
     payment.next_part_won += won;
+    if merge_parts(cx, payment) {
+        return refund(cx, payment, reason);
+    }
     if payment.is_refunding() { save(cx, payment) } else { ask_next_part(cx, payment) }
+}
+
+/// Turns the partial refunds that are owed into one full refund, if [that is possible](Payment::can_merge_refunds).
+/// Some payments allow no other. If it returns true, the caller must request that refund.
+fn merge_parts(cx: &Context<'_, '_, '_, '_>, payment: &mut Payment) -> bool {
+    let merges = cx.level() >= LEVEL_FOURTH && payment.can_merge_refunds();
+    if merges {
+        (payment.part, payment.part_won, payment.next_part_won) = (0, 0, 0);
+    }
+    merges
 }
 
 fn ask_next_part(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment) -> Result<(), DomainError> {
@@ -74,6 +88,7 @@ fn ask_next_part(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment) -> Res
 /// Retries a failed refund. It needs a new idempotency key, because the provider would repeat its first answer for the
 /// old one.
 pub(super) fn refund_again(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment) -> Result<(), DomainError> {
+    merge_parts(cx, payment);
     let key = format!("{}/{}", idempotency_key(cx, payment), cx.generation().number());
     ask(cx, payment, key)
 }
@@ -127,7 +142,9 @@ pub(crate) fn settle_refund<O: Owner>(
     if payment.part != 0 && !(1..=payment.part).contains(&command.part) {
         return Err(Refusal::invalid("part", "the number in the work that was done").into());
     }
-    let waits = payment.is_refunding() && (payment.part == 0 || command.part == payment.part);
+    // A late report on a part says nothing about the full refund that has replaced it.
+    let is_current = command.part == payment.part || payment.part == 0 && cx.level() < LEVEL_FOURTH;
+    let waits = payment.is_refunding() && is_current;
     let record = match (waits, command.outcome()) {
         (_, RefundOutcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
         (false, _) => return Ok(Answered::again(Settled::new(payment, None))),
@@ -151,6 +168,11 @@ pub(crate) fn settle_refund<O: Owner>(
         (true, RefundOutcome::Refused) => {
             payment.refund = RefundState::Failed.into();
             payment.error = cut(command.error, 256);
+            if merge_parts(cx, &mut payment) {
+                let key = idempotency_key(cx, &payment);
+                ask(cx, &mut payment, key)?;
+                return Ok(Answered::now(Settled::new(payment, None)));
+            }
             save(cx, &payment)?;
             owner.needs_attention(cx, &payment.id, "the provider refuses the refund")?
         }

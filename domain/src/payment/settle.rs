@@ -4,6 +4,7 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::{Owner, Payment, PaymentState, Settled, find, refund, save, work};
 use crate::business::Answered;
@@ -52,6 +53,9 @@ pub struct Settle {
     /// For `Captured`, the time until which the provider accepts refunds; 0: for as long as a gift can wait.
     #[prost(uint64, tag = "6")]
     pub refundable_until: u64,
+    /// For `Captured`, whether the provider refunds only the whole amount.
+    #[prost(bool, tag = "7")]
+    pub whole_refund_only: bool,
 }
 
 impl Settle {
@@ -92,6 +96,10 @@ pub(crate) fn settle<O: Owner>(
         (true, Outcome::Captured) if command.captured_won == payment.amount_won => {
             capture(cx, &mut payment, command.captured_won, command.method, Account::Held)?;
             payment.state = PaymentState::Done.into();
+            if cx.level() >= LEVEL_FOURTH {
+                payment.whole_refund_only = command.whole_refund_only;
+                payment.refundable_until = command.refundable_until;
+            }
             save(cx, &payment)?;
             let until = if cx.is_corrected() { command.refundable_until } else { 0 };
             Some(owner.paid(cx, &mut payment, until)?)

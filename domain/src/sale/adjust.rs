@@ -46,7 +46,7 @@ pub(super) fn refund(cx: &mut Context<'_, '_, '_, '_>, command: &RefundOrder) ->
         }
         order.refund_won += won;
         transition::announce(cx, &mut order, Change::RefundGranted, &format!("an operator refunds {won} won"))?;
-        cancel::start_refund(cx, &order, won, "refunded by the seller")?;
+        cancel::start_refund(cx, &mut order, won, "refunded by the seller")?;
     }
     request.remember(cx, &subject, &mut order.requests)?;
     transition::save(cx, &mut order)?;

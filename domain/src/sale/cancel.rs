@@ -6,12 +6,12 @@ use super::command::{Answer, CancelOrder};
 use super::notify::Change;
 use super::quote::{Quote, quote};
 use super::record::{Order, OrderState};
-use super::{holds, transition};
+use super::{holds, owner, transition};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::idempotency::{Request, RequestKind};
 use crate::ledger::{self, Account};
-use crate::payment;
+use crate::payment::{self, RefundState};
 use crate::refusal::{Detail, Refusal};
 
 pub(super) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: &CancelOrder) -> Result<Answered<Answer>, DomainError> {
@@ -83,11 +83,17 @@ pub(super) fn revoke(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, quote:
 /// Asks the provider to refund a part of the order's payment.
 pub(super) fn start_refund(
     cx: &mut Context<'_, '_, '_, '_>,
-    order: &Order,
+    order: &mut Order,
     won: u64,
     reason: &str,
 ) -> Result<(), DomainError> {
     let mut payment = payment::find(cx, &order.subject())?;
     ledger::post(cx, &payment.id, Account::Delivered, Account::InTransit, won)?;
-    payment::refund_part(cx, &mut payment, won, reason)
+    let had_failed = payment.refund() == RefundState::Failed;
+    payment::refund_part(cx, &mut payment, won, reason)?;
+    if had_failed && payment.refund() == RefundState::Requested {
+        owner::settle_attention(cx, order)?;
+        transition::add_event(cx, order, "one full refund replaces the partial refund that failed");
+    }
+    Ok(())
 }

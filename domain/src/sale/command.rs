@@ -12,7 +12,7 @@ use crate::secret::Secret;
 /// One command. If `kind` is `None` after decoding, this build does not know the kind.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
     pub kind: Option<Kind>,
 }
 
@@ -67,6 +67,9 @@ pub enum Kind {
     /// Extends vouchers. Needs feature level 3.
     #[prost(message, tag = "16")]
     ExtendVoucher(ExtendVoucher),
+    /// Replaces the code of a voucher, and may pass it to another user. Needs feature level 4.
+    #[prost(message, tag = "17")]
+    ReissueVoucher(ReissueVoucher),
 }
 
 /// Creates or changes a sale.
@@ -347,6 +350,27 @@ pub struct ExtendVoucher {
     pub until: u64,
 }
 
+/// Replaces the code of a voucher, and may pass it to another user.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ReissueVoucher {
+    #[prost(string, tag = "1")]
+    pub sale: String,
+    #[prost(string, tag = "2")]
+    pub order: String,
+    /// The voucher, counted from 1; 0: the only one.
+    #[prost(uint32, tag = "3")]
+    pub voucher: u32,
+    /// The new holder; empty: the present one.
+    #[prost(string, tag = "4")]
+    pub user: String,
+    /// The generated code.
+    #[prost(message, optional, tag = "5")]
+    pub code: Option<Secret>,
+    /// The request id, of 16 bytes.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub request: Bytes,
+}
+
 /// The answer to a command: the records that it was about, as it left them.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Answer {
@@ -387,7 +411,7 @@ pub struct Stocked {
 }
 
 impl Stocked {
-    /// Returns the units that can be ordered.
+    /// Returns the units that are neither held nor sold.
     pub fn free(&self) -> u32 {
         let stock = self.item.as_ref().map_or(0, |item| item.stock);
         self.counts.as_ref().map_or(stock, |counts| counts.free(stock)).saturating_sub(self.taken_elsewhere)

@@ -47,6 +47,7 @@ impl Standing {
         let place = self.place.as_ref().filter(|place| command.made == 0 || command.made == place.made);
         let state = place.map_or(PlaceState::Unspecified, |place| place.state_at(now));
         match (command.what(), place) {
+            (_, Some(_)) if self.is_due_to_rejoin(now) => Ok(true),
             (Move::Join, _) if state.is_over() => self.check_join(now).map(|()| true),
             (Move::Join, _) => Ok(false),
             (Move::Enter, _) if state == PlaceState::Active => Ok(false),
@@ -71,6 +72,21 @@ impl Standing {
             (Move::End, _) => Ok(place.is_some_and(|place| place.state() == PlaceState::Active)),
             (Move::Unspecified, _) => Ok(true),
         }
+    }
+
+    /// Returns whether the place's time is up, and its trigger has yet to send it to the end of the line.
+    fn is_due_to_rejoin(&self, now: Timestamp) -> bool {
+        self.place.as_ref().is_some_and(|place| {
+            place.state() == PlaceState::Active && now.as_millis() >= place.ends_at && may_rejoin(&self.sale, place)
+        })
+    }
+
+    /// Returns the standing that an overdue trigger will cause, if it sends the place to the end of the line. Such a
+    /// place must never be shown as EXPIRED, because clients then stop polling.
+    pub fn rejoined(&self, now: Timestamp) -> Option<Standing> {
+        let mut next = self.is_due_to_rejoin(now).then(|| self.clone())?;
+        next.line.rejoin(next.place.as_mut()?, now);
+        Some(next)
     }
 
     fn check_join(&self, now: Timestamp) -> Result<(), Refusal> {
@@ -117,8 +133,12 @@ fn terms(sale: &Sale) -> LineTerms {
     sale.line.clone().unwrap_or(LineTerms::REMOVED)
 }
 
+fn may_rejoin(sale: &Sale, place: &Place) -> bool {
+    sale.line.as_ref().is_some_and(|terms| place.rejoins < terms.rejoin_max)
+}
+
 /// Returns the rejection for a user whose place is not ACTIVE.
-pub(super) fn not_admitted(state: PlaceState) -> Refusal {
+pub fn not_admitted(state: PlaceState) -> Refusal {
     let text = match state {
         PlaceState::Unspecified => {
             return Refusal::named("NOT_ADMITTED", "the user has no place in the line: join it first", []);
@@ -137,9 +157,11 @@ pub(super) fn apply(cx: &mut Context<'_, '_, '_, '_>, command: &MoveInLine) -> R
     if !found.is_changed_by(command, cx.now())? {
         return Ok(Answered::again(found.answer()));
     }
+    let is_due_to_rejoin = found.is_due_to_rejoin(cx.now());
     let Standing { sale, mut line, place } = found;
     let mut place = place.unwrap_or_default();
     match command.what() {
+        Move::Join | Move::Enter | Move::End if is_due_to_rejoin => time_out(cx, &sale, &mut line, &mut place)?,
         Move::Join => {
             // The trigger that ends the previous place may not have run yet.
             end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
@@ -203,6 +225,24 @@ fn set_end(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, place: &mut Place) -> 
     let (user, what) = (place.user.clone(), Move::End.into());
     let end = MoveInLine { sale: sale.id.clone(), user, what, made: place.made, priority: false };
     place.timer = timer::set(cx, &subject::of_sale(&sale.id), Purpose::EndPlace, place.ends_at, Kind::MoveInLine(end))?;
+    Ok(())
+}
+
+/// Sends an ACTIVE place whose time is up to the end of the line, or ends it.
+///
+/// A user who has gone does not circle: the next offer goes unused, and the place never becomes ACTIVE again.
+/// `rejoin_max` stops a page that enters by itself.
+fn time_out(
+    cx: &mut Context<'_, '_, '_, '_>,
+    sale: &Sale,
+    line: &mut Line,
+    place: &mut Place,
+) -> Result<(), DomainError> {
+    if !may_rejoin(sale, place) {
+        return end(cx, &sale.id, line, place, PlaceState::Expired);
+    }
+    triggers::drop_quietly(cx, &place.timer)?;
+    line.rejoin(place, cx.now());
     Ok(())
 }
 
@@ -315,20 +355,25 @@ pub(super) fn undo_extension(cx: &mut Context<'_, '_, '_, '_>, order: &Order) ->
     (place.has_ordered, place.first_order, place.added_ms) = (false, String::new(), 0);
     // If that time is still ahead, the place's trigger is due then.
     if cx.now().as_millis() >= place.ends_at {
-        end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
+        time_out(cx, &sale, &mut line, &mut place)?;
         admit(cx, &sale, &mut line)?;
     }
     save(cx, &sale.id, &place)
 }
 
-/// Ends the ACTIVE place of a user whose order is complete, and admits the next user.
+/// Ends the place of a user whose order is complete, and admits the next user.
 pub(super) fn complete(cx: &mut Context<'_, '_, '_, '_>, sale: &str, user: &str) -> Result<(), DomainError> {
-    if let Some(Standing { sale, mut line, place: Some(mut place) }) = standing(cx, cx.namespace(), sale, user)?
-        && place.state_at(cx.now()) == PlaceState::Active
-    {
-        end(cx, &sale.id, &mut line, &mut place, PlaceState::Completed)?;
-        save(cx, &sale.id, &place)?;
-        admit(cx, &sale, &mut line)?;
-    }
-    Ok(())
+    let Some(Standing { sale, mut line, place: Some(mut place) }) = standing(cx, cx.namespace(), sale, user)? else {
+        return Ok(());
+    };
+    let to = match (place.state(), place.state_at(cx.now())) {
+        (_, PlaceState::Active) => PlaceState::Completed,
+        // The payment took longer than the place lasted. The user needs no further turn.
+        (PlaceState::Active, _) if may_rejoin(&sale, &place) => PlaceState::Expired,
+        (PlaceState::Waiting, _) if place.rejoins > 0 => PlaceState::Expired,
+        _ => return Ok(()),
+    };
+    end(cx, &sale.id, &mut line, &mut place, to)?;
+    save(cx, &sale.id, &place)?;
+    admit(cx, &sale, &mut line)
 }

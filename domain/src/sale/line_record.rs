@@ -27,15 +27,27 @@ pub struct LineTerms {
     /// The most users who can wait.
     #[prost(uint32, tag = "5")]
     pub waiting_max: u32,
+    /// The most times that a place whose active time is up goes to the end of the line.
+    #[prost(uint32, tag = "6")]
+    pub rejoin_max: u32,
+    /// Whether users need an ACTIVE place to read dates and seats.
+    #[prost(bool, tag = "7")]
+    pub restrict_reads: bool,
 }
 
 impl LineTerms {
     /// The default settings.
-    pub const USUAL: LineTerms =
-        LineTerms { opens_at: 0, opens_local: None, active_max: 6_000, active_for: 300_000, waiting_max: 110_000 };
+    pub const USUAL: LineTerms = LineTerms {
+        opens_at: 0,
+        opens_local: None,
+        active_max: 6_000,
+        active_for: 300_000,
+        waiting_max: 110_000,
+        rejoin_max: 0,
+        restrict_reads: false,
+    };
     /// The settings for users who still wait when a sale's line is removed: they are all admitted.
-    pub(super) const REMOVED: LineTerms =
-        LineTerms { opens_at: 0, opens_local: None, active_max: u32::MAX, active_for: 300_000, waiting_max: 0 };
+    pub(super) const REMOVED: LineTerms = LineTerms { active_max: u32::MAX, waiting_max: 0, ..LineTerms::USUAL };
 }
 
 /// The counters of a line.
@@ -162,6 +174,14 @@ impl Line {
         place.number = queue.issued;
     }
 
+    /// Sends an ACTIVE place to the end of the line. It keeps `made`, and so its token.
+    pub(super) fn rejoin(&mut self, place: &mut Place, now: Timestamp) {
+        self.count_end(now);
+        let (user, state) = (std::mem::take(&mut place.user), PlaceState::Waiting.into());
+        *place = Place { user, state, made: place.made, rejoins: place.rejoins + 1, ..Place::default() };
+        self.enqueue(place);
+    }
+
     /// Returns the number of offers that can be made.
     pub(super) fn room(&self, active_max: u32) -> u64 {
         let offers = if planted::is(Bug::ForgetsOffers) { 0 } else { self.offers() };
@@ -232,7 +252,7 @@ impl PlaceState {
     /// Returns whether `to` can follow this state.
     pub fn leads_to(self, to: PlaceState) -> bool {
         use PlaceState::{Active, Completed, Expired, Waiting};
-        matches!((self, to), (Waiting, Active | Expired) | (Active, Completed | Expired))
+        matches!((self, to), (Waiting, Active | Expired) | (Active, Waiting | Completed | Expired))
     }
 
     /// Returns whether the place has ended or does not exist.
@@ -273,6 +293,9 @@ pub struct Place {
     /// The milliseconds that `first_order` added to `ends_at`.
     #[prost(uint64, tag = "10")]
     pub added_ms: u64,
+    /// The number of times that it went to the end of the line.
+    #[prost(uint32, tag = "11")]
+    pub rejoins: u32,
 }
 
 impl Place {

@@ -1,11 +1,12 @@
 //! Creates and changes sales, and opens and closes them manually.
 
 use scheduler::domain::DomainError;
+use scheduler::upgrade::LEVEL_FOURTH;
 
-use super::command::{Answer, CloseSale, OpenSale, PutSale, Stocked};
+use super::command::{Answer, CloseSale, OpenSale, PutSale};
 use super::record::{Counts, Item, Sale, State};
-use super::validate::{check_end, check_sale};
-use super::{housekeeping, read};
+use super::validate::{check_end, check_sale, needs_fourth_level};
+use super::{dates, housekeeping, pools, read, sold_out};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
@@ -18,6 +19,10 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
     if !cx.has_control_level() && items.iter().flat_map(|item| &item.seats).any(|block| block.has_compound_section()) {
         return Err(Refusal::invalid("sale.items", "sections without spaces and hyphens before feature level 3").into());
     }
+    let is_fourth = cx.level() >= LEVEL_FOURTH;
+    if !is_fourth && needs_fourth_level(&sale, &items) {
+        return Err(Refusal::invalid("sale", "no settings of release 0.4.0 before feature level 4").into());
+    }
     items.sort_by(|one, other| one.id.cmp(&other.id));
     let namespace = cx.namespace();
     let before = read::get(cx, namespace, &sale.id)?;
@@ -28,7 +33,10 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
         before.as_ref().and_then(|before| before.sale.as_ref()).map(|sale| sale.timer.clone()).unwrap_or_default();
     for new in &mut items {
         let old = stocked.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
-        new.dates_changed = cx.has_control_level() && old.is_some_and(|old| have_dates_changed(old, new));
+        dates::remember(cx, old, new, found + 1);
+    }
+    if is_fourth {
+        pools::assign(&mut items, stocked);
     }
     let is_same = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
         && stocked.iter().filter_map(|one| one.item.as_ref()).eq(items.iter());
@@ -44,10 +52,11 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
     }
     for old in stocked {
         let (item, counts) = (old.item.clone().unwrap_or_default(), old.counts.clone().unwrap_or_default());
+        let is_show_fixed = counts.orders > 0 && !(is_fourth && item.show.is_empty());
         match items.iter().find(|new| new.id == item.id) {
             Some(new) if new.stock < counts.taken() => return Err(too_few(&item.id, &counts).into()),
             Some(new) if counts.orders > 0 && !keeps_seats(&item, new) => return Err(seats_lost(&item.id).into()),
-            Some(new) if counts.orders > 0 && new.show != item.show => return Err(show_changed(&item).into()),
+            Some(new) if is_show_fixed && new.show != item.show => return Err(show_changed(&item).into()),
             Some(_) => {}
             None if counts.orders > 0 => return Err(has_orders(&item.id, &counts).into()),
             None => {
@@ -56,19 +65,17 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
             }
         }
     }
+    pools::check(&items)?;
     sale.version = found + 1;
-    housekeeping::save(cx, sale.clone())?;
     for item in &items {
         cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
+        dates::announce(cx, &sale.id, item, sale.version)?;
     }
+    if sold_out::is_due(cx, &sale)? {
+        sale.close(cx.now());
+    }
+    housekeeping::save(cx, sale.clone())?;
     whole(cx, &sale.id)
-}
-
-/// Returns whether tickets that are sold were issued for other dates than those of `new`.
-fn have_dates_changed(old: &Stocked, new: &Item) -> bool {
-    let (Some(item), Some(counts)) = (&old.item, &old.counts) else { return false };
-    let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
-    item.dates_changed || (counts.orders > 0 && (item.is_ticket() || new.is_ticket()) && dates(item) != dates(new))
 }
 
 fn show_changed(item: &Item) -> Refusal {
@@ -126,11 +133,7 @@ pub(super) fn close(cx: &mut Context<'_, '_, '_, '_>, command: &CloseSale) -> Re
     let before = find(cx, &command.sale)?;
     let mut sale = before.clone();
     if before.state(cx.now()) != State::Closed {
-        (sale.closes_at, sale.closes_local) = (cx.now().as_millis(), None);
-        if sale.opens_at >= sale.closes_at {
-            // Keep the sale valid, so that a caller can read it and put it again.
-            (sale.opens_at, sale.opens_local) = (sale.closes_at.saturating_sub(1), None);
-        }
+        sale.close(cx.now());
     }
     change(cx, &before, sale)
 }

@@ -2,15 +2,18 @@
 //!
 //! All rows of a sale are in one partition, which applies orders one at a time. So no unit is sold twice, and a user's
 //! limit is checked in the same command that takes the units. Whether a sale is open depends only on its times and the
-//! time of the log entry. No trigger opens or closes it.
+//! time of the log entry. No trigger opens or closes it, but its last order may move its closing time.
 //!
 //! Start with `record` and `command`. An order then passes `order`, `holds`, `pay`, `owner` and `voucher` or `cancel`;
 //! `transition` has what these share. `line` is the waiting line.
 
 mod adjust;
+mod allowance;
 mod approval;
+mod availability;
 mod cancel;
 mod command;
+mod dates;
 mod departures;
 mod holds;
 mod housekeeping;
@@ -22,12 +25,16 @@ mod order;
 mod owner;
 mod pay;
 mod payment_metrics;
+mod pools;
 mod quote;
 mod read;
 mod record;
+mod reissue;
+mod rejections;
 mod seat_map;
 mod seats;
 mod show;
+mod sold_out;
 mod tally;
 mod terms;
 mod timer;
@@ -37,24 +44,29 @@ mod validate;
 mod voucher;
 mod withdrawal;
 
+pub use availability::Availability;
 pub use command::{
     Answer, CancelOrder, CloseSale, Command, DecideOrder, EndOffers, EndOrder, ExtendVoucher, Kind, Move, MoveInLine,
-    OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReturnVoucher, ShopKey, Stocked, Tend, UseVoucher,
+    OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReissueVoucher, ReturnVoucher, ShopKey, Stocked, Tend,
+    UseVoucher,
 };
+pub use dates::FormerDates;
 pub use departures::Leavers;
 pub use holds::earliest_return;
 pub use housekeeping::KEEP_DAYS;
 pub(crate) use housekeeping::timer_dead_lettered;
-pub use line::{Standing, standing, watched_place};
+pub use line::{Standing, not_admitted, standing, watched_place};
 pub use line_record::{Line, LineTerms, Place, PlaceState, Queue};
 pub use order::{Weighed, weigh};
 pub(crate) use owner::{Orders, dead_lettered};
 pub use payment_metrics::{Unknown, payment_outcomes, unknown_payments};
 pub use quote::{Quote, quote};
 pub use read::{
-    Voucher as FoundVoucher, attention, count_attention, everywhere, get, item, list, of_user, order, orders, voucher,
+    Voucher as FoundVoucher, attention, count_attention, everywhere, get, item, list, of_user, order, orders, stocked,
+    voucher,
 };
 pub use record::{Counts, Event, Item, Order, OrderState, Refused, Sale, State, Use, Voucher, VoucherState};
+pub use rejections::{REJECTIONS_MAX, Rejection, is_announced};
 pub use seat_map::Block;
 pub use seats::{Plan, Seat, plan};
 pub use show::free_units;
@@ -62,7 +74,7 @@ pub use tally::{Tally, TallyOfItem};
 pub use terms::{CancelTerms, CardTerms, RefundStep, Terms};
 pub use transition::watched;
 pub use uses::uses;
-pub use validate::{check_id, check_order, check_sale};
+pub use validate::{check_id, check_order, check_sale, needs_fourth_level};
 pub use withdrawal::withdrawal;
 
 use scheduler::domain::DomainError;
@@ -107,6 +119,7 @@ impl Business for Sales {
             Some(Kind::DecideOrder(command)) => approval::decide(cx, command),
             Some(Kind::RefundOrder(command)) => adjust::refund(cx, &command),
             Some(Kind::ExtendVoucher(command)) => adjust::extend(cx, &command),
+            Some(Kind::ReissueVoucher(command)) => reissue::reissue(cx, command),
             None => Err(DomainError::Halt("a command about sales that this build does not know".to_owned())),
         }
     }

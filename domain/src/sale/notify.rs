@@ -17,6 +17,7 @@ pub(super) enum Change {
     RefundGranted,
     VoucherUsed,
     VoucherReturned,
+    VoucherReissued,
 }
 
 impl Change {
@@ -32,6 +33,7 @@ impl Change {
             (Change::RefundGranted, _) => "order.refund_granted",
             (Change::VoucherUsed, _) => "voucher.used",
             (Change::VoucherReturned, _) => "voucher.returned",
+            (Change::VoucherReissued, _) => "voucher.reissued",
         }
     }
 }
@@ -47,6 +49,9 @@ struct OrderJson<'a> {
     sale_id: &'a str,
     item_id: &'a str,
     user_id: &'a str,
+    /// The holder of each voucher, if any was passed to another user.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    holder_ids: Vec<&'a str>,
     units: u32,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     seats: &'a [String],
@@ -86,12 +91,14 @@ pub(super) fn send(
 
 /// Returns the order in JSON. With an event's name, it also has that name and the use of its vouchers.
 pub(super) fn payload(order: &Order, name: Option<&str>) -> Result<Vec<u8>, DomainError> {
+    let is_passed = order.vouchers.iter().any(|voucher| !voucher.holder.is_empty());
     event::json(&OrderJson {
         event: name,
         id: &order.id,
         sale_id: &order.sale,
         item_id: &order.item,
         user_id: &order.user,
+        holder_ids: order.vouchers.iter().filter(|_| is_passed).map(|voucher| order.holder(voucher)).collect(),
         units: order.units,
         seats: &order.seats,
         cancelled_units: order.cancelled_units(),

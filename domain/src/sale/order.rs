@@ -11,7 +11,7 @@ use super::line_record::{Place, PlaceState};
 use super::notify::{self, Change};
 use super::record::{Buyer, Counts, Item, Order, OrderPlace, OrderState, Sale};
 use super::validate::check_order;
-use super::{approval, holds, line, read, seats, voucher};
+use super::{approval, holds, line, read, seats, sold_out, voucher};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
@@ -41,6 +41,7 @@ pub struct Fit {
     place: Option<Place>,
     /// For each seat that is still counted as held for an order that has ended, the item of that order.
     taken_over: Vec<String>,
+    close_when_sold_out: bool,
 }
 
 /// Checks an order at `now` without changing anything. A leader that knows that its rows are current can use this to
@@ -75,11 +76,20 @@ pub fn weigh(rows: &dyn Read, namespace: &str, now: Timestamp, order: &PlaceOrde
     }
     let buyer = keys::buyer(namespace, &order.sale, &item.pool(), &order.user);
     let buyer: Buyer = stored::read(rows, "buyer", &buyer)?.unwrap_or_default();
-    let has = buyer.units - ended_units(rows, namespace, now, &order.sale, &buyer)?;
+    let mut has = buyer.units - ended_units(rows, namespace, now, &order.sale, &buyer)?;
+    let mut elsewhere = None;
+    for pool in &item.other_pools {
+        if let Some(other) =
+            stored::read::<Buyer>(rows, "buyer", &keys::buyer(namespace, &order.sale, pool, &order.user))?
+        {
+            has += other.units - ended_units(rows, namespace, now, &order.sale, &other)?;
+            elsewhere = Some(other);
+        }
+    }
     if !is_given && has + order.units > item.user_limit {
         let what = if item.show.is_empty() { &item.id } else { &item.show };
         let text = format!("a user can have {} of {what:?}, and this one has {has}", item.user_limit);
-        let holder = live_order(rows, namespace, now, order, &item, &buyer)?;
+        let holder = live_order(rows, namespace, now, order, &item, elsewhere.as_ref().unwrap_or(&buyer))?;
         return refused(Refusal::named("LIMIT_REACHED", text, [Detail::text("order", holder)]));
     }
     let counts = keys::counts_of_sale(namespace, &order.sale, &order.item);
@@ -99,7 +109,8 @@ pub fn weigh(rows: &dyn Read, namespace: &str, now: Timestamp, order: &PlaceOrde
         let details = [Detail::text("free", free), Detail::text("held", counts.held)];
         return refused(Refusal::named("SOLD_OUT", text, details));
     }
-    Ok(Weighed::Fits(Box::new(Fit { item, counts, buyer, place, taken_over })))
+    let close_when_sold_out = sale.close_when_sold_out;
+    Ok(Weighed::Fits(Box::new(Fit { item, counts, buyer, place, taken_over, close_when_sold_out })))
 }
 
 /// Returns the id of a pending or complete order that counts toward the user's limit; empty if none is found.
@@ -112,8 +123,8 @@ fn live_order(
     buyer: &Buyer,
 ) -> Result<String, StoreError> {
     let is_live = |order: &Order| {
-        order.sale == wish.sale
-            && order.pool() == item.pool()
+        (&order.sale, &order.user) == (&wish.sale, &wish.user)
+            && (order.pool() == item.pool() || item.other_pools.iter().any(|pool| *pool == order.pool()))
             && matches!(order.state_at(now), OrderState::Pending | OrderState::Completed)
     };
     let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &wish.sale, &buyer.order))?;
@@ -152,11 +163,12 @@ fn ended_units(rows: &dyn Read, namespace: &str, now: Timestamp, sale: &str, buy
 pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Result<Answered<Answer>, DomainError> {
     check_order(&command)?;
     let (namespace, now) = (cx.namespace(), cx.now());
-    let Fit { item, mut counts, buyer, place, taken_over } = match weigh(cx, namespace, now, &command)? {
-        Weighed::Fits(fit) => *fit,
-        Weighed::Repeated(order) => return Ok(again(*order)),
-        Weighed::Refused(refusal) => return Err((*refusal).into()),
-    };
+    let Fit { item, mut counts, buyer, place, taken_over, close_when_sold_out } =
+        match weigh(cx, namespace, now, &command)? {
+            Weighed::Fits(fit) => *fit,
+            Weighed::Repeated(order) => return Ok(again(*order)),
+            Weighed::Refused(refusal) => return Err((*refusal).into()),
+        };
     let PlaceOrder { sale, id, item: item_id, user, units, codes, seats, given_by } = command;
     let has_price = item.price_won > 0 && given_by.is_empty();
     let awaits_approval = !item.approval_topic.is_empty() && given_by.is_empty();
@@ -186,6 +198,7 @@ pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Re
         given_by,
         terms: item.terms(),
         show: item.show.clone(),
+        kept_pool: item.kept_pool.clone(),
         awaits_approval,
         state: if is_pending { OrderState::Pending } else { OrderState::Completed }.into(),
         price_won: if has_price { item.price_won * u64::from(units) } else { 0 },
@@ -216,6 +229,9 @@ pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Re
         order.vouchers = voucher::drawn(cx, &order, codes, item.voucher_ends(now))?;
         seats::occupy(cx, &order)?;
         notify::send(cx, &order, &item.topic, Change::State)?;
+        if close_when_sold_out {
+            sold_out::after_order(cx, &order)?;
+        }
         if place.is_some() {
             line::complete(cx, &order.sale, &order.user)?;
         }

@@ -148,7 +148,7 @@ fn find(cx: &Context<'_, '_, '_, '_>, payment: &str) -> Result<Order, DomainErro
 }
 
 /// Removes an order from the review list.
-fn settle_attention(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
+pub(super) fn settle_attention(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
     if std::mem::take(&mut order.attention) {
         cx.delete(&keys::order_attention(cx.namespace(), &order.sale, &order.id))?;
     }

@@ -1,10 +1,11 @@
 //! Calculates which units a cancellation takes and how much it refunds.
 
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
 use super::command::CancelOrder;
 use super::record::{Order, OrderState, VoucherState};
+use super::terms::Terms;
 use super::transition::wrong_state;
 use crate::ledger::Day;
 use crate::refusal::{Detail, Refusal};
@@ -49,13 +50,15 @@ fn price(order: &Order, units: &[usize], in_full: bool, now: Timestamp, level: u
     let price_won = order.price_won / u64::from(order.units);
     // An operator may have refunded a part of the price already.
     let mut left_won = order.price_won - order.refund_won;
+    let terms = order.terms.clone().unwrap_or_default();
+    let terms = if level >= LEVEL_FOURTH { terms.with_latest_start() } else { terms };
     let mut quote = Quote::default();
     for &unit in units {
         let voucher = &order.vouchers[unit];
         let is_card = voucher.value_won > 0 && level >= LEVEL_CONTROL;
         // A gift card that an operator gave manually has a balance, but no price.
         let full_won = price_won.min(left_won).min(if is_card { voucher.balance_won() } else { price_won });
-        let won = if in_full { full_won } else { refund(order, unit, price_won, now)?.min(full_won) };
+        let won = if in_full { full_won } else { refund(order, &terms, unit, price_won, now)?.min(full_won) };
         quote.units.push((unit, won));
         quote.fee_won += full_won - won;
         left_won -= won;
@@ -82,7 +85,9 @@ fn chosen(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Refusal> {
         (0, false, true) => left.retain(|unit| seats.contains(&order.seats[*unit])),
         (0, true, false) => left.retain(|unit| vouchers.contains(&(*unit as u32 + 1))),
         (count, true, true) if count <= left.len() => {
-            left.sort_by_key(|unit| voucher(*unit).is_some_and(|voucher| voucher.used().is_some()));
+            left.sort_by_key(|unit| {
+                voucher(*unit).is_some_and(|voucher| voucher.used().is_some() || !voucher.holder.is_empty())
+            });
             left.truncate(count);
         }
         (count, true, true) => {
@@ -95,9 +100,12 @@ fn chosen(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Refusal> {
 }
 
 /// Returns the refund that the terms allow for one unit.
-fn refund(order: &Order, unit: usize, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
-    let (voucher, terms) = (&order.vouchers[unit], order.terms.clone().unwrap_or_default());
+fn refund(order: &Order, terms: &Terms, unit: usize, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
+    let voucher = &order.vouchers[unit];
     let which = Detail::text("voucher", unit + 1);
+    if !voucher.holder.is_empty() {
+        return Err(Refusal::named("NOT_CANCELLABLE", "a voucher of the order was passed to another user", [which]));
+    }
     let days = Day::of(now).0.saturating_sub(Day::of(Timestamp::from_millis(order.placed)).0);
     match (voucher.state(now), &terms.card) {
         (VoucherState::Used, _) => Err(Refusal::named(

@@ -4,24 +4,28 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use scheduler::store::{Read, StoreError};
-use scheduler::time::Timestamp;
 
 use super::command::{Answer, Stocked};
 use super::record::{Counts, Item, Order, OrderPlace, Sale, VoucherPlace};
-use super::show;
+use super::{dates, pools, show};
 use crate::{keys, stored, subject};
 
 /// Returns a sale with its items.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>, StoreError> {
     let Some(sale) = stored::read(rows, "sale", &keys::sale(namespace, id))? else { return Ok(None) };
+    let (items, line) = (stocked(rows, namespace, id)?, stored::read(rows, "line", &keys::line(namespace, id))?);
+    Ok(Some(Answer { sale: Some(sale), items, line, ..Answer::default() }))
+}
+
+/// Returns the items of a sale with their counters, in the order of their ids.
+pub fn stocked(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<Stocked>, StoreError> {
     let mut stocked = Vec::new();
     for item in items(rows, namespace, id)? {
         let counts: Option<Counts> = stored::read(rows, "counts", &keys::counts_of_sale(namespace, id, &item.id))?;
         stocked.push(Stocked { item: Some(item), counts: Some(counts.unwrap_or_default()), taken_elsewhere: 0 });
     }
     show::share_seats(&mut stocked);
-    let line = stored::read(rows, "line", &keys::line(namespace, id))?;
-    Ok(Some(Answer { sale: Some(sale), items: stocked, line, ..Answer::default() }))
+    Ok(stocked)
 }
 
 /// Returns an item of a sale.
@@ -72,25 +76,11 @@ pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<O
     found.map(|order| follow_show(rows, namespace, order)).transpose()
 }
 
-/// Gives tickets the present dates of their item: refunds count back from its start, and it decides their expiry. This
-/// is done on reading, because one command cannot rewrite all orders of an item.
+/// Gives tickets the [dates](dates::follow) and the show of their item.
 fn follow_show(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Order, StoreError> {
-    let Some(item) = item(rows, namespace, &order.sale, &order.item)? else { return Ok(order) };
-    let started = order.terms.as_ref().map_or(0, |terms| terms.starts_at);
-    // Before feature level 3, tickets followed only a move of the start, and their validity never shrank.
-    let was_moved = started != 0 && item.starts_at != 0 && item.starts_at != started;
-    if !item.dates_changed && !was_moved {
-        return Ok(order);
-    }
-    if item.starts_at != started {
-        order.terms.get_or_insert_default().starts_at = item.starts_at;
-    }
-    let issued = if item.dates_changed { order.placed.max(order.paying_since) } else { order.placed };
-    let ends = item.voucher_ends(Timestamp::from_millis(issued));
-    // A show that is postponed without a new date must not expire its tickets.
-    let may_shrink = item.dates_changed && (item.starts_at != 0 || item.valid_until != 0);
-    for voucher in &mut order.vouchers {
-        voucher.expires_at = ends.max(if may_shrink { voucher.extended_until } else { voucher.expires_at });
+    if let Some(item) = item(rows, namespace, &order.sale, &order.item)? {
+        dates::follow(&item, &mut order);
+        pools::follow(&item, &mut order);
     }
     Ok(order)
 }
@@ -137,8 +127,8 @@ pub fn attention(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> R
     Ok(found)
 }
 
-/// Returns at most `max` orders of a user, newest first. Unless `before` is 0, they were created before the command
-/// with that number.
+/// Returns at most `max` orders that a user placed or holds a voucher of, newest first. Unless `before` is 0, they were
+/// created before the command with that number.
 pub fn of_user(
     rows: &dyn Read,
     namespace: &str,

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use scheduler::command::LocalTime;
 use scheduler::time::Timestamp;
 
+use super::dates::FormerDates;
 use super::line_record::LineTerms;
 use super::seat_map::Block;
 use super::terms::{CancelTerms, CardTerms, RefundStep, Terms};
@@ -52,6 +53,12 @@ pub struct Sale {
     /// The name that users see.
     #[prost(string, tag = "10")]
     pub title: String,
+    /// Whether it closes as soon as no unit is free or held.
+    #[prost(bool, tag = "11")]
+    pub close_when_sold_out: bool,
+    /// The topic for the events of rejected orders; empty: there are none.
+    #[prost(string, tag = "12")]
+    pub rejection_topic: String,
 }
 
 /// Whether a sale accepts orders.
@@ -76,6 +83,15 @@ impl Sale {
 
     pub(super) fn closed(&self) -> Refusal {
         Refusal::named("CLOSED", "the sale is closed", [Detail::at("closedAt", self.closes_at)])
+    }
+
+    /// Moves the closing time to `now`.
+    pub(super) fn close(&mut self, now: Timestamp) {
+        (self.closes_at, self.closes_local) = (now.as_millis(), None);
+        if self.opens_at >= self.closes_at {
+            // Keep the sale valid, so that a caller can read it and put it again.
+            (self.opens_at, self.opens_local) = (self.closes_at.saturating_sub(1), None);
+        }
     }
 
     /// Returns the state at `now`.
@@ -157,6 +173,21 @@ pub struct Item {
     /// Its dates have changed, so its tickets take theirs from it. Set by apply.
     #[prost(bool, tag = "22")]
     pub dates_changed: bool,
+    /// A text about the show or the item.
+    #[prost(string, tag = "23")]
+    pub description: String,
+    /// The running time of the show; 0: unknown.
+    #[prost(uint64, tag = "24")]
+    pub duration_ms: u64,
+    /// Its pool, if that is older than its show; otherwise empty. Set by apply.
+    #[prost(string, tag = "25")]
+    pub kept_pool: String,
+    /// The other pools of its show, whose units count toward the user limit too. Set by apply.
+    #[prost(string, repeated, tag = "26")]
+    pub other_pools: Vec<String>,
+    /// The dates that its tickets had before, oldest first. Set by apply, from feature level 4 on.
+    #[prost(message, repeated, tag = "31")]
+    pub former_dates: Vec<FormerDates>,
 }
 
 impl Item {
@@ -172,14 +203,14 @@ impl Item {
 
     /// Returns the name under which its seats and the units of its users are stored.
     pub(super) fn pool(&self) -> Cow<'_, str> {
-        pool(&self.id, &self.show)
+        pool(&self.id, &self.show, &self.kept_pool)
     }
 
     /// Returns the cancellation terms that an order copies from the item.
     pub(super) fn terms(&self) -> Option<Terms> {
         let card_won = if self.card.is_some() { self.price_won } else { 0 };
         let (steps, card, cancel) = (self.refund_steps.clone(), self.card.clone(), self.cancel.clone());
-        let terms = Terms { starts_at: self.starts_at, steps, card, card_won, cancel };
+        let terms = Terms { starts_at: self.starts_at, steps, card, card_won, cancel, latest_start: 0 };
         (terms != Terms::default()).then_some(terms)
     }
 
@@ -195,9 +226,13 @@ impl Item {
     }
 }
 
-/// The items of a show share one pool. No item id has an `@`.
-fn pool<'a>(item: &'a str, show: &str) -> Cow<'a, str> {
-    if show.is_empty() { item.into() } else { format!("@{show}").into() }
+/// The items of a show share one pool, unless they have kept another. No item id has an `@`.
+fn pool<'a>(item: &'a str, show: &str, kept: &'a str) -> Cow<'a, str> {
+    match (show, kept) {
+        ("", _) => item.into(),
+        (_, "") => format!("@{show}").into(),
+        _ => kept.into(),
+    }
 }
 
 /// The counters of an item.
@@ -385,6 +420,9 @@ pub struct Order {
     /// The trigger that asks for its approval; empty: none.
     #[prost(string, tag = "26")]
     pub approval_trigger: String,
+    /// The [`Item::kept_pool`] of its item.
+    #[prost(string, tag = "27")]
+    pub kept_pool: String,
 }
 
 /// An entry in an order's history.
@@ -412,12 +450,17 @@ impl Order {
 
     /// Returns the pool of its item, as [`Item::pool`] does.
     pub(super) fn pool(&self) -> Cow<'_, str> {
-        pool(&self.item, &self.show)
+        pool(&self.item, &self.show, &self.kept_pool)
     }
 
     /// Returns the order's subject, which is the id of its payment and a part of its trigger ids.
     pub fn subject(&self) -> String {
         subject::of_order(&self.sale, &self.id)
+    }
+
+    /// Returns the user who holds one of its vouchers.
+    pub fn holder<'a>(&'a self, voucher: &'a Voucher) -> &'a str {
+        if voucher.holder.is_empty() { &self.user } else { &voucher.holder }
     }
 
     /// Returns whether vouchers can be shown for the order, even if they are revoked.
@@ -466,6 +509,9 @@ pub struct Voucher {
     /// The counters of its item include its uses.
     #[prost(bool, tag = "10")]
     pub is_counted: bool,
+    /// The user to whom it was passed; empty: the order's user holds it. From feature level 4 on.
+    #[prost(string, tag = "11")]
+    pub holder: String,
 }
 
 /// The state of a voucher.

@@ -76,7 +76,8 @@ pub(super) fn weigh(
     for name in &order.seats {
         match stored::read::<Seat>(rows, "seat", &keys::seat(namespace, &order.sale, &item.pool(), name))? {
             Some(seat) if seat.is_free(now) => {
-                taken_over.push(if seat.item.is_empty() { item.id.clone() } else { seat.item });
+                // An item without a show is its own pool.
+                taken_over.push(if seat.item.is_empty() { item.pool().into_owned() } else { seat.item });
             }
             Some(_) => taken.push(name.as_str()),
             None => {}

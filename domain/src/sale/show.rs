@@ -47,7 +47,7 @@ pub(super) fn check(items: &[Item], seats_max: u32) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn have_same_seats(one: &Item, other: &Item) -> bool {
+pub(super) fn have_same_seats(one: &Item, other: &Item) -> bool {
     !one.show.is_empty() && one.show == other.show && !one.seats.is_empty() && one.seats == other.seats
 }
 

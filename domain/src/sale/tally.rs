@@ -7,6 +7,7 @@ use scheduler::domain::DomainError;
 
 use super::command::Answer;
 use super::record::{Counts, Refused, Tallied};
+use super::rejections::{self, Rejection};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
@@ -27,6 +28,9 @@ pub struct Tally {
     pub number: u64,
     #[prost(message, repeated, tag = "4")]
     pub items: Vec<TallyOfItem>,
+    /// The first of the rejections that are announced, if the sale has a topic for them.
+    #[prost(message, repeated, tag = "5")]
+    pub rejections: Vec<Rejection>,
 }
 
 /// The leader's direct answers for one item.
@@ -43,13 +47,15 @@ pub struct TallyOfItem {
 }
 
 pub(super) fn add(cx: &mut Context<'_, '_, '_, '_>, command: Tally) -> Result<Answered<Answer>, DomainError> {
-    let Tally { sale, term, number, items } = command;
+    let Tally { sale, term, number, items, rejections: listed } = command;
     let mark = keys::counts_of_sale(cx.namespace(), &sale, "");
     let (before, this) = (cx.get::<Tallied>("tallied", &mark)?.unwrap_or_default(), Tallied { term, number });
     if this <= before {
         return Ok(Answered::again(Answer::default()));
     }
     cx.put(&mark, &this)?;
+    let announced = items.iter().flat_map(|item| &item.refused).filter(|one| rejections::is_announced(&one.reason));
+    rejections::announce(cx, &sale, &listed, announced.map(|one| one.count).sum())?;
     for TallyOfItem { item, repeated, refused } in items {
         // Skip an item that was removed.
         if cx.raw(&keys::item_of_sale(cx.namespace(), &sale, &item))?.is_none() {

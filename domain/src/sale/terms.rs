@@ -23,6 +23,10 @@ pub struct Terms {
     /// The free period, the fixed fee, and whether users can cancel.
     #[prost(message, optional, tag = "5")]
     pub cancel: Option<CancelTerms>,
+    /// The latest start that the show had between the order and a change of its dates; 0: none. Stored and used from
+    /// feature level 4 on.
+    #[prost(uint64, tag = "6")]
+    pub latest_start: u64,
 }
 
 /// The refund that applies until a given day.
@@ -65,6 +69,13 @@ pub struct CardTerms {
 }
 
 impl Terms {
+    /// Returns the terms with the start that is best for the buyer, so that moving a show earlier cuts no refund.
+    pub(super) fn with_latest_start(self) -> Terms {
+        // No start at all is better still.
+        let starts_at = if self.starts_at == 0 { 0 } else { self.starts_at.max(self.latest_start) };
+        Terms { starts_at, ..self }
+    }
+
     /// Returns the refund for an unused ticket or coupon of this price, so many days after its order.
     pub(super) fn refund(&self, price_won: u64, days: u32, now: Timestamp) -> Result<u64, Refusal> {
         let by_steps = self.by_steps(price_won, now)?;

@@ -4,7 +4,7 @@ use scheduler::domain::DomainError;
 
 use super::notify::{self, Change};
 use super::record::{Buyer, Counts, EVENTS_MAX, Event, Item, Order, OrderState};
-use super::{line, read, seats};
+use super::{dates, line, read, seats, sold_out};
 use crate::context::Context;
 use crate::keys;
 use crate::refusal::{Detail, Refusal};
@@ -24,6 +24,7 @@ pub(super) fn item(cx: &Context<'_, '_, '_, '_>, order: &Order) -> Result<Item, 
 /// Writes the order with a new version, and notifies watchers.
 pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
     order.version = cx.generation().number();
+    dates::prepare_to_store(cx, order);
     cx.put(&keys::order(cx.namespace(), &order.sale, &order.id), order)?;
     cx.changed(&watched(&order.subject()));
     Ok(())
@@ -69,6 +70,7 @@ pub(super) fn change_state(
     order.awaits_approval = false;
     if to == OrderState::Completed {
         seats::occupy(cx, order)?;
+        sold_out::after_order(cx, order)?;
         line::complete(cx, &order.sale, &order.user)?;
     }
     announce(cx, order, Change::State, what)

@@ -28,6 +28,16 @@ const BLOCKS_MAX: usize = 500;
 const SEATS_MAX: u32 = 100_000;
 /// The longest validity of a voucher.
 const VALID_DAYS_MAX: u32 = 3_650;
+/// The highest `rejoin_max` of a line.
+const REJOINS_MAX: u32 = 10;
+
+/// Returns whether a sale has settings that feature level 4 introduces.
+pub fn needs_fourth_level(sale: &Sale, items: &[Item]) -> bool {
+    sale.close_when_sold_out
+        || !sale.rejection_topic.is_empty()
+        || sale.line.as_ref().is_some_and(|line| line.rejoin_max > 0 || line.restrict_reads)
+        || items.iter().any(|item| !item.description.is_empty() || item.duration_ms > 0)
+}
 
 /// Validates the id of a sale. `field` is its name in the request.
 pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
@@ -44,6 +54,10 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     require(keep == 0 || (30..=36_500).contains(&keep), "sale.keep_days", || format!("30 to 36,500, got {keep}"))?;
     require(crate::text::fits(&sale.title, 100), "sale.title", || "at most 100 characters".into())?;
     sale.line.iter().try_for_each(check_line)?;
+    let topic = &sale.rejection_topic;
+    check_topic("sale.rejection_topic", topic)?;
+    let is_distinct = topic.is_empty() || items.iter().all(|item| item.approval_topic != *topic);
+    require(is_distinct, "sale.rejection_topic", || "another one than the approval_topic of an item".into())?;
     let count = items.len();
     require((1..=ITEMS_MAX).contains(&count), "sale.items", || format!("1 to {ITEMS_MAX} items, got {count}"))?;
     for (place, item) in items.iter().enumerate() {
@@ -52,6 +66,7 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
         let is_first = !items[..place].iter().any(|other| other.id == item.id);
         require(is_first, &field("id"), || format!("every id once, got {:?} again", item.id))?;
         require(crate::text::fits(&item.name, 100), &field("name"), || "at most 100 characters".into())?;
+        check_description(item, &items[..place], &field(""))?;
         check_seats(item, &field("seats"))?;
         check_terms(item, &field(""))?;
         require(item.stock <= STOCK_MAX, &field("stock"), || format!("0 to 10,000,000, got {}", item.stock))?;
@@ -89,8 +104,23 @@ fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
     })
 }
 
+/// Checks the description and the duration against those of the `earlier` price classes of the same show.
+fn check_description(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), Refusal> {
+    let field = |name: &str| format!("{prefix}{name}");
+    require(crate::text::fits(&item.description, 1_000), &field("description"), || "at most 1,000 characters".into())?;
+    for other in earlier.iter().filter(|other| !item.show.is_empty() && other.show == item.show) {
+        let same = || format!("none, or the same as for {:?}: both belong to the show {:?}", other.id, item.show);
+        let (text, ms) = (&item.description, item.duration_ms);
+        let has_other_text = !other.description.is_empty() && other.description != *text;
+        require(text.is_empty() || !has_other_text, &field("description"), same)?;
+        require(ms == 0 || [0, ms].contains(&other.duration_ms), &field("duration"), same)?;
+    }
+    Ok(())
+}
+
 fn check_line(line: &LineTerms) -> Result<(), Refusal> {
     within("sale.line.active_max", line.active_max, 1..=1_000_000)?;
+    within("sale.line.rejoin_max", line.rejoin_max, 0..=REJOINS_MAX)?;
     within("sale.line.waiting_max", line.waiting_max, 1..=10_000_000)?;
     require(PAY_WITHIN.contains(&line.active_for), "sale.line.active_for", || "10 seconds to a day".into())
 }

@@ -3,7 +3,9 @@
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
+use scheduler::lane::Generation;
 
+use super::allowance::Allowance;
 use super::command::{Answer, ReturnVoucher, ShopKey, UseVoucher};
 use super::notify::{self, Change};
 use super::record::{Order, Use, Voucher, VoucherPlace, VoucherState};
@@ -30,21 +32,36 @@ pub(super) fn drawn(
         return Err(Refusal::collision("code").into());
     }
     for (place, code) in (0..).zip(&codes) {
-        let key = keys::voucher(cx.namespace(), &code.hash);
-        if code.hash.is_empty() || cx.raw(&key)?.is_some() {
-            return Err(Refusal::collision("code").into());
-        }
-        cx.put(&key, &VoucherPlace { sale: order.sale.clone(), order: order.id.clone(), place })?;
+        index(cx, order, place, code)?;
     }
     let value_won = order.terms.as_ref().map_or(0, |terms| terms.card_won);
     let voucher = |code| Voucher { code: Some(code), expires_at, value_won, ..Voucher::default() };
     Ok(codes.into_iter().map(voucher).collect())
 }
 
-/// Removes an order's vouchers and invalidates their codes.
+/// Makes a new code lead to the order's voucher at index `place`.
+pub(super) fn index(
+    cx: &mut Context<'_, '_, '_, '_>,
+    order: &Order,
+    place: u32,
+    code: &Secret,
+) -> Result<(), DomainError> {
+    let key = keys::voucher(cx.namespace(), &code.hash);
+    if code.hash.is_empty() || cx.raw(&key)?.is_some() {
+        return Err(Refusal::collision("code").into());
+    }
+    cx.put(&key, &VoucherPlace { sale: order.sale.clone(), order: order.id.clone(), place })
+}
+
+/// Removes an order's vouchers, with the index rows of their codes and holders.
 pub(super) fn forget(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
-    for code in order.vouchers.drain(..).filter_map(|voucher| voucher.code) {
-        cx.delete(&keys::voucher(cx.namespace(), &code.hash))?;
+    for Voucher { code, holder, .. } in std::mem::take(&mut order.vouchers) {
+        if let Some(code) = code {
+            cx.delete(&keys::voucher(cx.namespace(), &code.hash))?;
+        }
+        if !holder.is_empty() {
+            cx.delete(&keys::order_of_user(cx.namespace(), &holder, Generation::from_number(order.made)))?;
+        }
     }
     Ok(())
 }
@@ -81,6 +98,7 @@ pub(super) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> R
         }
     }
     check_amount(voucher, amount_won)?;
+    Allowance::of(cx, &found, shop_key.as_ref())?.count_use(cx)?;
     let before = counted(voucher);
     found.voucher_mut().spent_won += amount_won;
     uses::push(cx, &mut found, new)?;
@@ -151,12 +169,15 @@ pub(super) fn return_use(
     } else {
         uses::find(cx, &found, &command.request)?
     };
+    let allowance = Allowance::of(cx, &found, command.shop_key.as_ref())?;
     let unknown = |found: read::Voucher| Answer { is_use_unknown: true, ..found.answer() };
     let (number, wanted) = match wanted {
         Some(Known::Use(number, wanted)) => (number, wanted),
         Some(Known::ReturnedEarly(_)) => return Ok(Answered::again(unknown(found))),
+        None if allowance.is_spent() && !command.request.is_empty() => return Ok(Answered::again(unknown(found))),
         // The return may have overtaken its use. A rejection could not store that, so the server reports the error.
         None if cx.has_control_level() && !command.request.is_empty() => {
+            allowance.count_return(cx)?;
             uses::return_early(cx, &found, &command.request)?;
             return Ok(Answered::now(unknown(found)));
         }
@@ -175,6 +196,7 @@ pub(super) fn return_use(
     if found.voucher().revoked != 0 {
         return Err(revoked(found.voucher().revoked).into());
     }
+    allowance.count_return(cx)?;
     let before = counted(found.voucher());
     found.voucher_mut().spent_won -= wanted.amount_won;
     let returned = cx.now().as_millis();

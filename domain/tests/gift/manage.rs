@@ -205,8 +205,8 @@ fn versions_and_repeated_requests() {
     }
     assert_eq!(
         (world.gift("g1").requests.len(), world.gift("g1").events.len()),
-        (0, 48),
-        "requests have their own rows"
+        (2, 48),
+        "the first 100 requests have their own rows"
     );
     assert_eq!(world.gift("g1").events[0].state(), State::PendingPayment, "the first event is kept");
 }

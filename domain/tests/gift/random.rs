@@ -378,7 +378,7 @@ proptest! {
                 5 => Kind::Remind(Remind { gift, number: short }),
                 6 => Kind::Expire(Expire { gift }),
                 7 => Kind::Edit(Edit { gift, request: bytes, expected_version: number, recipient: party, message: Some(text), send_at: number, ..Edit::default() }),
-                8 => Kind::SettlePayment(domain::payment::Settle { payment: gift, outcome: choice, captured_won: number, method: text.repeat(20), error: text, refundable_until: number }),
+                8 => Kind::SettlePayment(domain::payment::Settle { payment: gift, outcome: choice, captured_won: number, method: text.repeat(20), error: text, refundable_until: number, ..Default::default() }),
                 9 => Kind::ResolveSend(ResolveSend { gift, found: choice, provider_id: text.clone(), by: text }),
                 12 => Kind::Told(Told { gift, number, channel: choice, provider_id: text.repeat(40), moot: short % 3 == 0 }),
                 10 => Kind::Sent(domain::gift::Sent { gift, round: short, channel: choice, provider_id: text.repeat(40) }),

@@ -26,6 +26,18 @@ fn an_old_edit_does_not_undo_newer_ones() {
 }
 
 #[test]
+fn a_sender_cannot_add_rows_without_limit() {
+    let mut world = World::default();
+    world.paid("g1");
+    (1..=200).for_each(|number| drop(world.ask(Kind::Edit(edit(number))).expect("edited")));
+    assert_eq!(world.store.rows().keys().filter(|key| key[0] == domain::keys::REQUEST).count(), 100);
+    for number in [1, 100, 193, 200] {
+        assert!(world.ask(Kind::Edit(edit(number))).expect("a repeat").replayed, "{number}");
+    }
+    assert_eq!(world.gift("g1").message, "message 200");
+}
+
+#[test]
 fn another_shop_with_the_same_request_id_is_not_told_of_success() {
     let mut world = World::default();
     world.accepted("g1");

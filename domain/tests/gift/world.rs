@@ -401,7 +401,7 @@ pub fn settle(id: &str, outcome: Outcome, captured_won: u64) -> Kind {
         captured_won,
         method: "CARD".into(),
         error: if outcome == Outcome::Captured { String::new() } else { "said the provider".into() },
-        refundable_until: 0,
+        ..Settle::default()
     })
 }
 

@@ -179,7 +179,7 @@ fn what_was_written_is_read_and_written_the_same() {
             Kind::CancelOrder(CancelOrder { sale: spring.clone(), order: "order-1".into(), ..Default::default() }),
         ),
         ("end-order", Kind::EndOrder(EndOrder { sale: spring.clone(), order: "order-1".into() })),
-        ("tally", Kind::Tally(Tally { sale: spring, term: 5, number: 6, items: vec![tally] })),
+        ("tally", Kind::Tally(Tally { sale: spring, term: 5, number: 6, items: vec![tally], ..Default::default() })),
         (
             "use-voucher",
             Kind::UseVoucher(UseVoucher {
@@ -212,6 +212,7 @@ fn what_was_written_is_read_and_written_the_same() {
     money(&mut golden);
     shows_and_history(&mut golden);
     leavers(&mut golden);
+    reissues(&mut golden);
     golden.done();
 }
 
@@ -222,13 +223,20 @@ fn tickets(golden: &mut Golden) {
     golden.bytes("key-seat", &keys::seat("shop", "spring", "show", "A-1-2"));
     golden.bytes("key-line", &keys::line("shop", "spring"));
     golden.bytes("key-place", &keys::place("shop", "spring", "kim"));
-    let line = Some(LineTerms { opens_at: 1, opens_local: local(), active_max: 2, active_for: 3, waiting_max: 4 });
+    let line = Some(LineTerms {
+        opens_at: 1,
+        opens_local: local(),
+        active_max: 2,
+        active_for: 3,
+        waiting_max: 4,
+        ..Default::default()
+    });
     record(golden, "sale-with-line", Sale { line, keep_days: 5, timer: "t".into(), ..sale() });
     let (steps, card) = (
         vec![RefundStep { days_before: 1, percent: 2 }],
         Some(CardTerms { full_within_days: 3, spent_percent: 4, expired_percent: 5 }),
     );
-    let terms = Some(Terms { starts_at: 6, steps: steps.clone(), card: card.clone(), card_won: 7, cancel: None });
+    let terms = Some(Terms { starts_at: 6, steps: steps.clone(), card: card.clone(), card_won: 7, ..Terms::default() });
     let seats = vec![Block { section: "A".into(), rows: 1, seats_per_row: 2, first_row: 3 }];
     record(
         golden,
@@ -309,6 +317,9 @@ fn money(golden: &mut Golden) {
         Payment { part: 1, part_won: 2, parts_won: 3, next_part_won: 4, ..Default::default() },
     );
     message(golden, "refund-part", RefundWork { part: 1, balance_won: 2, ..Default::default() });
+    let limited = Payment { whole_refund_only: true, refundable_until: 1, ..Default::default() };
+    record(golden, "payment-with-refund-limits", limited);
+    message(golden, "settle-whole-only", domain::payment::Settle { whole_refund_only: true, ..Default::default() });
     message(golden, "settle-part", SettleRefund { part: 1, ..Default::default() });
     let movement = Movement {
         kind: 2,
@@ -338,6 +349,9 @@ fn shows_and_history(golden: &mut Golden) {
     let terms = Some(Terms { cancel: cancel.clone(), ..Terms::default() });
     let of_show = Item { show, providers, approval_topic, approve_within: 2, cancel, dates_changed: true, ..item() };
     record(golden, "item-of-show", of_show);
+    let former = domain::sale::FormerDates { version: 1, last_order: 2, starts_at: 3, ends_at: 4, valid_days: 5 };
+    record(golden, "item-with-former-dates", Item { former_dates: vec![former], ..Item::default() });
+    message(golden, "terms-with-latest-start", Terms { latest_start: 1, ..Terms::default() });
     record(golden, "counts-with-uses", Counts { rejected: 1, used: 2, spent_won: 3, ..counts() });
     record(golden, "seat-of-show", Seat { item: "i".into(), ..Seat::default() });
     let uses = vec![Use { key_id: "k".into(), ..Use::default() }];
@@ -390,4 +404,11 @@ fn leavers(golden: &mut Golden) {
     record(golden, "leavers", Leavers { bits: vec![0, 6] });
     record(golden, "line-with-leavers", Line { normal: Queue { leavers: 1, ..Queue::default() }, ..Line::default() });
     record(golden, "place-extended", Place { first_order: "order-1".into(), added_ms: 1, ..Place::default() });
+}
+
+fn reissues(golden: &mut Golden) {
+    let (sale, order, user, request) = ("s".into(), "o".into(), "lee".into(), Bytes::from(vec![3; 16]));
+    let reissue = domain::sale::ReissueVoucher { sale, order, voucher: 1, user, code: Some(secret()), request };
+    message(golden, "command-reissue-voucher", Command { kind: Some(Kind::ReissueVoucher(reissue)) });
+    record(golden, "voucher-passed", Voucher { holder: "lee".into(), ..Voucher::default() });
 }

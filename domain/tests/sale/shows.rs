@@ -3,6 +3,7 @@
 use domain::Reason;
 use domain::sale::{self, CancelOrder, Item, Kind, PlaceOrder, PutSale, Stocked, UseVoucher};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
 use crate::paid::{self, capture, product};
 use crate::refunds::{bought, cancel, ticket};
@@ -78,6 +79,72 @@ fn the_classes_of_a_show_must_fit_together_and_stay_in_it() {
 }
 
 #[test]
+fn the_classes_that_describe_a_show_must_agree() {
+    let described = |id, text: &str, duration_ms| Item { description: text.into(), duration_ms, ..class(id, "A") };
+    let put = |text, ms| World::default().put(vec![described("adult", "Act", 60_000), described("child", text, ms)]);
+    put("", 0).expect("one class describes it");
+    put("Act", 60_000).expect("both do");
+    assert_eq!([put("Play", 0), put("", 90_000)].map(refused), ["sale.items[1].description", "sale.items[1].duration"]);
+}
+
+/// Returns a sale whose items have no show yet, and an unpaid order of `kim` each.
+fn without_show(level: u32, classes: &[(&str, &str)]) -> World {
+    let mut world = World::at_level(level);
+    let items = classes.iter().map(|(id, section)| Item { show: String::new(), ..class(id, section) });
+    world.put(items.collect()).expect("put");
+    world.now = OPENS;
+    for (id, section) in classes {
+        world.place(seat(id, "kim", &format!("{section}-1-1"))).expect("placed");
+    }
+    world
+}
+
+#[test]
+fn items_with_orders_join_a_show_with_their_seats_and_limits() {
+    let mut world = without_show(LEVEL_CONTROL, &[("adult", "A"), ("vip", "V")]);
+    capture(&mut world, "kim-adult");
+    let items = || vec![class("adult", "A"), class("child", "A"), class("lawn", "L"), class("vip", "V")];
+    assert_eq!(refused(world.put(items())), "WRONG_STATE");
+    world.level = LEVEL_FOURTH;
+    world.put(items()).expect("the show is given");
+    assert_eq!(["adult", "child", "lawn", "vip"].map(|item| plan(&world, item)), ["s..", "s..", "...", "h.."]);
+    assert_eq!(refused(world.place(seat("child", "lee", "A-1-1"))), "SEAT_TAKEN");
+    for (item, seats) in [("child", "A-1-2"), ("lawn", "L-1-1")] {
+        let refusal = world.place(seat(item, "kim", seats)).expect_err("kim has two");
+        assert_eq!(reason(&refusal, "order"), ("LIMIT_REACHED", "kim-vip".to_owned()));
+    }
+    paid::cancel(&mut world, "kim-vip").expect("cancelled");
+    world.place(seat("child", "kim", "A-1-2")).expect("placed");
+    assert!(world.put(items()).expect("repeated").replayed);
+
+    let Kind::UseVoucher(command) = using(&world.order("kim-adult"), 0) else { panic!("a use") };
+    world.ask(Kind::UseVoucher(UseVoucher { show: "sat".into(), ..command })).expect("the ticket is for the show");
+    paid::cancel(&mut world, "kim-child").expect("cancelled");
+    assert_eq!((plan(&world, "adult").as_str(), free(&world)), ("s..", (vec![2, 2, 3, 3], 8)));
+    assert_eq!(
+        refused(world.put(items().into_iter().map(|it| Item { show: "sun".into(), ..it }).collect())),
+        "WRONG_STATE"
+    );
+}
+
+#[test]
+fn a_hold_from_before_the_show_is_taken_over_by_another_class() {
+    let mut world = without_show(LEVEL_FOURTH, &[("adult", "A")]);
+    world.put(vec![class("adult", "A"), class("child", "A")]).expect("the show is given");
+    world.now = world.order("kim-adult").expires_at;
+    world.place(seat("child", "lee", "A-1-1")).expect("taken over");
+    world.run_internal();
+    let held: Vec<u32> = world.stocked().iter().map(|one| one.counts.as_ref().expect("counted").held).collect();
+    assert_eq!((held, plan(&world, "adult").as_str()), (vec![0, 1], "h.."));
+}
+
+#[test]
+fn items_that_sold_the_same_seats_separately_cannot_share_a_show() {
+    let mut world = without_show(LEVEL_FOURTH, &[("adult", "A"), ("child", "A")]);
+    assert_eq!(refused(world.put(vec![class("adult", "A"), class("child", "A")])), "WRONG_STATE");
+}
+
+#[test]
 fn a_gate_admits_only_to_what_it_expects() {
     let mut world = show();
     world.place(seat("child", "kim", "A-1-1")).expect("placed");
@@ -103,7 +170,7 @@ fn tickets_follow_every_change_of_their_dates() {
     let mut world = bought(first.clone(), 2);
     for valid_until in [CLOSES + 60 * DAY, CLOSES + 30 * DAY] {
         world.put(vec![Item { valid_until, ..first.clone() }]).expect("changed");
-        assert_eq!(world.order("order-1").vouchers[0].expires_at, valid_until);
+        assert_eq!(world.order("order-1").vouchers[0].expires_at, CLOSES + 60 * DAY, "it never shrinks");
     }
     let postponed = Item { starts_at: 0, refund_steps: Vec::new(), valid_until: CLOSES + 90 * DAY, ..first.clone() };
     world.put(vec![postponed.clone()]).expect("postponed without a date");

@@ -10,7 +10,7 @@ use crate::handler::Handler;
 use crate::metrics;
 use crate::outcome::Outcome;
 use crate::providers::message::THROTTLED;
-use crate::providers::payment::{Captured, Confirm, ConfirmOutcome, PaymentProvider};
+use crate::providers::payment::{CaptureResponse, Captured, Confirm, ConfirmOutcome, PaymentProvider};
 
 use super::payments::{self, CAPTURE_WINDOW, Job, Payments};
 use super::report::{self, Report};
@@ -52,8 +52,11 @@ impl ConfirmPayment {
             idempotency_key: payments::delivery_key(&work.idempotency_key, &delivery),
         };
         metrics::confirm_begun(provider.name());
-        let response = provider.confirm(request).await;
-        if matches!(response, ConfirmOutcome::Done(_) | ConfirmOutcome::Mismatch(_) | ConfirmOutcome::Declined { .. }) {
+        let response = provider.capture(request).await;
+        if matches!(
+            response.outcome,
+            ConfirmOutcome::Done(_) | ConfirmOutcome::Mismatch(_) | ConfirmOutcome::Declined { .. }
+        ) {
             metrics::confirm_decided(provider.name());
         }
         Ok(judge(&*provider, work.payment, &delivery, response))
@@ -67,11 +70,12 @@ impl Handler for ConfirmPayment {
     }
 }
 
-fn judge(provider: &dyn PaymentProvider, payment: String, delivery: &Delivery, response: ConfirmOutcome) -> Outcome {
-    let (kind, error) = match response {
-        ConfirmOutcome::Done(captured) => return self::captured(provider, payment, captured),
+fn judge(provider: &dyn PaymentProvider, payment: String, delivery: &Delivery, response: CaptureResponse) -> Outcome {
+    let CaptureResponse { outcome, whole_refund_only } = response;
+    let (kind, error) = match outcome {
+        ConfirmOutcome::Done(captured) => return self::captured(provider, payment, captured, whole_refund_only),
         ConfirmOutcome::Mismatch(mismatch) if mismatch.is_ours() => {
-            return self::captured(provider, payment, mismatch.captured);
+            return self::captured(provider, payment, mismatch.captured, whole_refund_only);
         }
         ConfirmOutcome::Mismatch(mismatch) => {
             tracing::error!(payment, "the provider captured the payment for a different order");
@@ -101,10 +105,15 @@ fn later(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome
 }
 
 /// Returns the report of a capture.
-pub(super) fn captured(provider: &dyn PaymentProvider, payment: String, captured: Captured) -> Outcome {
+pub(super) fn captured(
+    provider: &dyn PaymentProvider,
+    payment: String,
+    captured: Captured,
+    whole_refund_only: bool,
+) -> Outcome {
     let until = provider.refundable_until(&captured).and_then(|until| until.duration_since(UNIX_EPOCH).ok());
     let refundable_until_ms = until.map_or(0, |until| u64::try_from(until.as_millis()).unwrap_or(u64::MAX));
     let (kind, error) = (Kind::Captured.into(), String::new());
     let Captured { amount_won: captured_won, method, .. } = captured;
-    PaymentOutcome { payment, kind, captured_won, method, error, refundable_until_ms }.report()
+    PaymentOutcome { payment, kind, captured_won, method, error, refundable_until_ms, whole_refund_only }.report()
 }

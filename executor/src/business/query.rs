@@ -91,12 +91,14 @@ fn declined(work: &PayWork, error: String) -> Outcome {
 }
 
 fn judge(provider: &dyn PaymentProvider, work: &PayWork, delivery: &Delivery, response: Balance) -> Outcome {
-    let payment = work.payment.clone();
+    let (payment, whole_refund_only) = (work.payment.clone(), response.whole_refund_only);
     let (kind, error) = match response.outcome {
-        QueryOutcome::Done(found) if found.order_id == work.order_id => return captured(provider, payment, found),
+        QueryOutcome::Done(found) if found.order_id == work.order_id => {
+            return captured(provider, payment, found, whole_refund_only);
+        }
         QueryOutcome::Cancelled { captured: found, remaining_won, .. } if found.order_id == work.order_id => {
             if remaining_won > 0 {
-                return captured(provider, payment, Captured { amount_won: remaining_won, ..found });
+                return captured(provider, payment, Captured { amount_won: remaining_won, ..found }, whole_refund_only);
             }
             (Kind::Declined, format!("{} won were captured and have already been refunded", found.amount_won))
         }

@@ -42,6 +42,12 @@ pub trait PaymentProvider: Send + Sync + 'static {
     /// Refunds all or part of a payment.
     fn cancel(&self, request: Cancel) -> BoxFuture<'static, CancelOutcome>;
 
+    /// Captures a payment, and reports how it can be refunded. The default calls [`confirm`](Self::confirm), and
+    /// reports that partial refunds are allowed.
+    fn capture(&self, request: Confirm) -> BoxFuture<'static, CaptureResponse> {
+        self.confirm(request).map(|outcome| CaptureResponse::new(outcome, false)).boxed()
+    }
+
     /// Queries a payment before a refund. The default calls [`query`](Self::query), and reports no tax-free amount.
     fn query_balance(&self, payment_key: String) -> BoxFuture<'static, Balance> {
         self.query(PaymentRef::Key(payment_key)).map(|outcome| Balance::new(outcome, 0)).boxed()
@@ -250,6 +256,23 @@ pub enum CancelOutcome {
     },
 }
 
+/// The result of [`PaymentProvider::capture`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CaptureResponse {
+    /// The result of the confirmation.
+    pub outcome: ConfirmOutcome,
+    /// Whether the provider refunds only the whole amount of this payment.
+    pub whole_refund_only: bool,
+}
+
+impl CaptureResponse {
+    /// Creates a result.
+    pub fn new(outcome: ConfirmOutcome, whole_refund_only: bool) -> Self {
+        CaptureResponse { outcome, whole_refund_only }
+    }
+}
+
 /// The result of [`PaymentProvider::query_balance`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -260,12 +283,14 @@ pub struct Balance {
     pub tax_free_won: u64,
     /// The minimum delay before a failed query is retried, if the provider gives one.
     pub retry_after: Option<Duration>,
+    /// Whether the provider refunds only the whole amount of this payment.
+    pub whole_refund_only: bool,
 }
 
 impl Balance {
-    /// Creates a result without a delay.
+    /// Creates a result without a delay, for a payment that allows partial refunds.
     pub fn new(outcome: QueryOutcome, tax_free_won: u64) -> Self {
-        Balance { outcome, tax_free_won, retry_after: None }
+        Balance { outcome, tax_free_won, retry_after: None, whole_refund_only: false }
     }
 }
 

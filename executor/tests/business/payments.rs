@@ -252,6 +252,21 @@ async fn a_capture_reports_its_refund_deadline() {
     world.close().await;
 }
 
+/// Fails if a way of learning of a capture loses `isPartialCancelable`.
+#[tokio::test]
+async fn a_capture_reports_whether_only_the_whole_can_be_refunded() {
+    let world = World::open().await;
+    for (order, whole_refund_only) in [("order-1", false), ("order-2", true)] {
+        let work = world.order(NewPayment { whole_refund_only, ..NewPayment::new(order, WON) });
+        // The second confirmation is rejected, and finds the capture with a query.
+        for outcome in [world.confirm(&work, 1).await, world.confirm(&work, 2).await, world.query(&work, 1).await] {
+            let outcome: PaymentOutcome = result(&outcome);
+            assert_eq!((outcome.kind(), outcome.whole_refund_only), (Kind::Captured, whole_refund_only));
+        }
+    }
+    world.close().await;
+}
+
 /// Fails if a gift waits for a day for a deposit that may never come.
 #[tokio::test]
 async fn a_virtual_account_is_closed_and_the_payment_declined() {

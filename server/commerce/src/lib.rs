@@ -107,6 +107,7 @@ impl Commerce {
             tasks.push(gift::prepare_bursts(self.node.clone(), partition.clone()).boxed());
             tasks.push(gift::settle_sent(self.gifts.last_turn.clone(), partition.clone()).boxed());
             tasks.push(gift::complete_index(partition.clone()).boxed());
+            tasks.push(payment::merge_refunds(partition.clone()).boxed());
         }
         tasks
     }

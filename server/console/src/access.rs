@@ -42,6 +42,7 @@ const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
     (Some(Tab::Sales), &[Role::Marketer], &["campaign", "sale-edit", "sale-state", "orders.csv"]),
     (Some(Tab::Import), &[Role::Marketer], &["import"]),
     (Some(Tab::Customers), &[Role::Support], &["customers", "gift", "gift-change", "order", "order-cancel"]),
+    (Some(Tab::Customers), &[Role::Support], &["order-reissue"]),
 ];
 
 /// Returns the screen with this name, and its tab.

@@ -2,7 +2,7 @@
 
 use proto::gift::v1::{Channel, GiftState};
 use proto::payment::v1::{Payment, PaymentState, RefundState};
-use proto::sale::v1::{OrderState, SaleState, VoucherState};
+use proto::sale::v1::{Availability, OrderState, SaleState, VoucherState};
 use proto::v1::{Pause, TriggerState};
 
 use crate::context::Cx;
@@ -54,6 +54,20 @@ impl State for SaleState {
             SaleState::Scheduled => (Info, "예정", "Scheduled"),
             SaleState::Open => (Good, "판매 중", "Open"),
             SaleState::Closed | SaleState::Unspecified => (Muted, "종료", "Closed"),
+        }
+    }
+}
+
+impl State for Availability {
+    fn label(self) -> (Tone, &'static str, &'static str) {
+        match self {
+            Availability::Unspecified => (Muted, "알 수 없음", "Unknown"),
+            Availability::OnSale => (Good, "판매 중", "On sale"),
+            Availability::SoldOut => (Warning, "매진", "Sold out"),
+            Availability::NotOpen => (Info, "예정", "Not open yet"),
+            Availability::OffSale => (Muted, "판매 중지", "Off sale"),
+            Availability::Begun => (Muted, "공연 시작됨", "Show has begun"),
+            Availability::Closed => (Muted, "종료", "Closed"),
         }
     }
 }

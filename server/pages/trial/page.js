@@ -199,10 +199,11 @@ async function choose() {
       heading(title, item),
       items.length > 1 && choice('item', items.map(({ id, name }) => [id, name || id]), item.id, { onchange }),
       facts(['price', won(item.priceWon)], map && ['seats', me.seats.length ? seatList(me.seats) : say('upTo', limitOf(item))]),
-      button('order', place, { ...FIRST, disabled: !units }, units, won(units * item.priceWon)),
+      button('order', place, { ...FIRST, disabled: !units || item.availability !== 'AVAILABILITY_ON_SALE' }, units, won(units * item.priceWon)),
       button('leave', leave, { class: 'quiet' }),
     );
-    const status = [say('left', item.free, item.held), me.endsAt && until(me.endsAt)].filter(Boolean).join(' · ');
+    const obstacle = { NOT_OPEN: 'NOT_OPEN', OFF_SALE: 'CLOSED', BEGUN: 'CLOSED', CLOSED: 'CLOSED' }[item.availability.replace('AVAILABILITY_', '')];
+    const status = [obstacle ? say(obstacle) : say('left', item.free, item.held), me.endsAt && until(me.endsAt)].filter(Boolean).join(' · ');
     show('choose', text(status, 'soft'), box(map ? 'split' : '', hall, summary));
   };
   render();
@@ -221,7 +222,8 @@ function measurePlan() {
 }
 
 // Renders the hall at the width of the screen. If that makes the seats too small to hit, a tap zooms in first.
-function plan(item, { blocks, seats }) {
+function plan(item, { blocks, seats, availability }) {
+  const unoccupied = availability === 'AVAILABILITY_ON_SALE' ? 'free' : 'unavailable';
   const nameOf = (...parts) => parts.filter(Boolean).join('-');
   const isWhole = seats.length <= SEATS_SHOWN_MAX;
   const visible = isWhole ? blocks : [blocks[me.block] ?? blocks[0]];
@@ -233,7 +235,7 @@ function plan(item, { blocks, seats }) {
   let at = blocks.slice(0, blocks.indexOf(visible[0])).reduce((sum, one) => sum + (one.rows || 1) * one.seatsPerRow, 0);
 
   const seat = (row, number) => {
-    const [name, state] = [nameOf(row, number), { '.': 'free', h: 'held', s: 'sold' }[seats[at++]]];
+    const [name, state] = [nameOf(row, number), { '.': unoccupied, h: 'held', s: 'sold' }[seats[at++]]];
     const others = () => me.seats.filter((one) => one !== name);
     if (state !== 'free' && me.seats.includes(name)) {
       me.seats = others();

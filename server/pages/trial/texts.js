@@ -24,6 +24,7 @@ export const TEXTS = {
   chosen: { en: 'yours', ko: '내 좌석' },
   held: { en: 'held', ko: '결제 대기' },
   sold: { en: 'sold', ko: '판매 완료' },
+  unavailable: { en: 'not on sale', ko: '판매하지 않음' },
   zoomIn: { en: 'Zoom in to choose seats', ko: '확대해서 좌석 고르기' },
   zoomOut: { en: 'Show the whole hall', ko: '전체 좌석 보기' },
   price: { en: 'Price', ko: '가격' },

@@ -4,7 +4,7 @@
 
 /**
  * @typedef {{ state: string, position: number, mayEnter: boolean, waitSeconds: number, pollAfterMs: number,
- *   endsAt: string, free: number, held: number, saleClosed: boolean }} LinePlace
+ *   endsAt: string, free: number, held: number, saleClosed: boolean, rejoins: number }} LinePlace
  * @typedef {{ token: string, pollAt: number, firstPosition: number, place?: LinePlace, hasMissed?: boolean,
  *   hasLeft?: boolean }} SavedState
  */
@@ -221,6 +221,7 @@ function note(current) {
   if (current === 'active') return !returnUrl && say('returnYourself');
   if (current !== 'waiting') return '';
   if (saved.hasMissed) return say('missed');
+  if (saved.place?.rejoins && saved.place.free) return say('rejoined');
   return saved.place?.free === 0 && say('allHeld', saved.place.held);
 }
 

@@ -43,6 +43,7 @@ const TEXTS = {
 
   allHeld: { en: 'The last {0} are reserved for other buyers. Any that are not paid for go on sale again.', ko: '남은 {0}개는 다른 고객이 결제 중입니다. 결제되지 않으면 다시 판매됩니다.' },
   missed: { en: 'Your turn has passed, so you will get one of the next free places.', ko: '입장 차례가 지났습니다. 자리가 나는 대로 우선 입장합니다.' },
+  rejoined: { en: 'Your time to order ran out, so you are at the end of the line again.', ko: '주문 가능 시간이 지나 대기열 맨 뒤에서 다시 대기합니다.' },
   returnYourself: { en: 'Go back to the seller’s site or app to order.', ko: '판매 사이트나 앱으로 돌아가 주문해 주세요.' },
   reconnecting: { en: 'Connection lost. You keep your place while we reconnect.', ko: '연결이 끊겨 다시 연결하고 있습니다. 대기 순서는 유지됩니다.' },
   leaveFailed: { en: 'We could not remove you from the line. Please try again.', ko: '대기를 취소하지 못했습니다. 다시 시도해 주세요.' },

@@ -69,7 +69,11 @@ impl Gateway {
                 let audit = &self.audit;
                 let about = audit.about(served, message.clone(), &self.calls, call).await;
                 let entry = audit.entry(caller, address, AuditEntry { method: served.call.name.to_owned(), ..about });
-                audit.audited(entry, call, self.run(served, caller, message, call)).await
+                let answer = self.run(served, caller, message, call);
+                match caller.role() {
+                    Some(Role::Shop) => audit.audited_return(entry, call, answer).await,
+                    _ => audit.audited(entry, call, answer).await,
+                }
             })
             .await
         } else {

@@ -7,6 +7,7 @@ mod gift_support;
 mod gzip;
 mod limits;
 mod rates;
+mod reissue;
 mod scopes;
 mod shops;
 mod topic_limits;

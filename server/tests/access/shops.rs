@@ -1,5 +1,6 @@
 //! Keys with the role `shop`: their binding to a shop, and which voucher uses they may return.
 
+use futures::future::join_all;
 use serde_json::{Value, json};
 
 use super::Guarded;
@@ -132,5 +133,24 @@ async fn the_audit_entry_of_a_return_names_the_voucher_without_its_code() {
             "till-a1|ReturnVoucher|namespace=shop sale_id=spring order_id=order-1 voucher=1|OK",
         ]
     );
+    nodes.cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn returns_without_effect_do_not_fill_the_audit_log() {
+    let nodes = Guarded::start(1, &[]).await;
+    let code = issue(&nodes, "order-1").await;
+    nodes.ok("till-a1.s", "POST vouchers/use", json!({ "code": code })).await;
+    let unknown = |id: u32| json!({ "code": code, "useId": format!("unknown-{id}") });
+    for batch in 0..10 {
+        let calls = (0..25).map(|id| nodes.call(0, "till-a1.s", "POST vouchers/return", unknown(batch * 25 + id)));
+        assert!(join_all(calls).await.iter().all(|answer| answer.json["reason"] == "WRONG_STATE"));
+    }
+    nodes.ok("till-a1.s", "POST vouchers/return", json!({ "code": code })).await;
+    let entries = entries(&nodes).await;
+    let count = |outcome: &str| entries.iter().filter(|entry| entry["outcome"] == outcome).count();
+    // The limit starts anew if the test runs over midnight.
+    assert!((100..=200).contains(&count("WRONG_STATE")), "{}", count("WRONG_STATE"));
+    assert_eq!(count("OK"), 1);
     nodes.cluster.shutdown().await;
 }

@@ -133,8 +133,42 @@ async fn users_reach_only_what_is_theirs() {
     let (kim, lee) = (sign_up(&nodes, "kim@example.com").await, sign_up(&nodes, "lee").await);
     every_other_method_is_refused(&nodes, &kim).await;
     ids_are_verified(&nodes, &kim, &lee).await;
+    only_active_users_read_dates_and_seats(&nodes, &kim, &lee).await;
     an_erased_login_is_a_new_user(&nodes, &kim).await;
     nodes.cluster.shutdown().await;
+}
+
+async fn only_active_users_read_dates_and_seats(nodes: &Guarded, kim: &User, lee: &User) {
+    let mut sale = crate::sale::open(0);
+    sale["line"] = json!({ "activeMax": 1, "restrictReads": true });
+    sale["items"][0]["seats"] = json!([{ "seatsPerRow": 2 }]);
+    nodes.ok("app.s", "PUT sales/bell", sale).await;
+    let join = async |user: &User| {
+        let joined = nodes.ok(&user.token, "POST sales/bell/line/join", json!({})).await;
+        format!("?token={}", joined["token"].as_str().expect("a token"))
+    };
+    let (inside, outside) = (join(kim).await, join(lee).await);
+    nodes.ok(&kim.token, "POST sales/bell/line/enter", json!({})).await;
+    let cases = [
+        (kim.token.as_str(), String::new(), true),
+        (lee.token.as_str(), String::new(), false),
+        ("", String::new(), false),
+        ("", format!("?userId={}", kim.id), false),
+        ("", inside, true),
+        ("", outside, false),
+        ("app.s", String::new(), true),
+        ("app.s", format!("?userId={}", kim.id), true),
+        ("app.s", "?userId=stranger".to_owned(), false),
+    ];
+    for (number, (bearer, query, may_read)) in cases.into_iter().enumerate() {
+        let get =
+            async |path: &str| nodes.call(number % 3, bearer, &format!("GET sales/bell{path}{query}"), Null).await;
+        for answer in [get("/shows").await, get("/items/coupon/seats").await] {
+            let expected = if may_read { (200, Null) } else { (403, json!("NOT_ADMITTED")) };
+            assert_eq!((answer.status, answer.json["reason"].clone()), expected, "case {number}");
+        }
+        assert_eq!(get("").await.json["items"].as_array().map(Vec::len), Some(may_read.into()), "case {number}");
+    }
 }
 
 async fn every_other_method_is_refused(nodes: &Guarded, kim: &User) {

@@ -102,6 +102,7 @@ const CALLS: &[&str] = &[
     "POST /v1/namespaces/{namespace}/sales/{id}/orders/{order}/extend",
     "POST /v1/namespaces/{namespace}/sales/{id}/orders/{order}/pay",
     "POST /v1/namespaces/{namespace}/sales/{id}/orders/{order}/refund",
+    "POST /v1/namespaces/{namespace}/sales/{id}/orders/{order}/reissue",
     "POST /v1/namespaces/{namespace}/series/preview",
     "POST /v1/namespaces/{namespace}/series/{id}/backfill",
     "POST /v1/namespaces/{namespace}/series/{id}/exclude",

@@ -97,6 +97,7 @@ fn examples() -> Vec<(&'static str, Value)> {
         ("PUT sales/s", crate::sale::open(10)),
         ("POST sales/s/orders", json!({ "id": "order-1", "userId": "kim", "itemId": "i" })),
         ("POST sales/s/orders/order-1/refund", json!({ "requestId": "r", "reason": "r", "amountWon": 1 })),
+        ("POST sales/s/orders/order-1/reissue", json!({ "requestId": "r", "reason": "r" })),
         ("POST sales/s/orders/order-1/extend", json!({ "reason": "r", "validUntil": "2030-01-01T00:00:00Z" })),
         ("POST vouchers/get", only_code.clone()),
         ("POST vouchers/use", code),

@@ -213,6 +213,29 @@ async fn events_and_a_socket_tell_the_same() {
     shop.world.one.stop().await;
 }
 
+/// Fails if a stream ends, or keeps showing ACTIVE, when the user goes to the end of the line.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_follows_a_user_to_the_end_of_the_line() {
+    let shop = Shop::open().await;
+    let mut sale = open(10);
+    sale["line"] = json!({ "activeMax": 1, "activeFor": "10s", "rejoinMax": 1 });
+    assert_eq!(shop.with_key(Method::PUT, "spring", sale).await.json["line"]["rejoinMax"], 1);
+    let (kim, _) = (shop.join("kim").await, shop.join("lee").await);
+    shop.with_token(Method::POST, "spring/line/enter", &kim, json!({})).await;
+    let (mut socket, _) = within(connect_async(socket_url(&shop, &kim))).await.expect("a socket");
+    let mut next = async || {
+        let message = until(async || socket.next().await.expect("open").ok().filter(|message| message.is_text())).await;
+        let place = serde_json::from_str::<Value>(message.to_text().expect("text")).expect("JSON")["place"].take();
+        json!([place["state"], place["rejoins"]])
+    };
+    assert_eq!(next().await, json!(["PLACE_STATE_ACTIVE", 0]));
+    let clock = shop.world.one.server.node().clock();
+    assert!(clock.advance_to(clock.wall().after(scheduler::time::Delay::from_secs(10))));
+    assert_eq!(next().await, json!(["PLACE_STATE_WAITING", 1]));
+    assert_eq!(shop.with_key(Method::POST, "spring/line/join", json!({ "userId": "kim" })).await.json["token"], kim);
+    shop.world.one.stop().await;
+}
+
 /// Reads to the end of the socket, and returns the code of the server's close frame.
 async fn close_code(socket: WebSocketStream<MaybeTlsStream<TcpStream>>) -> u16 {
     let code = async |message| match message {

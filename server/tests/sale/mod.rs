@@ -6,9 +6,11 @@ mod clocks;
 mod concert;
 mod dead_letters;
 mod line;
+mod lists;
 mod money;
 mod over_http;
 mod paid;
+mod refunds;
 mod selling;
 mod waiting_room;
 

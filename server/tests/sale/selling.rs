@@ -57,7 +57,8 @@ async fn a_concert_lists_its_dates_seats_and_tickets_and_quotes_a_refund() {
     assert_eq!((&seats["soldSeats"], &seats["freeSeats"]), (&json!(["A-1-1", "A-1-2"]), &json!([])));
 
     let quote = http.post(&format!("{ORDER}/cancel/quote"), json!({ "seats": ["A-1-1"] })).await.json;
-    assert_eq!(quote, json!({ "refundWon": 46_000, "feeWon": 4_000, "vouchers": [2] }));
+    let obstacle = "REFUND_OBSTACLE_UNSPECIFIED";
+    assert_eq!(quote, json!({ "refundWon": 46_000, "feeWon": 4_000, "vouchers": [2], "refundObstacle": obstacle }));
     let cancel = async |won: u64| {
         http.post(&format!("{ORDER}/cancel"), json!({ "seats": ["A-1-1"], "expectedRefundWon": won })).await
     };

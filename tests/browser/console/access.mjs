@@ -60,7 +60,7 @@ await check('a role cannot post the forms of another, and no other site can post
   const forms = {
     operator: ['pause', 'resume', 'rate', 'trigger-change', 'series-change', 'settle'],
     marketer: ['bulk', 'campaign', 'sale-edit', 'sale-state', 'import'],
-    support: ['customers', 'gift', 'gift-change', 'order-cancel'],
+    support: ['customers', 'gift', 'gift-change', 'order-cancel', 'order-reissue'],
   };
   const fields = { topic: 'points.expire', id: 'welcome', reason: 'forged', action: 'cancel', to: 'closed' };
   const changes = async () => (await audit()).filter((entry) => entry.method !== 'SignIn');

@@ -105,6 +105,21 @@ await check('support refunds an accepted gift and one of two tickets', async () 
   assert.deepEqual((await audit()).filter((entry) => entry.keyId === 'support' && entry.reason).map((entry) => entry.reason), ['sent by mistake', 'cannot come']);
 });
 
+await check('support passes a ticket to another user', async () => {
+  const page = await signIn('support', 'order?sale=concert&id=tickets-1');
+  await link(page, 'Reissue or pass on').click();
+  await page.getByLabel('User id of the new holder').fill('no one');
+  await page.getByLabel('Reason').fill('a present');
+  await button(page, 'Reissue').click();
+  await shows(page, 'form', 'without spaces');
+  await page.getByLabel('User id of the new holder').fill('friend');
+  await button(page, 'Reissue').click();
+  await shows(page, 'tr', /Valid.*A-3-11.*friend/);
+  const [{ voucher }] = (await api('GET', 'vouchers?userId=friend')).vouchers;
+  assert.equal(voucher.seat, 'A-3-11');
+  assert(!(await page.content()).includes(voucher.code));
+});
+
 await check('a reserved gift is cancelled, and an operator retries its rejected refund', async () => {
   const failure = { provider: 'toss', mode: 'fail', status: 400, code: 'REFUND_REJECTED', call: 'cancel', next: 1 };
   assert((await fetch(`${setup.fakes}/switches`, { method: 'POST', body: JSON.stringify(failure) })).ok);

@@ -11,6 +11,7 @@ const SCREENS = [
   'attention', 'settle?id=coffee-used', 'cluster', 'audit', 'settings',
   'sales', 'sale?id=concert', 'campaign', 'sale-edit?id=welcome', 'sale-state?id=welcome&to=closed', 'import',
   'customers', 'gift?id=coffee-jiwoo', 'gift-change?id=coffee-jiwoo&action=refund', 'order?sale=concert&id=tickets-1',
+  'order-reissue?sale=concert&id=tickets-1',
   'order-cancel?sale=concert&id=tickets-1&unit=1&quote=yes',
 ];
 const ERRORS = [['trigger?id=nothing', 404], ['nothing', 404], ['triggers?from=soon', 400]];

@@ -44,8 +44,8 @@ use self::responses::Next;
 pub use self::transactions::Transaction;
 use crate::providers::endpoint::{Endpoint, HttpResponse, NoResponse};
 use crate::providers::payment::{
-    Balance, Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, INVALID_ARGUMENT, PaymentProvider, PaymentRef,
-    QueryOutcome, RefundResponse,
+    Balance, Cancel, CancelOutcome, CaptureResponse, Captured, Confirm, ConfirmOutcome, INVALID_ARGUMENT,
+    PaymentProvider, PaymentRef, QueryOutcome, RefundResponse,
 };
 use crate::providers::{EndpointConfig, Error, Secret};
 
@@ -92,17 +92,22 @@ impl Toss {
         Ok(Toss { endpoint: Endpoint::new(&config.endpoint)?, authorization })
     }
 
-    async fn confirm(self, asked: Confirm) -> ConfirmOutcome {
+    async fn capture(self, asked: Confirm) -> CaptureResponse {
         if let Err(message) = check_confirm(&asked) {
-            return ConfirmOutcome::Declined { code: INVALID_ARGUMENT.to_owned(), message };
+            return CaptureResponse::new(
+                ConfirmOutcome::Declined { code: INVALID_ARGUMENT.to_owned(), message },
+                false,
+            );
         }
         let body = json!({"paymentKey": asked.payment_key, "orderId": asked.order_id, "amount": asked.amount_won});
         let answer = self.post(&["v1", "payments", "confirm"], &asked.idempotency_key, &body).await;
+        let whole_refund_only = answer.as_ref().is_ok_and(responses::is_whole_refund_only);
         match responses::confirm(&asked, answer) {
-            Next::Outcome(outcome) => outcome,
+            Next::Outcome(outcome) => CaptureResponse::new(outcome, whole_refund_only),
             Next::Query(inconclusive) => {
-                let found = self.query(PaymentRef::Key(asked.payment_key.clone())).await;
-                responses::confirm_found(&asked, inconclusive, found)
+                let found = self.balance(PaymentRef::Key(asked.payment_key.clone())).await;
+                let outcome = responses::confirm_found(&asked, inconclusive, found.outcome);
+                CaptureResponse::new(outcome, found.whole_refund_only)
             }
         }
     }
@@ -121,7 +126,8 @@ impl Toss {
                 let answer = self.send(self.endpoint.get(&path)).await;
                 let tax_free_won = answer.as_ref().map_or(0, responses::tax_free_won);
                 let retry_after = answer.as_ref().ok().and_then(|answer| answer.retry_after);
-                Balance { outcome: responses::query(&payment, answer), tax_free_won, retry_after }
+                let whole_refund_only = answer.as_ref().is_ok_and(responses::is_whole_refund_only);
+                Balance { outcome: responses::query(&payment, answer), tax_free_won, retry_after, whole_refund_only }
             }
             Err(error) => Balance::new(QueryOutcome::Unknown { error }, 0),
         }
@@ -176,7 +182,12 @@ impl PaymentProvider for Toss {
     }
 
     fn confirm(&self, request: Confirm) -> BoxFuture<'static, ConfirmOutcome> {
-        Box::pin(self.clone().confirm(request))
+        let capture = self.clone().capture(request);
+        Box::pin(async move { capture.await.outcome })
+    }
+
+    fn capture(&self, request: Confirm) -> BoxFuture<'static, CaptureResponse> {
+        Box::pin(self.clone().capture(request))
     }
 
     fn query(&self, payment: PaymentRef) -> BoxFuture<'static, QueryOutcome> {

@@ -44,6 +44,7 @@ struct Payment {
     balance_amount: u64,
     /// Decreases with each refund of a tax-free share.
     tax_free_amount: Option<f64>,
+    is_partial_cancelable: Option<bool>,
     approved_at: Option<String>,
     last_transaction_key: Option<String>,
     cancels: Option<Vec<Refund>>,
@@ -159,6 +160,11 @@ pub(super) fn query(asked: &PaymentRef, answer: Result<HttpResponse, NoResponse>
 /// Returns the tax-free part of the balance in the response to a query, or 0 if the response is not a payment.
 pub(super) fn tax_free_won(answer: &HttpResponse) -> u64 {
     payment(answer).map_or(0, |payment| (payment.tax_free_amount.unwrap_or(0.0) as u64).min(payment.balance_amount))
+}
+
+/// Returns whether the response is a payment that can only be refunded as a whole.
+pub(super) fn is_whole_refund_only(answer: &HttpResponse) -> bool {
+    payment(answer).is_ok_and(|payment| payment.is_partial_cancelable == Some(false))
 }
 
 /// Returns whether Toss Payments replays this response for its idempotency key.

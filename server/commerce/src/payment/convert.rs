@@ -6,6 +6,9 @@ use node::wire::moment;
 use proto::payment::v1;
 use scheduler::time::Timestamp;
 
+/// The end of the year 9999, after which a timestamp has no JSON form. An executor may report any deadline.
+const LAST_MS: u64 = 253_402_300_799_999;
+
 pub(crate) fn shown(payment: Payment) -> v1::Payment {
     let state = match payment.state() {
         PaymentState::Ready => v1::PaymentState::Ready,
@@ -26,6 +29,8 @@ pub(crate) fn shown(payment: Payment) -> v1::Payment {
         captured_at: at(payment.captured_at),
         refunded_at: at(payment.refunded_at),
         refunded_won: payment.refunded_won(),
+        whole_refund_only: payment.rejects_parts(),
+        refundable_until: at(payment.refundable_until.min(LAST_MS)),
         id: payment.id,
         provider: payment.provider,
         payment_key: payment.payment_key,

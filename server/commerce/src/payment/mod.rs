@@ -2,6 +2,7 @@
 
 mod convert;
 mod list;
+mod merge;
 mod reconcile;
 mod resolve;
 mod wait;
@@ -15,6 +16,7 @@ use rpc::calls::{At, Lead};
 use scheduler::store::Read;
 
 pub(crate) use convert::shown;
+pub(crate) use merge::run as merge_refunds;
 pub(crate) use wait::settled;
 
 /// The only external payment provider that executors support.

@@ -1,8 +1,10 @@
 //! Cancels an order, or returns the refund that a cancellation would make.
 
+use domain::payment::{self, RefundObstacle};
 use domain::sale::{self, CancelOrder, Kind};
 use node::error::{Error, invalid, not_found};
 use node::validate::Violations;
+use proto::payment::v1::RefundObstacle as Obstacle;
 use proto::sale::v1;
 use rpc::calls::{At, Lead};
 
@@ -27,9 +29,17 @@ impl Lead<v1::QuoteCancelRequest> for SaleHandler {
         let partition = at.partition.number();
         let found = at.partition.find(|rows| sale::order(rows, at.namespace, &command.sale, &command.order)).await?;
         let order = found.ok_or_else(|| not_found(partition, "order"))?;
-        let quote = sale::quote(&order, &command, at.partition.present(), at.partition.writes_at())
+        let now = at.partition.present();
+        let quote = sale::quote(&order, &command, now, at.partition.writes_at())
             .map_err(|refusal| Error::Domain { partition, refusal })?;
+        let payment = at.partition.find_local(|rows| payment::get(rows, at.namespace, &order.subject()))?;
+        let obstacle = match payment.and_then(|payment| payment.refund_obstacle(quote.refund_won(), now)) {
+            None => Obstacle::Unspecified,
+            Some(RefundObstacle::WholeOnly) => Obstacle::WholeOnly,
+            Some(RefundObstacle::DeadlinePassed) => Obstacle::DeadlinePassed,
+        };
         Ok(v1::QuoteCancelResponse {
+            refund_obstacle: obstacle.into(),
             refund_won: quote.refund_won(),
             fee_won: quote.fee_won,
             vouchers: quote.units.iter().map(|(unit, _)| convert::count(*unit as u64 + 1)).collect(),

@@ -10,7 +10,7 @@ use scheduler::time::Timestamp;
 
 /// Converts an order for a list, which shows no codes.
 pub(super) fn order_without_codes(order: Order, now: Timestamp) -> v1::Order {
-    // Only decrypting a code can fail.
+    // Only an index beyond the vouchers can fail.
     self::order(order, now, "", None).unwrap_or_default()
 }
 
@@ -18,7 +18,12 @@ pub(super) fn order_without_codes(order: Order, now: Timestamp) -> v1::Order {
 pub(super) fn order(order: Order, now: Timestamp, namespace: &str, vault: Option<&Vault>) -> Result<v1::Order, Error> {
     // An order that is being paid already has codes, but its vouchers exist only once the payment succeeds.
     let vouchers = (0..order.vouchers.len()).filter(|_| order.has_vouchers());
-    let vouchers = vouchers.map(|one| voucher(&order, one, now, namespace, vault));
+    let vouchers = vouchers.map(|place| {
+        // The buyer reads the order, and must not learn the code of a voucher that was passed on.
+        let holder_id = order.vouchers[place].holder.clone();
+        let shown = voucher(&order, place, now, namespace, vault.filter(|_| holder_id.is_empty()));
+        shown.map(|shown| v1::Voucher { holder_id, ..shown })
+    });
     Ok(v1::Order {
         vouchers: vouchers.collect::<Result<_, _>>()?,
         state: order_state(order.state_at(now)).into(),
@@ -78,15 +83,14 @@ pub(super) fn voucher(
         VoucherState::Revoked => v1::VoucherState::Revoked,
     };
     let sealed = voucher.code.as_ref().map(|code| &code.sealed[..]).unwrap_or_default();
-    let names = names_of_code(namespace, &order.sale, &order.id);
-    let code = vault.map(|vault| vault.open_sealed(&names, sealed)).transpose();
+    let code = vault.map(|vault| code(vault, namespace, &order.sale, &order.id, sealed));
     // Refunds before feature level 3 were recorded for the order only.
     let are_refunds_known = order.vouchers.iter().map(|one| one.refunded_won).sum::<u64>() == order.refund_won;
     Ok(v1::Voucher {
         spent_won: voucher.spent_won,
         refunded_won: voucher.refunded_won,
         forfeited_won: if voucher.revoked != 0 && are_refunds_known { voucher.balance_won() } else { 0 },
-        code: code.map_err(|error| Error::Internal(format!("order {}: {error}", order.id)))?.unwrap_or_default(),
+        code: code.unwrap_or_default(),
         state: state.into(),
         expires_at: Some(at(voucher.expires_at)),
         seat: order.seats.get(place).cloned().unwrap_or_default(),
@@ -94,6 +98,16 @@ pub(super) fn voucher(
         balance_won: if voucher.revoked == 0 { voucher.balance_won() } else { 0 },
         used_at: voucher.used().map(|used| at(used.at)),
         shop: voucher.used().map(|used| used.shop.clone()).unwrap_or_default(),
+        // Shops read vouchers too, and get no user ids.
+        holder_id: String::new(),
+    })
+}
+
+/// Decrypts a code. After the loss of its key it is empty, so that the order can still be read, refunded or reissued.
+pub(super) fn code(vault: &Vault, namespace: &str, sale: &str, order: &str, sealed: &[u8]) -> String {
+    vault.open_sealed(&names_of_code(namespace, sale, order), sealed).unwrap_or_else(|error| {
+        tracing::error!(namespace, sale, order, %error, "cannot decrypt the code of a voucher; reissue the voucher");
+        String::new()
     })
 }
 

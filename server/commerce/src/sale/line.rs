@@ -17,6 +17,7 @@ use scheduler::time::Timestamp;
 
 use super::SaleHandler;
 use super::convert::{self, count, maybe_at};
+use super::stock::Left;
 use super::token::Holder;
 
 /// The rate limit per token and node. It allows for a user with two tabs open.
@@ -147,7 +148,7 @@ impl SaleHandler {
     }
 
     /// Returns the log time and a user's standing from another node's replica.
-    async fn find_place(
+    pub(super) async fn find_place(
         &self,
         partition: &Partition,
         namespace: &str,
@@ -169,8 +170,12 @@ impl SaleHandler {
         call: Call,
     ) -> Result<v1::Place, Error> {
         let partition = self.node.partition_of(namespace, &standing.sale.id);
+        let rejoined = standing.rejoined(now);
+        let standing = rejoined.as_ref().unwrap_or(standing);
         let place = standing.place.as_ref().ok_or_else(|| not_found(partition.number(), "place"))?;
-        let left = self.left(namespace, &standing.sale.id, now, call).await?;
+        let sale_closed = standing.sale.state(now) == State::Closed;
+        let left =
+            if sale_closed { Left::default() } else { self.left(namespace, &standing.sale.id, now, call).await? };
         // Never report a higher position than the caller has seen: the previous poll may have reached a replica that is
         // further ahead.
         let position = count(standing.line.position(place)).min(if seen == 0 { u32::MAX } else { seen });
@@ -196,7 +201,8 @@ impl SaleHandler {
             free: left.free,
             held: left.held,
             earliest_return: left.earliest_return_ms.map(convert::at),
-            sale_closed: standing.sale.state(now) == State::Closed,
+            sale_closed,
+            rejoins: place.rejoins,
         })
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod http;
 mod line;
 mod order;
 mod pay;
+pub(crate) mod readers;
 pub mod readiness;
 mod recent;
 mod settings;
@@ -21,6 +22,7 @@ pub(crate) mod trial;
 mod voucher;
 mod voucher_lists;
 pub(crate) mod waiting_room;
+mod warnings;
 mod watch;
 
 use std::sync::Arc;
@@ -30,12 +32,14 @@ use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
 use node::Node;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
+use node::partition::{Replica, commands};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{Anywhere, At, Lead};
 use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 pub use convert::names_of_code;
 pub use figures::{attention, figures, payments};
@@ -71,6 +75,8 @@ pub(crate) struct Memory {
     stock: stock::Stock,
     polls: line::Polls,
     shows: recent::Recent<v1::ListShowsResponse>,
+    /// Whether the line of a sale restricts reads.
+    restricted: recent::Recent<bool>,
 }
 
 impl SaleHandler {
@@ -91,10 +97,15 @@ impl Lead<v1::PutSaleRequest> for SaleHandler {
         let (sale, items) =
             Violations::check(|v| settings::stored(v, message.sale.unwrap_or_default(), self.node.zones()))?;
         sale::check_sale(&sale, &items).map_err(invalid)?;
+        if sale::needs_fourth_level(&sale, &items) {
+            commands::require_level(at.partition, LEVEL_FOURTH)?;
+        }
         let v1::PutSaleRequest { expected_version, create_only, .. } = message;
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };
         let answered = self.sale(at, Kind::Put(command)).await?;
-        Ok(v1::PutSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
+        let warnings = warnings::of_change(&answered.answer);
+        let sale = settings::shown(answered.answer, at.partition.present());
+        Ok(v1::PutSaleResponse { sale: sale.map(|sale| v1::Sale { warnings, ..sale }) })
     }
 }
 
@@ -122,12 +133,15 @@ impl Lead<v1::GetSaleRequest> for SaleHandler {
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let found = at.partition.read(|rows| sale::get(rows, at.namespace, &message.sale_id)).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "sale"))?;
+        let reader = readers::Reader { user: &message.user_id, token: &message.token };
+        let is_hidden = self.hidden_from(at.namespace, &message.sale_id, reader, at.call).await?.is_some();
         let unknown =
             at.partition.read_local(|rows| sale::unknown_payments(rows, Some((at.namespace, &message.sale_id))))?;
         let (unknown_payments, unknown_since) = (convert::count(unknown.count), unknown.since.map(convert::at));
         let sale = settings::shown(found, at.partition.present()).map(|sale| v1::Sale {
             unknown_payments,
             unknown_since,
+            items: if is_hidden { Vec::new() } else { sale.items },
             ..sale
         });
         Ok(v1::GetSaleResponse { sale })
@@ -160,12 +174,21 @@ impl List for AllSales {
     type Item = v1::Sale;
 
     fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Sale>, StoreError> {
-        let clock = from.replica.estimated_present();
         let shown = |sale: sale::Sale| {
-            // No entry marks the opening, so a follower's clock may show it. Only log time closes a sale.
-            let now = from.now.max(clock.min(Timestamp::from_millis(sale.opens_at)));
-            (sale.id.clone(), Some(settings::without_items(sale, now)))
+            let now = time_of_list(from.replica, from.now, &sale);
+            let items = match sale.state(now) {
+                sale::State::Closed => Vec::new(),
+                _ => sale::stocked(from.rows, &self.namespace, &sale.id)?,
+            };
+            let availability = settings::availability_of_sale(&sale, &items, now).into();
+            Ok((sale.id.clone(), Some(v1::Sale { availability, ..settings::without_items(sale, now) })))
         };
-        Ok(sale::list(from.rows, &self.namespace, after, most)?.into_iter().map(shown).collect())
+        sale::list(from.rows, &self.namespace, after, most)?.into_iter().map(shown).collect()
     }
+}
+
+/// Returns the time by which a list shows the state of a sale. No entry marks the opening, so a follower's clock may
+/// show it. Only log time closes a sale.
+fn time_of_list(replica: &Replica, log_time: Timestamp, sale: &sale::Sale) -> Timestamp {
+    log_time.max(replica.estimated_present().min(Timestamp::from_millis(sale.opens_at)))
 }

@@ -32,8 +32,7 @@ impl Lead<v1::PlaceOrderRequest> for SaleHandler {
         };
         v.finish(())?;
         sale::check_order(&order).map_err(invalid)?;
-        let (sale, item) = (order.sale.clone(), order.item.clone());
-        let answered = self.take_units(at, order, vault).await;
+        let answered = self.take_units(at, &order, vault).await;
         let counted = match &answered {
             Ok(answered) if answered.replayed => Some("repeated"),
             Err(Error::Domain { refusal, .. }) => match refusal.reason() {
@@ -45,11 +44,11 @@ impl Lead<v1::PlaceOrderRequest> for SaleHandler {
             _ => None,
         };
         if let Some(result) = counted {
-            self.memory.tallies.count(at, &sale, &item, result);
+            self.memory.tallies.count(at, &order, result);
         }
         let answered = match answered {
             Ok(answered) => answered,
-            Err(error) => return Err(self.memory.stock.tell_return(at, &sale, &item, error).await),
+            Err(error) => return Err(self.memory.stock.tell_return(at, &order.sale, &order.item, error).await),
         };
         let order = answered.answer.clone();
         Ok(v1::PlaceOrderResponse {
@@ -61,8 +60,8 @@ impl Lead<v1::PlaceOrderRequest> for SaleHandler {
 }
 
 impl SaleHandler {
-    async fn take_units(&self, at: At<'_>, order: PlaceOrder, vault: &Vault) -> Result<Answered<Order>, Error> {
-        let look = |rows: &dyn Read| sale::weigh(rows, at.namespace, at.partition.present(), &order);
+    async fn take_units(&self, at: At<'_>, order: &PlaceOrder, vault: &Vault) -> Result<Answered<Order>, Error> {
+        let look = |rows: &dyn Read| sale::weigh(rows, at.namespace, at.partition.present(), order);
         // Rejecting without a log entry needs a linearizable read: this node must still lead, and must see every
         // acknowledged change.
         match at.partition.find(look).await? {
@@ -77,9 +76,8 @@ impl SaleHandler {
         }
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let _admission = intake.admit(|rows| Ok(matches!(look(rows)?, Weighed::Fits(_)).into())).await?;
-        let (sale, id, units) = (order.sale.clone(), order.id.clone(), order.units);
-        self.with_codes(at, vault, (&sale, &id), units, |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() }))
-            .await
+        let command = |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() });
+        self.with_codes(at, vault, (&order.sale, &order.id), order.units, command).await
     }
 }
 
@@ -151,7 +149,10 @@ impl List for Orders {
         };
         let place = |order: &Order| if self.user.is_empty() { order.id.clone() } else { order.made.to_string() };
         let shown = |order: Order| {
-            (self.sale.is_empty() || order.sale == self.sale).then(|| convert::order_without_codes(order, from.now))
+            // A user's index also has other users' orders, whose vouchers were passed to this one.
+            let is_own = self.user.is_empty() || order.user == self.user;
+            let is_wanted = is_own && (self.sale.is_empty() || order.sale == self.sale);
+            is_wanted.then(|| convert::order_without_codes(order, from.now))
         };
         Ok(found.into_iter().map(|order| (place(&order), shown(order))).collect())
     }

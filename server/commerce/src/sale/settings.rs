@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 
 use domain::payment::WALLET;
 use domain::sale::{
-    Answer, Block, CancelTerms, CardTerms, Counts, Item, KEEP_DAYS, Line, LineTerms, RefundStep, Sale, State, Stocked,
+    Answer, Availability, Block, CancelTerms, CardTerms, Counts, Item, KEEP_DAYS, Line, LineTerms, RefundStep, Sale,
+    State, Stocked,
 };
 use node::time::zones::Zones;
 use node::validate::Violations;
@@ -18,6 +19,8 @@ use crate::payment::PROVIDER;
 
 /// The allowed range of `pay_within`, `approve_within` and a line's `active_for`, in milliseconds.
 const PAY_WITHIN: Range = Range(10_000, 86_400_000);
+/// The allowed running time of a show, in milliseconds.
+const DURATION: Range = Range(60_000, 30 * 86_400_000);
 /// The default time for which an unpaid order holds its units.
 const PAY_WITHIN_USUALLY: Delay = Delay::from_secs(300);
 /// The default time that an order without a price waits for approval.
@@ -42,7 +45,8 @@ pub(super) fn stored(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sal
     let items = given.items.into_iter().enumerate().map(item).collect();
     let keep_days = if given.keep_days == KEEP_DAYS { 0 } else { given.keep_days };
     let (id, title) = (given.id, v.name("sale.title", &given.title, 0..=100));
-    (Sale { id, title, opens_at, opens_local, closes_at, closes_local, line, keep_days, ..Sale::default() }, items)
+    let sale = Sale { id, title, opens_at, opens_local, closes_at, closes_local, line, keep_days, ..Sale::default() };
+    (Sale { close_when_sold_out: given.close_when_sold_out, rejection_topic: given.rejection_topic, ..sale }, items)
 }
 
 fn stored_line(v: &mut Violations, given: v1::Line, zones: &Zones) -> LineTerms {
@@ -56,6 +60,8 @@ fn stored_line(v: &mut Violations, given: v1::Line, zones: &Zones) -> LineTerms 
         active_max: or(given.active_max, usual.active_max),
         active_for: active_for.unwrap_or(usual.active_for),
         waiting_max: or(given.waiting_max, usual.waiting_max),
+        rejoin_max: given.rejoin_max,
+        restrict_reads: given.restrict_reads,
     }
 }
 
@@ -74,6 +80,7 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
         None if item.price_won == 0 && !item.approval_topic.is_empty() => APPROVE_WITHIN_USUALLY.as_millis(),
         None => 0,
     };
+    let duration = item.duration.map(|given| delay_of(v, &format!("{field}.duration"), &given, DURATION));
     let mut providers = item.providers;
     providers.sort();
     providers.dedup();
@@ -121,7 +128,10 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
             fee_won,
             not_cancellable,
         }),
-        dates_changed: false,
+        description: v.message(&format!("{field}.description"), &item.description, 1_000),
+        duration_ms: duration.map_or(0, |duration| duration.as_millis()),
+        // Apply sets the rest.
+        ..Item::default()
     }
 }
 
@@ -173,10 +183,36 @@ pub(crate) fn normalized(given: v1::Sale, zones: &Zones) -> Option<v1::Sale> {
 
 /// Converts a sale and its items as of `now`.
 pub(super) fn shown(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
-    let items = answer.items.into_iter().map(item).collect();
     let sale = answer.sale?;
+    let of_sale = availability_of_sale(&sale, &answer.items, now).into();
+    let item = |one: Stocked| {
+        let availability = availability(one.availability(&sale, now)).into();
+        v1::Item { availability, ..item(one) }
+    };
+    let items = answer.items.into_iter().map(item).collect();
     let line = sale.line.clone().map(|terms| line(terms, &answer.line.unwrap_or_default()));
-    Some(v1::Sale { items, line, ..without_items(sale, now) })
+    Some(v1::Sale { items, line, availability: of_sale, ..without_items(sale, now) })
+}
+
+/// Returns the availability of a sale's most available item. A closed sale needs no `items`.
+pub(super) fn availability_of_sale(sale: &Sale, items: &[Stocked], now: Timestamp) -> v1::Availability {
+    availability(items.iter().map(|one| one.availability(sale, now)).min().unwrap_or(Availability::Closed))
+}
+
+pub(super) fn availability(availability: Availability) -> v1::Availability {
+    match availability {
+        Availability::OnSale => v1::Availability::OnSale,
+        Availability::SoldOut => v1::Availability::SoldOut,
+        Availability::NotOpen => v1::Availability::NotOpen,
+        Availability::OffSale => v1::Availability::OffSale,
+        Availability::Begun => v1::Availability::Begun,
+        Availability::Closed => v1::Availability::Closed,
+    }
+}
+
+/// Converts the running time of a show, for which 0 means none.
+pub(super) fn duration(ms: u64) -> Option<prost_types::Duration> {
+    (ms != 0).then(|| delay(Delay::from_millis(ms)))
 }
 
 /// Converts a sale for a list, which shows no items.
@@ -197,6 +233,8 @@ pub(super) fn without_items(sale: Sale, now: Timestamp) -> v1::Sale {
         version: sale.version,
         line: sale.line.map(|terms| line(terms, &Line::default())),
         keep_days: or(sale.keep_days, KEEP_DAYS),
+        close_when_sold_out: sale.close_when_sold_out,
+        rejection_topic: sale.rejection_topic,
         ..v1::Sale::default()
     }
 }
@@ -212,6 +250,8 @@ fn line(terms: LineTerms, line: &Line) -> v1::Line {
         offered: count(line.offers()),
         active: count(line.active),
         entered: line.entered,
+        rejoin_max: terms.rejoin_max,
+        restrict_reads: terms.restrict_reads,
     }
 }
 
@@ -232,6 +272,9 @@ fn item(stocked: Stocked) -> v1::Item {
         results: Some(results(counts)),
         id: item.id,
         name: item.name,
+        description: item.description,
+        duration: duration(item.duration_ms),
+        availability: v1::Availability::Unspecified.into(),
         stock: item.stock,
         user_limit: item.user_limit,
         on_sale: Some(item.on_sale),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::sale::{self, Answer, Item, Stocked};
+use domain::sale::{self, Answer, Availability, Item, Sale, Stocked};
 use node::call::Call;
 use node::cluster::at::Query;
 use node::error::{Error, invalid, not_found};
@@ -12,8 +12,9 @@ use proto::sale::v1;
 use rpc::calls::Anywhere;
 use scheduler::time::Timestamp;
 
-use super::SaleHandler;
 use super::convert::maybe_at;
+use super::readers::Reader;
+use super::{SaleHandler, settings, time_of_list};
 
 impl Anywhere<v1::ListShowsRequest> for SaleHandler {
     async fn anywhere(
@@ -24,6 +25,7 @@ impl Anywhere<v1::ListShowsRequest> for SaleHandler {
     ) -> Result<v1::ListShowsResponse, Error> {
         let id = message.sale_id.as_str();
         sale::check_id("sale_id", id).map_err(invalid)?;
+        self.check_reader(namespace, id, Reader { user: &message.user_id, token: &message.token }, call).await?;
         let partition = self.node.partition_of(namespace, id);
         let read = || async move {
             self.node.at(partition, &Shows { namespace: namespace.to_owned(), sale: id.to_owned() }, call).await
@@ -60,40 +62,47 @@ impl Query for Shows {
     async fn run(&self, replica: &Replica) -> Result<v1::ListShowsResponse, Error> {
         let now = replica.log_time();
         let found = replica.read_local(|rows| sale::get(rows, &self.namespace, &self.sale))?;
-        found.map(|found| shown(found, now)).ok_or_else(|| not_found(replica.number(), "sale"))
+        let Some(Answer { sale: Some(sale), items, .. }) = found else {
+            return Err(not_found(replica.number(), "sale"));
+        };
+        Ok(shown(&sale, &items, time_of_list(replica, now, &sale)))
     }
 }
 
-fn shown(found: Answer, now: Timestamp) -> v1::ListShowsResponse {
+fn shown(sale: &Sale, items: &[Stocked], now: Timestamp) -> v1::ListShowsResponse {
     // An item without a show forms its own group, even if a show has the same name.
     let mut groups: BTreeMap<_, Vec<(&Item, &Stocked)>> = BTreeMap::new();
-    for stocked in &found.items {
+    for stocked in items {
         if let Some(item) = stocked.item.as_ref().filter(|item| item.is_ticket()) {
             let id = if item.show.is_empty() { &item.id } else { &item.show };
             groups.entry((item.starts_at, id.as_str(), item.show.is_empty())).or_default().push((item, stocked));
         }
     }
-    let shows = groups.into_iter().map(|((_, id, _), classes)| show(id, &classes, now)).collect();
-    v1::ListShowsResponse { title: found.sale.map(|sale| sale.title).unwrap_or_default(), shows }
+    let shows = groups.into_iter().map(|((_, id, _), classes)| show(sale, id, &classes, now)).collect();
+    v1::ListShowsResponse { title: sale.title.clone(), shows }
 }
 
-fn show(id: &str, classes: &[(&Item, &Stocked)], now: Timestamp) -> v1::Show {
-    let is_on_sale = |item: &Item| item.on_sale && !item.has_begun(now);
-    let on_sale: Vec<&Stocked> = classes.iter().filter(|(item, _)| is_on_sale(item)).map(|(_, one)| *one).collect();
+fn show(sale: &Sale, id: &str, classes: &[(&Item, &Stocked)], now: Timestamp) -> v1::Show {
+    let is_offered = |one: &&Stocked| one.availability(sale, now) <= Availability::SoldOut;
+    let offered: Vec<&Stocked> = classes.iter().map(|(_, one)| *one).filter(is_offered).collect();
     let class = |(item, stocked): &(&Item, &Stocked)| v1::PriceClass {
         item_id: item.id.clone(),
         name: item.name.clone(),
         price_won: item.price_won,
         free: stocked.free(),
-        on_sale: is_on_sale(item),
+        on_sale: stocked.availability(sale, now) == Availability::OnSale,
+        availability: settings::availability(stocked.availability(sale, now)).into(),
     };
     let first = classes.first().map(|(item, _)| *item);
     v1::Show {
         id: id.to_owned(),
         starts_at: first.and_then(|item| maybe_at(item.starts_at)),
         starts_at_local: first.and_then(|item| item.starts_local.clone()).map(local_time),
-        free: sale::free_units(&on_sale),
-        held: on_sale.iter().filter_map(|one| one.counts.as_ref()).map(|counts| counts.held).sum(),
+        free: sale::free_units(&offered),
+        held: offered.iter().filter_map(|one| one.counts.as_ref()).map(|counts| counts.held).sum(),
         classes: classes.iter().map(class).collect(),
+        // The classes that set these agree.
+        description: classes.iter().map(|(item, _)| &item.description).max().cloned().unwrap_or_default(),
+        duration: classes.iter().find_map(|(item, _)| settings::duration(item.duration_ms)),
     }
 }

@@ -16,8 +16,9 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use sha2::{Digest, Sha256};
 
+use super::readers::Reader;
 use super::recent::Recent;
-use super::{SaleHandler, settings};
+use super::{SaleHandler, settings, time_of_list};
 
 /// The caches of recent stock reads.
 #[derive(Debug, Default)]
@@ -115,6 +116,7 @@ impl Anywhere<v1::ListSeatsRequest> for SaleHandler {
         let v1::ListSeatsRequest { sale_id, item_id, .. } = &message;
         sale::check_id("sale_id", sale_id).map_err(invalid)?;
         Violations::check(|v| v.id("item_id", item_id))?;
+        self.check_reader(namespace, sale_id, Reader { user: &message.user_id, token: &message.token }, call).await?;
         let partition = self.node.partition_of(namespace, sale_id);
         let names = message.names;
         let read = || async move {
@@ -156,8 +158,16 @@ impl Query for Seats {
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListSeatsResponse, Error> {
         let now = replica.log_time();
-        let plan = replica.read_local(|rows| sale::plan(rows, &self.namespace, &self.sale, &self.item, now))?;
-        plan.map(|plan| shown(plan, self.names)).ok_or_else(|| not_found(replica.number(), "item"))
+        let (plan, found) = replica.read_local(|rows| {
+            let plan = sale::plan(rows, &self.namespace, &self.sale, &self.item, now)?;
+            Ok((plan, sale::get(rows, &self.namespace, &self.sale)?.unwrap_or_default()))
+        })?;
+        let item = found.items.iter().find(|one| one.item.as_ref().is_some_and(|item| item.id == self.item));
+        let (Some(plan), Some(sale), Some(item)) = (plan, &found.sale, item) else {
+            return Err(not_found(replica.number(), "item"));
+        };
+        let availability = settings::availability(item.availability(sale, time_of_list(replica, now, sale))).into();
+        Ok(v1::ListSeatsResponse { availability, ..shown(plan, self.names) })
     }
 }
 

@@ -1,10 +1,11 @@
 //! Counts the order requests that were answered without a log entry, and commits the counts once a second.
+//! The first rejections of each second go with them, if the sale announces rejections.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use domain::sale::{Command, Kind, Refused, Sales, Tally, TallyOfItem};
+use domain::sale::{self, Command, Kind, PlaceOrder, REJECTIONS_MAX, Refused, Rejection, Sales, Tally, TallyOfItem};
 use node::error::Error;
 use node::partition::Replica;
 use rpc::calls::At;
@@ -19,17 +20,35 @@ type Name = (String, String);
 /// Counts by item and result.
 type Counts = BTreeMap<(String, String), u64>;
 
+/// The responses for one sale since its last tally.
+#[derive(Debug, Default, PartialEq)]
+struct Counted {
+    counts: Counts,
+    rejections: Vec<Rejection>,
+}
+
 /// The counts that have not been committed yet. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tallies(Arc<Mutex<BTreeMap<Name, Counts>>>);
+pub(crate) struct Tallies(Arc<Mutex<BTreeMap<Name, Counted>>>);
 
 impl Tallies {
     /// Counts one response. `result` is `repeated`, or the reason of a rejection.
-    pub fn count(&self, at: At<'_>, sale: &str, item: &str, result: &str) {
-        let name = (at.namespace.to_owned(), sale.to_owned());
+    pub fn count(&self, at: At<'_>, order: &PlaceOrder, result: &str) {
+        let name = (at.namespace.to_owned(), order.sale.clone());
         let mut waiting = self.lock();
         let is_first = !waiting.contains_key(&name);
-        *waiting.entry(name.clone()).or_default().entry((item.to_owned(), result.to_owned())).or_default() += 1;
+        let counted = waiting.entry(name.clone()).or_default();
+        *counted.counts.entry((order.item.clone(), result.to_owned())).or_default() += 1;
+        if counted.rejections.len() < REJECTIONS_MAX && sale::is_announced(result) {
+            counted.rejections.push(Rejection {
+                order: order.id.clone(),
+                item: order.item.clone(),
+                user: order.user.clone(),
+                units: order.units,
+                reason: result.to_owned(),
+                at: at.partition.present().as_millis(),
+            });
+        }
         drop(waiting);
         if is_first {
             // The first count starts the task that commits it and all later counts.
@@ -39,16 +58,16 @@ impl Tallies {
 
     /// Takes the counts since the previous call. If there are none, it removes the sale, so that the next count starts
     /// a new task.
-    fn take(&self, name: &Name) -> Option<Counts> {
+    fn take(&self, name: &Name) -> Option<Counted> {
         let mut waiting = self.lock();
-        let counted = waiting.get_mut(name).map(std::mem::take).filter(|counted| !counted.is_empty());
+        let counted = waiting.get_mut(name).map(std::mem::take).filter(|counted| !counted.counts.is_empty());
         if counted.is_none() {
             waiting.remove(name);
         }
         counted
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Name, Counts>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Name, Counted>> {
         self.0.lock().expect("never held over a panic")
     }
 }
@@ -57,11 +76,15 @@ impl Tallies {
 async fn tell(tallies: Tallies, partition: Replica, name: Name) {
     loop {
         tokio::time::sleep(TELL_EVERY).await;
-        let Some(counted) = tallies.take(&name) else { return };
+        let Some(Counted { counts, mut rejections }) = tallies.take(&name) else { return };
+        let found = partition.read_local(|rows| sale::standing(rows, &name.0, &name.1, "")).ok().flatten();
+        if found.is_none_or(|found| found.sale.rejection_topic.is_empty()) {
+            rejections.clear();
+        }
         let term = partition.group().leadership().borrow().term;
         // The timestamp serves as a sequence number within the term, because there is at most one tally a second.
         let number = partition.present().as_millis();
-        let tally = Tally { sale: name.1.clone(), term, number, items: by_item(counted) };
+        let tally = Tally { sale: name.1.clone(), term, number, items: by_item(counts), rejections };
         for _ in 0..TRIES_MAX {
             let command = Command { kind: Some(Kind::Tally(tally.clone())) };
             match partition.commit_as::<Sales>(&name.0, command).await {
@@ -100,8 +123,9 @@ mod tests {
     fn a_sale_is_forgotten_after_a_quiet_second() {
         let (tallies, name) = (Tallies::default(), ("shop".to_owned(), "spring".to_owned()));
         let counts = Counts::from([(("a".to_owned(), "SOLD_OUT".to_owned()), 3)]);
-        tallies.lock().insert(name.clone(), counts.clone());
-        assert_eq!([tallies.take(&name), tallies.take(&name)], [Some(counts), None]);
+        let counted = || Counted { counts: counts.clone(), rejections: Vec::new() };
+        tallies.lock().insert(name.clone(), counted());
+        assert_eq!([tallies.take(&name), tallies.take(&name)], [Some(counted()), None]);
         assert!(tallies.lock().is_empty());
     }
 

@@ -1,12 +1,14 @@
-//! Reads, uses and returns vouchers by their codes.
+//! Reads, uses and returns vouchers by their codes, and reissues them.
 
-use domain::sale::{self, Answer, Kind, ReturnVoucher, UseVoucher};
+use domain::sale::{self, Answer, Kind, ReissueVoucher, ReturnVoucher, UseVoucher};
 use domain::{Answered, Detail, Refusal};
-use node::error::{Error, not_found};
+use node::error::{Error, invalid, not_found};
+use node::partition::commands::require_level;
 use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{At, Lead};
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::codes::hash;
 use super::{SaleHandler, convert};
@@ -106,5 +108,29 @@ impl Lead<v1::ReturnVoucherRequest> for SaleHandler {
             self.change_voucher(at, Kind::ReturnVoucher(ReturnVoucher { code, request, shop_key, number })).await?;
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = shown;
         Ok(v1::ReturnVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
+    }
+}
+
+impl Lead<v1::ReissueVoucherRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::ReissueVoucherRequest) -> Result<v1::ReissueVoucherResponse, Error> {
+        let vault = self.node.gift_vault()?;
+        let v1::ReissueVoucherRequest { sale_id: sale, order_id: order, voucher, user_id: user, .. } = message;
+        sale::check_id("sale_id", &sale).map_err(invalid)?;
+        if !user.is_empty() {
+            domain::check_user("user_id", &user).map_err(invalid)?;
+        }
+        let mut v = Violations::new();
+        v.id("order_id", &order);
+        v.name("reason", &message.reason, 1..=200);
+        v.require(!message.request_id.is_empty(), "request_id", || {
+            "expected a request id, so that a retry does not replace the code again".into()
+        });
+        let request = v.request_id("request_id", &message.request_id);
+        let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request })?;
+        require_level(at.partition, LEVEL_FOURTH)?;
+        let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
+        let order = self.with_codes(at, vault, (&command.sale, &command.order), 1, reissue).await?.answer;
+        let order = convert::order(order, at.partition.present(), at.namespace, Some(vault))?;
+        Ok(v1::ReissueVoucherResponse { order: Some(order) })
     }
 }

@@ -59,8 +59,7 @@ impl Anywhere<v1::ListVouchersRequest> for SaleHandler {
         let mut vouchers = Vec::new();
         for (mut one, sealed) in orders.into_iter().flat_map(|order| order.vouchers.into_iter().zip(order.sealed_codes))
         {
-            let code = vault.open_sealed(&convert::names_of_code(namespace, &one.sale_id, &one.order_id), &sealed);
-            let code = code.map_err(|error| Error::Internal(format!("order {}: {error}", one.order_id)))?;
+            let code = convert::code(vault, namespace, &one.sale_id, &one.order_id, &sealed);
             one.voucher.get_or_insert_default().code = code;
             vouchers.push(one);
         }
@@ -84,7 +83,7 @@ impl List for Usable {
 
     fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<OfOrder>, StoreError> {
         let orders = sale::of_user(from.rows, &self.namespace, &self.user, after.parse().unwrap_or_default(), most)?;
-        orders.iter().map(|order| Ok((order.made.to_string(), usable(from, &self.namespace, order)?))).collect()
+        orders.iter().map(|order| Ok((order.made.to_string(), usable(from, self, order)?))).collect()
     }
 }
 
@@ -97,10 +96,13 @@ pub(super) struct OfOrder {
     sealed_codes: Vec<Bytes>,
 }
 
-/// Returns the vouchers of an order that can be used now, if it has any.
-fn usable(from: Source<'_>, namespace: &str, order: &Order) -> Result<Option<OfOrder>, StoreError> {
+/// Returns the vouchers of an order that the user holds and can use now, if it has any.
+fn usable(from: Source<'_>, Usable { namespace, user }: &Usable, order: &Order) -> Result<Option<OfOrder>, StoreError> {
     let Source { rows, now, .. } = from;
-    let is_usable = |place: &usize| order.has_vouchers() && order.vouchers[*place].state(now) == VoucherState::Issued;
+    let is_usable = |place: &usize| {
+        let voucher = &order.vouchers[*place];
+        order.has_vouchers() && order.holder(voucher) == user && voucher.state(now) == VoucherState::Issued
+    };
     let places: Vec<usize> = (0..order.vouchers.len()).filter(is_usable).collect();
     if places.is_empty() {
         return Ok(None);

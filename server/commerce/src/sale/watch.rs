@@ -43,7 +43,8 @@ impl Watched for v1::Order {
 
 impl Watched for v1::Place {
     fn follows(&self, told: &Self) -> bool {
-        self.state() >= told.state() && *told != v1::Place { poll_after_ms: told.poll_after_ms, ..self.clone() }
+        let is_not_older = self.is_last() || (self.rejoins, self.state()) >= (told.rejoins, told.state());
+        is_not_older && *told != v1::Place { poll_after_ms: told.poll_after_ms, ..self.clone() }
     }
 
     fn is_last(&self) -> bool {

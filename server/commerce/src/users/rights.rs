@@ -13,12 +13,13 @@ use rpc::auth::caller::Caller;
 use rpc::calls::decoded;
 
 use super::UserHandler;
+use crate::sale::readers;
 
 impl UserHandler {
     /// Authorizes the request of a signed-in user, or of an anonymous caller in a public namespace. Returns the request
     /// with the user's id filled in where needed.
     pub(crate) async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
-        let Caller::User(token) = caller else { return of_anybody(method, message) };
+        let Caller::User(token) = caller else { return of_anybody(caller, method, message) };
         let (sale_id, order_id) = match method {
             "GetOrder" => decoded(message.clone()).map(|it: sale::GetOrderRequest| (it.sale_id, it.order_id))?,
             "PayOrder" => decoded(message.clone()).map(|it: sale::PayOrderRequest| (it.sale_id, it.order_id))?,
@@ -75,13 +76,16 @@ fn of_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result
             token.clone_into(&mut it.token);
             Ok(())
         }),
-        _ => of_anybody(method, message),
+        _ => of_anybody(caller, method, message),
     }
 }
 
-fn of_anybody(method: &str, message: Bytes) -> Result<Bytes, Error> {
+fn of_anybody(caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
     match method {
-        "GetProduct" | "ListProducts" | "GetSale" | "ListSales" | "ListSeats" | "ListShows" => Ok(message),
+        "GetProduct" | "ListProducts" | "ListSales" => Ok(message),
+        "GetSale" => edit(message, |it: &mut sale::GetSaleRequest| readers::claim(caller, &mut it.user_id)),
+        "ListSeats" => edit(message, |it: &mut sale::ListSeatsRequest| readers::claim(caller, &mut it.user_id)),
+        "ListShows" => edit(message, |it: &mut sale::ListShowsRequest| readers::claim(caller, &mut it.user_id)),
         "SignUp" => edit(message, |it: &mut user::SignUpRequest| {
             // Reserve logins such as `kakao:4711` for services, so that another user cannot claim one before its owner
             // does.

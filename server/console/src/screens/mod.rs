@@ -61,6 +61,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, Answer> {
         "gift-change" => gift::change_form(cx).boxed(),
         "order" => order::show(cx).boxed(),
         "order-cancel" => order::cancel_form(cx).boxed(),
+        "order-reissue" => order::reissue_form(cx).boxed(),
         _ => now(Err(no_such("page"))),
     }
 }
@@ -82,6 +83,7 @@ pub fn submit(cx: &Cx) -> BoxFuture<'_, Answer> {
         "gift" => gift::reveal(cx).boxed(),
         "gift-change" => gift::change(cx).boxed(),
         "order-cancel" => order::cancel(cx).boxed(),
+        "order-reissue" => order::reissue(cx).boxed(),
         _ => std::future::ready(Err(no_such("form"))).boxed(),
     }
 }

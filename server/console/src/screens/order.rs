@@ -1,16 +1,17 @@
-//! One order: its vouchers without their codes, its timeline, and the form that cancels units.
+//! One order: its vouchers without their codes, its timeline, and the forms that cancel and reissue them.
 
 use node::error::Error;
 use node::security::api_keys::Right;
-use proto::payment::v1::GetPaymentRequest;
+use proto::payment::v1::{GetPaymentRequest, RefundObstacle};
 use proto::sale::v1::{
-    CancelOrderRequest, GetOrderRequest, Order, OrderState, QuoteCancelRequest, Voucher, VoucherState,
+    CancelOrderRequest, GetOrderRequest, Order, OrderState, QuoteCancelRequest, ReissueVoucherRequest, Voucher,
+    VoucherState,
 };
 
 use super::timeline;
 use crate::calls::if_found;
 use crate::context::Cx;
-use crate::view::{Answer, Block, Cell, Link, Page, Section, Tone};
+use crate::view::{Answer, Block, Cell, Input, Link, Notice, Page, Section, Tone};
 
 const ORDER: &[&str] = &["sale", "id"];
 
@@ -48,6 +49,7 @@ pub async fn show(cx: &Cx) -> Answer {
             Cell::Time(worth),
             Cell::Time(cx.time(voucher.expires_at)),
             Cell::Text(used),
+            Cell::Id(holder(&it, voucher).to_owned()),
         ]
     };
     let headers = [
@@ -56,6 +58,7 @@ pub async fn show(cx: &Cx) -> Answer {
         cx.t("좌석 또는 잔액", "Seat or balance"),
         cx.t("유효 기한", "Expires"),
         cx.t("사용", "Used"),
+        cx.t("소유자", "Holder"),
     ];
     let title = cx.t("쿠폰과 티켓", "Vouchers");
     let vouchers = Block::table(
@@ -79,8 +82,62 @@ pub async fn show(cx: &Cx) -> Answer {
         .link(cx.t("주문 취소", "Cancel order"), "order-cancel", &cx.kept(ORDER))
         .map(Link::dangerous)
         .filter(|_| is_open);
+    let reissue = cx
+        .link(cx.t("재발급 또는 양도", "Reissue or pass on"), "order-reissue", &cx.kept(ORDER))
+        .filter(|_| it.vouchers.iter().any(can_be_reissued));
     let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]).filter(|_| it.attention);
-    Ok(Page::new(tr!(cx, "주문 {id}", "Order {id}"), sections).actions([cancel, settle]).into())
+    Ok(Page::new(tr!(cx, "주문 {id}", "Order {id}"), sections).actions([reissue, cancel, settle]).into())
+}
+
+fn holder<'a>(order: &'a Order, voucher: &'a Voucher) -> &'a str {
+    if voucher.holder_id.is_empty() { &order.user_id } else { &voucher.holder_id }
+}
+
+fn can_be_reissued(voucher: &Voucher) -> bool {
+    matches!(voucher.state(), VoucherState::Issued | VoucherState::Expired)
+}
+
+pub async fn reissue_form(cx: &Cx) -> Answer {
+    let order = get(cx).await?;
+    let choice = |(number, voucher): (u32, &Voucher)| {
+        (number.to_string(), format!("{number}. {} {}", voucher.seat, holder(&order, voucher)))
+    };
+    let choices: Vec<_> = (1..).zip(&order.vouchers).filter(|(_, one)| can_be_reissued(one)).map(choice).collect();
+    if choices.is_empty() {
+        // The order has changed since the link was shown.
+        return show(cx).await;
+    }
+    let voucher = cx.field("voucher", cx.t("쿠폰 또는 티켓", "Voucher")).input(Input::Select(choices));
+    let user = cx
+        .field("user_id", cx.t("새 소유자의 사용자 ID", "User id of the new holder"))
+        .hint(cx.t("비워 두면 코드만 바뀝니다.", "Leave it empty to replace only the code."));
+    let fields = [Some(voucher), cx.has_right(Right::FullData).then_some(user), Some(cx.reason_field())];
+    let form = cx.form("order-reissue", &cx.kept(ORDER), cx.t("재발급", "Reissue"));
+    let text = cx.t(
+        "지금의 코드는 더 쓸 수 없게 되고, 소유자만 새 코드를 볼 수 있습니다. 환불은 계속 결제한 사람이 받습니다.",
+        "The present code stops working, and only the holder gets the new one. Refunds still go to the payer.",
+    );
+    let id = &order.id;
+    Ok(cx.form_page(
+        tr!(cx, "주문 {id} 재발급", "Reissue a voucher of order {id}"),
+        vec![Block::Text(text.into())],
+        form.fields(fields.into_iter().flatten()).dangerous(),
+        cx.url("order", &cx.kept(ORDER)),
+    ))
+}
+
+pub async fn reissue(cx: &Cx) -> Answer {
+    let request = ReissueVoucherRequest {
+        sale_id: cx.required("sale")?,
+        order_id: cx.required("id")?,
+        voucher: cx.number("voucher")?,
+        user_id: input::text::line(cx.param("user_id")),
+        reason: cx.reason()?,
+        ..Default::default()
+    };
+    cx.call(request).await?;
+    let notice = cx.t("재발급했습니다. 소유자에게 새 코드가 있습니다.", "Reissued. The holder has a new code.");
+    Ok(cx.done(notice, "order", &cx.kept(ORDER)))
 }
 
 /// Returns the chosen vouchers, counted from 1.
@@ -147,13 +204,34 @@ async fn quote(cx: &Cx, order: &Order) -> Result<Vec<Block>, Error> {
     };
     let hidden = [cx.kept(&["sale", "id", "unit", "in_full", "quote"]), vec![("refund", &expected)]].concat();
     let amount = |won| Cell::Number(Tone::Plain, cx.won(won));
-    Ok(vec![
+    let mut blocks = vec![
         Block::facts([
             (cx.t("환불액", "Refund"), amount(quote.refund_won)),
             (cx.t("수수료", "Fee"), amount(quote.fee_won)),
         ]),
         cx.form("order-cancel", &hidden, button).fields([cx.reason_field()]).dangerous().into(),
-    ])
+    ];
+    if let Some(notice) = obstacle(cx, quote.refund_obstacle()) {
+        blocks.insert(1, notice.into());
+    }
+    Ok(blocks)
+}
+
+fn obstacle(cx: &Cx, obstacle: RefundObstacle) -> Option<Notice> {
+    let title = match obstacle {
+        RefundObstacle::Unspecified => return None,
+        RefundObstacle::WholeOnly => {
+            cx.t("이 결제는 전액 환불만 가능합니다", "This payment can only be refunded as a whole")
+        }
+        RefundObstacle::DeadlinePassed => {
+            cx.t("이 결제의 환불 기한이 지났습니다", "The deadline for refunds of this payment has passed")
+        }
+    };
+    let consequence = cx.t(
+        "취소하면 운영자가 환불액을 다른 방법으로 지급해야 합니다.",
+        "If you cancel, an operator must pay the refund by other means.",
+    );
+    Some(Notice::new(Tone::Warning, title, [consequence.to_owned()]))
 }
 
 pub async fn cancel(cx: &Cx) -> Answer {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use node::error::Error;
-use proto::sale::v1::{Item, ListOrdersRequest, ListSalesRequest, Sale, SaleState};
+use proto::sale::v1::{Availability, Item, ListOrdersRequest, ListSalesRequest, Sale, SaleState};
 use tables::{csv_file, orders};
 
 use super::campaign::{edit_form, get};
@@ -24,7 +24,7 @@ pub async fn list(cx: &Cx) -> Answer {
         [
             id,
             Cell::text(&it.title),
-            cx.state(it.state()),
+            obstacle(it).map_or_else(|| cx.state(it.state()), |obstacle| cx.state(obstacle)),
             Cell::Time(cx.time(it.opens_at)),
             Cell::Time(cx.time(it.closes_at)),
         ]
@@ -37,6 +37,11 @@ pub async fn list(cx: &Cx) -> Answer {
     Ok(Page::new(title, vec![Section::new("", vec![table, Block::links([cx.next_page(&next, &[])])])])
         .actions([create])
         .into())
+}
+
+/// Returns the reason why nothing of an open sale can be ordered.
+fn obstacle(sale: &Sale) -> Option<Availability> {
+    Some(sale.availability()).filter(|it| sale.state() == SaleState::Open && *it > Availability::OnSale)
 }
 
 pub async fn show(cx: &Cx) -> Answer {
@@ -58,7 +63,8 @@ pub async fn show(cx: &Cx) -> Answer {
         SaleState::Open => format!("{}: {}", cx.t("종료", "Closes"), cx.distance(sale.closes_at)),
         _ => cx.distance(sale.closes_at),
     };
-    let mut figures = vec![(cx.t("상태", "State"), cx.state_name(sale.state()).to_owned(), countdown)];
+    let state = obstacle(&sale).map_or_else(|| cx.state_name(sale.state()), |obstacle| cx.state_name(obstacle));
+    let mut figures = vec![(cx.t("상태", "State"), state.to_owned(), countdown)];
     // The price classes of a show share their seats, so their free units cannot be added up.
     if sale.items.iter().all(|item| item.show.is_empty()) {
         figures.push((cx.t("남은 수량", "Free"), sum(|it| it.free), format!("/ {}", sum(|it| it.stock))));
@@ -116,6 +122,7 @@ fn items(cx: &Cx, sale: &Sale) -> Block {
         [
             Cell::Id(it.id.clone()),
             Cell::text(&it.name),
+            cx.state(it.availability()),
             price,
             Cell::number(it.stock),
             Cell::number(it.free),
@@ -126,6 +133,7 @@ fn items(cx: &Cx, sale: &Sale) -> Block {
     let headers = [
         "ID",
         cx.t("이름", "Name"),
+        cx.t("상태", "State"),
         cx.t("가격", "Price"),
         cx.t("전체", "Stock"),
         cx.t("남음", "Free"),

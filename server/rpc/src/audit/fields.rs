@@ -15,6 +15,7 @@ const SHOWN: &[&str] = &[
     "weekend", "remove",
     // Products and sales.
     "name", "title", "brand", "image_url", "show", "section", "seats", "provider", "providers", "shop", "terminal",
+    "description", "rejection_topic",
 ];
 
 /// Returns the text of a single value, or `None` if it is hidden or is a message with fields of its own.
@@ -82,6 +83,7 @@ mod tests {
         "reason", "note", "operator", "shard_key", "error", "account",
         // These change nothing.
         "page_token", "traceparent", "tzdb_version", "executor", "client", "after", "tokens", "record",
+        "warnings",
     ];
 
     fn hidden_in(message: &MessageDescriptor, seen: &mut BTreeSet<String>, hidden: &mut BTreeSet<String>) {

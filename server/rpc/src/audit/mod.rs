@@ -8,6 +8,7 @@ mod audited;
 mod fields;
 mod pending;
 mod replaced;
+mod shop_returns;
 mod store;
 mod subject;
 mod undeclared;
@@ -38,6 +39,7 @@ use crate::auth::caller::Caller;
 use crate::auth::customers::Customers;
 use crate::calls::{Lead, Served};
 use pending::Pending;
+use shop_returns::ShopReturns;
 
 /// The timeout of a write. It is short, because operators must be able to act while partition 0 is down.
 const WRITE_WITHIN: Duration = Duration::from_secs(1);
@@ -55,6 +57,7 @@ pub(crate) struct AuditLog {
     pub node: Node,
     pub customers: Arc<dyn Customers>,
     late: Arc<Late>,
+    shop_returns: Arc<ShopReturns>,
 }
 
 /// The state of the entries that are stored late.
@@ -72,6 +75,7 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
     let is_for_all = declared.service.ends_with(".TopicService")
         || declared.service.ends_with(".NamespaceService")
         || matches!(declared.name, "ApplyBulk" | "BlockUser" | "EraseUser" | "EraseGiftData" | "SetGiftRetention")
+        || declared.name == "ReissueVoucher"
         || matches!(declared.name, "ReturnVoucher" | "RefundOrder" | "ExtendVoucher" | "DebitWallet" | "RefundGift");
     let is_wanted = match caller {
         // An executor that was given an operator's key would write two entries for each gift.
@@ -93,7 +97,7 @@ impl AuditLog {
         node.serve::<voucher::VoucherQuery>();
         let pending = Mutex::new(Pending::open(&node.config().data, PENDING_MAX));
         let late = Arc::new(Late { pending, added: Notify::new(), next_ms: AtomicU64::new(0) });
-        let log = AuditLog { node, customers, late };
+        let log = AuditLog { node, customers, late, shop_returns: Arc::default() };
         let sender = log.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -113,7 +117,7 @@ impl AuditLog {
     ) -> Result<T, Error> {
         let entry = self.write_audit(entry, call.left() / 2).await;
         let answer = answer.await;
-        let outcome = answer.as_ref().map_or_else(|error| outcome_of(&error.clone().into()), |_| OK.to_owned());
+        let outcome = outcome_of_call(&answer);
         self.write_audit(AuditEntry { outcome, ..entry }, call.left() / 2).await;
         answer
     }
@@ -140,8 +144,7 @@ impl AuditLog {
     /// Writes to the node's log, and to partition 0 now or later. Returns the entry with its time, and with its number
     /// if it is stored.
     async fn write_audit(&self, mut entry: AuditEntry, within: Duration) -> AuditEntry {
-        let AuditEntry { key_id, address, method, subject, reason, operator, outcome, .. } = &entry;
-        tracing::info!(target: LOG_TARGET, key = key_id, address, method, subject, reason, operator, outcome, "audit");
+        log(&entry);
         let began_ms = self.node.clock().wall().as_millis();
         // The outcome of a pending entry replaces that entry.
         let is_pending = entry.number == 0 && entry.time.is_some();
@@ -198,6 +201,11 @@ impl AuditLog {
     }
 }
 
+fn log(entry: &AuditEntry) {
+    let AuditEntry { key_id, address, method, subject, reason, operator, outcome, .. } = entry;
+    tracing::info!(target: LOG_TARGET, key = key_id, address, method, subject, reason, operator, outcome, "audit");
+}
+
 /// Decodes a request. `kind` is the full name of its type.
 fn decoded(kind: &str, request: Bytes) -> Option<DynamicMessage> {
     DynamicMessage::decode(protojson::describe(kind).ok()?, request).ok()
@@ -205,6 +213,10 @@ fn decoded(kind: &str, request: Bytes) -> Option<DynamicMessage> {
 
 fn dynamic<M: Name>(message: &M) -> Option<DynamicMessage> {
     decoded(&M::full_name(), message.encode_to_vec().into())
+}
+
+fn outcome_of_call<T>(answer: &Result<T, Error>) -> String {
+    answer.as_ref().map_or_else(|error| outcome_of(&error.clone().into()), |_| OK.to_owned())
 }
 
 fn outcome_of(status: &Status) -> String {

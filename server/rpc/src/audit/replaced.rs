@@ -35,7 +35,11 @@ impl AuditLog {
             "PutSaleRequest" => {
                 let mut put: PutSaleRequest = request.transcode_to().ok()?;
                 let after = self.customers.sale_settings(put.sale.take()?)?;
-                let get = GetSaleRequest { namespace: put.namespace.clone(), sale_id: after.id.clone() };
+                let get = GetSaleRequest {
+                    namespace: put.namespace.clone(),
+                    sale_id: after.id.clone(),
+                    ..Default::default()
+                };
                 let before = read(calls, get, call).await?.sale.and_then(|sale| self.customers.sale_settings(sale));
                 Replacement::of(before, after, |sale| PutSaleRequest { sale: Some(sale), ..put.clone() })
             }

@@ -43,6 +43,7 @@ const RULES: &[(&str, &[&str], Rule)] = &[
     ("sale.v1.OrderEvent", &["what"], without_note),
     ("sale.v1.Voucher", &["shop", "seat"], shown),
     ("sale.v1.Voucher", &["code"], hidden),
+    ("sale.v1.Voucher", &["holder_id"], mask::name),
     ("sale.v1.GetVoucherResponse", &["sale_id", "item_id", "item_name", "order_id"], shown),
     ("sale.v1.ListOrdersResponse", &["next_page_token"], shown),
     ("v1.LocalTime", &["date_time", "time_zone", "tzdb_version"], shown),

@@ -17,7 +17,7 @@ use crate::calls::{Served, decoded};
 /// A version that no sale has. A request that expects it succeeds only if it changes nothing.
 const NO_VERSION: u64 = u64::MAX;
 
-/// A use of a topic: the id of the item, the name of its field, and the topic.
+/// A use of a topic: the id of the item (empty for the sale itself), the name of its field, and the topic.
 type Use<'a> = (&'a str, &'a str, &'a str);
 
 /// "set" or "remove", and the use that a request would set or remove.
@@ -32,7 +32,8 @@ pub(crate) async fn put(calls: &[Arc<Served>], caller: &Caller, message: Bytes, 
     let (get, put) = (served(GetSaleRequest::CALL.path), served(PutSaleRequest::CALL.path));
     let request: PutSaleRequest = decoded(message)?;
     let sale_id = request.sale.as_ref().map(|sale| sale.id.clone()).unwrap_or_default();
-    let read = Bytes::from(GetSaleRequest { namespace: request.namespace.clone(), sale_id }.encode_to_vec());
+    let read = GetSaleRequest { namespace: request.namespace.clone(), sale_id, ..Default::default() };
+    let read = Bytes::from(read.encode_to_vec());
     loop {
         let stored = match get.answer(read.clone(), call).await {
             Ok(found) => GetSaleResponse::decode(found).map_err(|error| Error::Internal(error.to_string()))?.sale,
@@ -57,9 +58,8 @@ fn check(caller: &Caller, (verb, (item, field, topic)): Change<'_>) -> Result<()
     caller.check_campaign_topic(topic).map_err(|limit| {
         // The request has not been validated yet.
         let [item, topic] = [item, topic].map(|name| input::text::cut(name, 64));
-        Error::Forbidden {
-            why: format!("the request would {verb} the {field} {topic:?} of the item {item:?}, but {limit}"),
-        }
+        let owner = if item.is_empty() { "the sale".to_owned() } else { format!("the item {item:?}") };
+        Error::Forbidden { why: format!("the request would {verb} the {field} {topic:?} of {owner}, but {limit}") }
     })
 }
 
@@ -79,7 +79,8 @@ fn compare<'a>(request: &'a PutSaleRequest, stored: Option<&'a Sale>) -> (PutSal
 fn topics(sale: Option<&Sale>) -> BTreeSet<Use<'_>> {
     let items = sale.into_iter().flat_map(|sale| &sale.items);
     let named = items.flat_map(|it| [(&*it.id, "topic", &*it.topic), (&*it.id, "approval_topic", &*it.approval_topic)]);
-    named.filter(|(.., topic)| !topic.is_empty()).collect()
+    let of_sale = sale.map(|sale| ("", "rejection_topic", &*sale.rejection_topic));
+    named.chain(of_sale).filter(|(.., topic)| !topic.is_empty()).collect()
 }
 
 #[cfg(test)]
@@ -111,6 +112,14 @@ mod tests {
             let changed: Vec<String> = changed.map(|(verb, (.., topic))| format!("{verb} {topic}")).collect();
             assert_eq!(changed, expected, "{items:?}");
         }
+    }
+
+    #[test]
+    fn the_rejection_topic_is_checked_too() {
+        let with = |topic: &str| Sale { rejection_topic: topic.into(), ..sale(&[]) };
+        let (request, stored) = (PutSaleRequest { sale: Some(with("mail")), ..Default::default() }, with("missed"));
+        let expected = [("set", ("", "rejection_topic", "mail")), ("remove", ("", "rejection_topic", "missed"))];
+        assert_eq!(compare(&request, Some(&stored)).1, expected);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use proto::calls::Call;
 use proto::gift::v1::SearchGiftsRequest;
 use proto::sale::v1::{
     CancelOrderRequest, CancelOrderResponse, GetOrderResponse, GetVoucherResponse, ListOrdersRequest, Order,
-    QuoteCancelRequest, Voucher,
+    QuoteCancelRequest, ReissueVoucherRequest, ReissueVoucherResponse, Voucher,
 };
 use proto::v1::{ApplyBulkRequest, BulkChange, GetResponse, IfExists, PreviewBulkRequest, ScheduleRequest};
 
@@ -76,6 +76,10 @@ pub(crate) fn check_request(caller: &Caller, method: &str, request: &Bytes) -> R
             caller.check_right(Right::FullData, "list orders without a user_id")
         }
         "RefundGift" => caller.check_right(Right::RefundsBeyondTerms, "refund a gift that was sent"),
+        // The new holder can read the code.
+        "ReissueVoucher" if !decoded::<ReissueVoucherRequest>(request.clone())?.user_id.is_empty() => {
+            caller.check_right(Right::FullData, "pass a voucher to another user")
+        }
         "CancelOrder" if decoded::<CancelOrderRequest>(request.clone())?.in_full => check_in_full(),
         "QuoteCancel" if decoded::<QuoteCancelRequest>(request.clone())?.in_full => check_in_full(),
         _ => Ok(()),
@@ -99,6 +103,7 @@ pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Byte
     match call.name {
         "GetOrder" => edit(response, |it: &mut GetOrderResponse| hide_all(&mut it.order)),
         "CancelOrder" => edit(response, |it: &mut CancelOrderResponse| hide_all(&mut it.order)),
+        "ReissueVoucher" => edit(response, |it: &mut ReissueVoucherResponse| hide_all(&mut it.order)),
         "GetVoucher" => edit(response, |it: &mut GetVoucherResponse| it.voucher.iter_mut().for_each(hide)),
         "Get" => {
             let trigger = GetResponse::decode(response.clone()).unwrap_or_default().trigger.unwrap_or_default();
@@ -128,6 +133,7 @@ mod tests {
         "ListOrders sale_id user_id page_size page_token attention",
         "QuoteCancel sale_id order_id units seats vouchers in_full",
         "RefundGift gift_id request_id expected_version reason",
+        "ReissueVoucher sale_id order_id voucher user_id reason request_id",
         "ResendGift gift_id request_id",
         "SearchGifts sender_id shop send_from send_to page_size page_token",
     ];

@@ -86,6 +86,7 @@ fn settle(outcome: payment::PaymentOutcome) -> Settle {
         method: outcome.method,
         error: outcome.error,
         refundable_until: outcome.refundable_until_ms,
+        whole_refund_only: outcome.whole_refund_only,
     }
 }
 

@@ -210,6 +210,8 @@ fn detail(payment: &Payment) -> Vec<(&'static str, String)> {
         ("CAPTURED", money::price(payment.captured_won)),
         ("CAPTURED AT", timestamp::both(payment.captured_at)),
         ("METHOD", clean(&payment.method)),
+        ("REFUNDABLE", if payment.whole_refund_only { "only as a whole" } else { "" }.to_owned()),
+        ("REFUNDABLE UNTIL", timestamp::both(payment.refundable_until)),
         ("REFUND", refund(payment).unwrap_or_default().to_owned()),
         ("REFUNDED AT", timestamp::both(payment.refunded_at)),
         ("ERROR", clean(&payment.error)),

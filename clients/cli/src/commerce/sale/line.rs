@@ -66,12 +66,13 @@ fn describe(place: &Place) -> String {
     let what = match place.state() {
         PlaceState::Completed => "has bought, and is out of the line".to_owned(),
         PlaceState::Expired | PlaceState::Unspecified => "is out of the line".to_owned(),
-        _ if place.sale_closed => "is in the line, and the sale is closed".to_owned(),
+        _ if place.sale_closed => return format!("{} is in the line, and the sale is closed", clean(&place.user_id)),
         PlaceState::Active => format!("can order until {}", timestamp::both(place.ends_at)),
         PlaceState::Waiting if place.may_enter => "may enter now".to_owned(),
         PlaceState::Waiting => {
             let wait = duration::show(Duration::from_secs(place.wait_seconds.into()));
-            format!("waits at position {}, for about {wait}", place.position)
+            let again = if place.rejoins > 0 { " again" } else { "" };
+            format!("waits{again} at position {}, for about {wait}", place.position)
         }
     };
     let units = if place.free == 1 { "unit is" } else { "units are" };

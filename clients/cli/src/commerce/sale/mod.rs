@@ -49,7 +49,7 @@ pub enum Verb {
     Shows {
         /// The id of the sale.
         id: String,
-        /// Leaves out the dates without free seats.
+        /// Leaves out the dates of which nothing can be ordered now.
         #[arg(long)]
         available: bool,
     },

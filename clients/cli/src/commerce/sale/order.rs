@@ -255,7 +255,11 @@ fn events(events: &[OrderEvent]) -> Table {
 fn vouchers(vouchers: &[Voucher]) -> Table {
     let mut table = Table::new(&["CODE", "STATE", "VALID UNTIL", "FOR"]);
     for voucher in vouchers {
-        table.row([grouped(&voucher.code), state(voucher), timestamp::both(voucher.expires_at), worth(voucher)]);
+        let code = match voucher.holder_id.as_str() {
+            "" => grouped(&voucher.code),
+            holder => format!("passed to {holder}"),
+        };
+        table.row([code, state(voucher), timestamp::both(voucher.expires_at), worth(voucher)]);
     }
     table
 }

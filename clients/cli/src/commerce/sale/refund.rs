@@ -1,6 +1,7 @@
 //! `bosingak order cancel`, `quote` and `refund`: the ways in which the money of an order is refunded.
 
 use clap::Args;
+use proto::payment::v1::RefundObstacle;
 use proto::sale::v1::{CancelOrderRequest, Order, QuoteCancelRequest, RefundOrderRequest};
 
 use super::{compatibility, order};
@@ -9,6 +10,7 @@ use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::money;
 use crate::common::operation_id::{OperationId, warn_of_repeat};
+use crate::common::output::warn;
 use crate::common::table::clean;
 
 /// The units to cancel, and the terms to apply.
@@ -97,6 +99,14 @@ pub(super) async fn quote(context: &mut Context, cancellation: Cancellation) -> 
     let units = units.unwrap_or_default();
     let request = QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
     let quote = context.client.send(request).await?;
+    let obstacle = match quote.refund_obstacle() {
+        RefundObstacle::Unspecified => None,
+        RefundObstacle::WholeOnly => Some("the provider refunds this payment only as a whole, and not this part"),
+        RefundObstacle::DeadlinePassed => Some("the provider's deadline for refunds of this payment has passed"),
+    };
+    if let Some(obstacle) = obstacle {
+        warn(context.out.format, &format!("{obstacle}; an operator would have to pay the refund by other means"));
+    }
     if context.out.is_json() {
         return context.out.message(&quote);
     }

@@ -26,15 +26,22 @@ pub(super) async fn run(context: &mut Context, sale_id: String, item_id: String,
     if plan.blocks.is_empty() {
         return context.out.line("the item has no named seats: `bosingak sale get` shows its stock").map(|()| 0);
     }
+    let obstacle = super::view::obstacle(plan.availability()).filter(|_| plan.seats.contains('.'));
     if names {
         // Uses the separator that `order place --seat` accepts.
         let mut table = Table::new(&["STATE", "SEATS"]);
-        for (state, seats) in [("free", &plan.free_seats), ("held", &plan.held_seats), ("sold", &plan.sold_seats)] {
+        for (state, seats) in
+            [(obstacle.unwrap_or("free"), &plan.free_seats), ("held", &plan.held_seats), ("sold", &plan.sold_seats)]
+        {
             table.row([state.to_owned(), seats.join(",")]);
         }
         return context.out.table(&table).map(|()| 0);
     }
-    let (mut table, mut seats) = (Table::new(&["ROW", "SEATS (. free, h held, s sold)"]), plan.seats.chars());
+    let (legend, seats) = match obstacle {
+        Some(_) => ("SEATS (x not on sale, h held, s sold)", plan.seats.replace('.', "x")),
+        None => ("SEATS (. free, h held, s sold)", plan.seats.clone()),
+    };
+    let (mut table, mut seats) = (Table::new(&["ROW", legend]), seats.chars());
     for block in &plan.blocks {
         for row in (block.first_row..).take(block.rows.max(1) as usize) {
             let name = if row == 0 { block.section.clone() } else { format!("{}-{row}", block.section) };

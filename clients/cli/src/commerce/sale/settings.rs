@@ -28,6 +28,18 @@ pub struct SaleOptions {
     /// Gives the sale a waiting line that admits this many users at a time.
     #[arg(long, value_name = "USERS", value_parser = clap::value_parser!(u32).range(1..))]
     line: Option<u32>,
+    /// Sends a user whose active time expires to the end of the line, at most this many times: 0 to 10.
+    #[arg(long = "line-rejoin", value_name = "TIMES")]
+    rejoin_max: Option<u32>,
+    /// Lets only users who have entered through the line read dates and seats.
+    #[arg(long)]
+    line_restrict_reads: bool,
+    /// Closes the sale as soon as no unit is free or held.
+    #[arg(long)]
+    close_when_sold_out: bool,
+    /// The topic that gets, at most once a second, the orders that were rejected as sold out or over the limit.
+    #[arg(long, value_name = "TOPIC")]
+    rejection_topic: Option<String>,
 }
 
 /// Settings of an item.
@@ -36,6 +48,9 @@ pub struct ItemOptions {
     /// The name of the item that users see.
     #[arg(long)]
     name: Option<String>,
+    /// A text about the show or the item, of up to 1,000 characters.
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
     /// The total number of units, including those that are sold.
     #[arg(long, value_name = "UNITS", value_parser = units)]
     stock: Option<u32>,
@@ -92,6 +107,9 @@ pub struct ItemOptions {
     /// The start of the show. From then on nothing is sold, and users cannot cancel.
     #[arg(long, value_name = "TIME")]
     starts: Option<String>,
+    /// The running time of the show, as in 150m.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    duration: Option<Duration>,
     /// The refund of a cancellation, as days before the show and percent: 10=100,7=90,1=70. After the last step, users
     /// cannot cancel. Needs --starts.
     #[arg(long, value_name = "STEPS", value_delimiter = ',', value_parser = refund_step)]
@@ -120,12 +138,26 @@ impl SaleOptions {
         if let Some(active_max) = self.line {
             sale.line.get_or_insert_default().active_max = active_max;
         }
+        if self.rejoin_max.is_some() || self.line_restrict_reads {
+            let option = if self.line_restrict_reads { "--line-restrict-reads" } else { "--line-rejoin" };
+            let no_line = || Failure::usage(option, "the sale has no line", "the same with --line USERS");
+            let line = sale.line.as_mut().ok_or_else(no_line)?;
+            set(&mut line.rejoin_max, &self.rejoin_max);
+            line.restrict_reads |= self.line_restrict_reads;
+        }
+        sale.close_when_sold_out |= self.close_when_sold_out;
+        set(&mut sale.rejection_topic, &self.rejection_topic);
         Ok(())
     }
 
     /// Returns the given options that can set a default value on purpose.
     pub(super) fn given(&self) -> Vec<&'static str> {
-        self.title.iter().map(|_| "--title").collect()
+        let options = [
+            ("--title", self.title.is_some()),
+            ("--line-rejoin", self.rejoin_max.is_some()),
+            ("--rejection-topic", self.rejection_topic.is_some()),
+        ];
+        options.into_iter().filter_map(|(option, is_given)| is_given.then_some(option)).collect()
     }
 }
 
@@ -164,6 +196,8 @@ impl ItemOptions {
             return Err(Failure::usage("--stock", message, "--seats with all its blocks, and the new ones"));
         }
         set(&mut item.name, &self.name);
+        set(&mut item.description, &self.description);
+        item.duration = self.duration.map(duration::proto).or(item.duration);
         set(&mut item.stock, &self.stock);
         set_list(&mut item.seats, &self.seats);
         set(&mut item.user_limit, &self.user_limit);
@@ -213,6 +247,7 @@ impl ItemOptions {
     pub(super) fn given(&self) -> Vec<&'static str> {
         let options = [
             ("--name", self.name.is_some()),
+            ("--description", self.description.is_some()),
             ("--user-limit", self.user_limit.is_some()),
             ("--off-sale", self.on_sale || self.off_sale),
             ("--valid-days", self.valid_days.is_some()),

@@ -7,8 +7,9 @@ use proto::sale::v1::{Item, PutSaleRequest, Sale, SaleState};
 use super::compatibility;
 use super::settings::{ItemOptions, SaleOptions};
 use crate::common::context::Context;
-use crate::common::failure::Failure;
+use crate::common::failure::{Failure, UPGRADE};
 use crate::common::output::warn;
+use crate::common::table::clean;
 use crate::common::timestamp;
 
 /// The maximum number of attempts while other callers change the sale concurrently.
@@ -41,7 +42,12 @@ pub struct UpdateOptions {
 enum Removable {
     Title,
     Line,
+    LineRejoin,
+    LineRestrictReads,
+    CloseWhenSoldOut,
+    RejectionTopic,
     Name,
+    Description,
     Seats,
     ValidUntil,
     Price,
@@ -51,6 +57,7 @@ enum Removable {
     ApprovalTopic,
     Show,
     Starts,
+    Duration,
     Refund,
     FreeDays,
     Fee,
@@ -84,17 +91,38 @@ pub(super) async fn change(
         }
         compatibility::require_for_settings(client, &before, &sale).await?;
         attempts += 1;
-        let request = PutSaleRequest { expected_version: before.version, sale: Some(sale), ..Default::default() };
+        let request =
+            PutSaleRequest { expected_version: before.version, sale: Some(sale.clone()), ..Default::default() };
         let may_retry =
             |error: &client::Error| error.is_retryable() || error.reason() == Some(&Reason::VersionMismatch);
         match client.send(request).await {
             Err(error) if attempts < ATTEMPTS_MAX && may_retry(&error) => {}
-            answer => return Ok((before, answer?.sale.unwrap_or_default())),
+            answer => {
+                let after = answer?.sale.unwrap_or_default();
+                return check_stored(&sale, &after).map(|()| (before, after));
+            }
         }
     }
 }
 
+/// Fails if a node of release 0.3.0, which ignores fields that it does not know, has dropped settings.
+pub(super) fn check_stored(sent: &Sale, stored: &Sale) -> Result<(), Failure> {
+    let has_new_settings = |sale: &Sale| {
+        sale.close_when_sold_out
+            || !sale.rejection_topic.is_empty()
+            || sale.line.as_ref().is_some_and(|line| line.rejoin_max > 0 || line.restrict_reads)
+            || sale.items.iter().any(|item| !item.description.trim().is_empty() || item.duration.is_some())
+    };
+    if has_new_settings(sent) && !has_new_settings(stored) {
+        let message = "the server ignored the settings that release 0.4.0 adds, and stored the others";
+        return Err(Failure::error(message).or_hint(UPGRADE));
+    }
+    Ok(())
+}
+
+/// Prints the server's warnings about a change, and warns if it has reopened the sale.
 pub(super) fn warn_if_reopened(context: &Context, before: &Sale, after: &Sale) {
+    after.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
     let again = match (before.state(), after.state()) {
         (SaleState::Closed, SaleState::Open) => "is open again".to_owned(),
         (SaleState::Closed, SaleState::Scheduled) => format!("opens again {}", timestamp::relative(after.opens_at)),
@@ -105,16 +133,13 @@ pub(super) fn warn_if_reopened(context: &Context, before: &Sale, after: &Sale) {
 
 impl UpdateOptions {
     fn changes_items(&self) -> bool {
-        self.of_item != ItemOptions::default()
-            || self.remove.iter().any(|setting| !matches!(setting, Removable::Title | Removable::Line))
+        let is_of_item = |setting: &Removable| !setting.remove_from_sale(&mut Sale::default());
+        self.of_item != ItemOptions::default() || self.remove.iter().any(is_of_item)
     }
 
     fn apply(&self, sale: &mut Sale) -> Result<(), Failure> {
-        if self.remove.contains(&Removable::Title) {
-            sale.title.clear();
-        }
-        if self.remove.contains(&Removable::Line) {
-            sale.line = None;
+        for setting in &self.remove {
+            setting.remove_from_sale(sale);
         }
         self.of_sale.apply(sale)?;
         self.of_item.reject_zeros()?;
@@ -144,9 +169,30 @@ impl UpdateOptions {
 }
 
 impl Removable {
+    /// Removes a setting of the whole sale. Returns false for a setting of items.
+    fn remove_from_sale(self, sale: &mut Sale) -> bool {
+        match self {
+            Removable::Title => sale.title.clear(),
+            Removable::Line => sale.line = None,
+            Removable::LineRejoin => sale.line.iter_mut().for_each(|line| line.rejoin_max = 0),
+            Removable::LineRestrictReads => sale.line.iter_mut().for_each(|line| line.restrict_reads = false),
+            Removable::CloseWhenSoldOut => sale.close_when_sold_out = false,
+            Removable::RejectionTopic => sale.rejection_topic.clear(),
+            _ => return false,
+        }
+        true
+    }
+
     fn remove_from(self, item: &mut Item) {
         match self {
-            Removable::Title | Removable::Line => {}
+            Removable::Title
+            | Removable::Line
+            | Removable::LineRejoin
+            | Removable::LineRestrictReads
+            | Removable::CloseWhenSoldOut
+            | Removable::RejectionTopic => {}
+            Removable::Description => item.description.clear(),
+            Removable::Duration => item.duration = None,
             Removable::Name => item.name.clear(),
             Removable::Seats => item.seats.clear(),
             Removable::ValidUntil => (item.valid_until, item.valid_until_local) = (None, None),
@@ -183,12 +229,13 @@ mod tests {
             "title": "Tour",
             "closesAt": "2027-03-01T03:00:00Z",
             "closesAtLocal": { "dateTime": "2027-03-01T12:00", "timeZone": "Asia/Seoul" },
-            "line": { "activeMax": 10, "waitingMax": 500 },
+            "line": { "activeMax": 10, "waitingMax": 500, "rejoinMax": 1 },
+            "rejectionTopic": "missed",
             "items": [
                 { "id": "a", "stock": 5, "priceWon": 900, "payWithin": "60s", "validDays": 30, "show": "sat",
                   "cancelTerms": { "freeDays": 1, "feeWon": 100 } },
                 { "id": "b", "seats": [{ "seatsPerRow": 3 }], "show": "sat" },
-                { "id": "c", "approvalTopic": "check", "approveWithin": "60s" },
+                { "id": "c", "approvalTopic": "check", "approveWithin": "60s", "description": "Tea" },
             ],
         })
     }
@@ -204,6 +251,15 @@ mod tests {
         for (options, changes) in [
             ("--item a --stock 200", json!({ "/items/0/stock": 200 })),
             ("--line 20", json!({ "/line/activeMax": 20 })),
+            ("--line-rejoin 2 --line-restrict-reads", json!({ "/line/rejoinMax": 2, "/line/restrictReads": true })),
+            ("--close-when-sold-out", json!({ "/closeWhenSoldOut": true })),
+            ("--rejection-topic other", json!({ "/rejectionTopic": "other" })),
+            ("--remove rejection-topic,line-rejoin", json!({ "/rejectionTopic": null, "/line/rejoinMax": 0 })),
+            (
+                "--item b --description Act --duration 2m",
+                json!({ "/items/1/description": "Act", "/items/1/duration": "120s" }),
+            ),
+            ("--item c --remove description", json!({ "/items/2/description": null })),
             ("--remove line,title", json!({ "/line": null, "/title": null })),
             ("--closes 2028-01-01T00:00:00Z", json!({ "/closesAt": "2028-01-01T00:00:00Z", "/closesAtLocal": null })),
             ("--of-show sat --user-limit 4", json!({ "/items/0/userLimit": 4, "/items/1/userLimit": 4 })),
@@ -234,6 +290,14 @@ mod tests {
             let failure = updated(&format!("--item a {option} 0")).expect_err(option);
             assert!(failure.message().starts_with(option), "{}", failure.message());
         }
+    }
+
+    #[test]
+    fn a_setting_that_would_have_no_effect_is_an_error() {
+        let failure = updated("--remove line --line-rejoin 1").expect_err("no line");
+        assert!(failure.message().starts_with("--line-rejoin"), "{}", failure.message());
+        let sent = Sale { close_when_sold_out: true, ..Sale::default() };
+        assert!(check_stored(&sent, &sent).is_ok() && check_stored(&sent, &Sale::default()).is_err());
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Formats a sale as text.
 
 use prost_types::Timestamp;
-use proto::sale::v1::{Item, Sale};
+use proto::sale::v1::{Availability, Item, Sale, SaleState};
 use proto::v1::LocalTime;
 
 use super::line;
@@ -20,6 +20,7 @@ pub(super) fn print(out: &mut Output, sale: &Sale) -> Result<(), Failure> {
         ("CLOSES", time(sale.closes_at, sale.closes_at_local.as_ref())),
         ("VERSION", sale.version.to_string()),
         ("LINE", sale.line.as_ref().map(line::counts).unwrap_or_default()),
+        ("OPTIONS", options(sale)),
     ];
     out.print_fields(sale, &fields)?;
     if out.is_json() {
@@ -44,7 +45,34 @@ pub(super) fn table(sales: &[Sale]) -> Table {
 }
 
 fn state(sale: &Sale) -> String {
-    sale.state().as_str_name().trim_start_matches("SALE_STATE_").to_lowercase()
+    let state = sale.state().as_str_name().trim_start_matches("SALE_STATE_").to_lowercase();
+    match obstacle(sale.availability()) {
+        Some(obstacle) if sale.state() == SaleState::Open => format!("{state} ({obstacle})"),
+        _ => state,
+    }
+}
+
+/// Returns the reason why an item cannot be ordered. A node before release 0.4.0 gives none.
+pub(super) fn obstacle(availability: Availability) -> Option<&'static str> {
+    match availability {
+        Availability::Unspecified | Availability::OnSale => None,
+        Availability::SoldOut => Some("sold out"),
+        Availability::NotOpen => Some("not open yet"),
+        Availability::OffSale => Some("off sale"),
+        Availability::Begun => Some("show has begun"),
+        Availability::Closed => Some("closed"),
+    }
+}
+
+fn options(sale: &Sale) -> String {
+    let line = sale.line.clone().unwrap_or_default();
+    let parts = [
+        (line.rejoin_max > 0).then(|| format!("line rejoin {}", line.rejoin_max)),
+        line.restrict_reads.then(|| "line restricts reads".to_owned()),
+        sale.close_when_sold_out.then(|| "closes when sold out".to_owned()),
+        (!sale.rejection_topic.is_empty()).then(|| format!("rejections to {}", clean(&sale.rejection_topic))),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
 /// Formats a time as it was given, with its distance from now.
@@ -67,7 +95,9 @@ fn items(items: &[Item]) -> Table {
     for item in items {
         let results = item.results.clone().unwrap_or_default();
         let refused: Vec<String> = results.refused.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
-        let free = if item.on_sale() { item.free.to_string() } else { format!("{} (off sale)", item.free) };
+        let obstacle = if item.on_sale() { obstacle(item.availability()) } else { Some("off sale") };
+        let obstacle = obstacle.filter(|_| item.availability() != Availability::SoldOut);
+        let free = obstacle.map_or_else(|| item.free.to_string(), |obstacle| format!("{} ({obstacle})", item.free));
         table.row([
             item.id.clone(),
             if item.price_won == 0 { String::new() } else { money::price(item.price_won) },
@@ -98,12 +128,14 @@ fn terms(item: &Item) -> String {
     let parts = [
         (!item.show.is_empty()).then(|| format!("show {}", item.show)),
         item.starts_at.map(|at| format!("starts {}", time(Some(at), item.starts_at_local.as_ref()))),
+        duration::of_proto(item.duration).map(|length| format!("lasts {}", duration::show(length))),
         (!item.providers.is_empty()).then(|| format!("paid by {}", item.providers.join(" or "))),
         (!item.approval_topic.is_empty()).then(approval),
         (!steps.is_empty()).then(|| format!("refund {}", steps.join(","))),
         cancel.free_days.map(|days| format!("{days} free days")),
         (cancel.fee_won > 0).then(|| format!("fee {}", money::price(cancel.fee_won))),
         cancel.not_cancellable.then(|| "not cancellable".to_owned()),
+        (!item.description.is_empty()).then(|| format!("\"{}\"", cut(&item.description, 40))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
@@ -113,6 +145,15 @@ mod tests {
     use proto::sale::v1::Results;
 
     use super::*;
+
+    #[test]
+    fn nothing_looks_on_sale_that_cannot_be_ordered() {
+        let sale =
+            Sale { state: SaleState::Open.into(), availability: Availability::SoldOut.into(), ..Sale::default() };
+        assert_eq!(state(&sale), "open (sold out)");
+        let item = Item { free: 5, on_sale: Some(true), availability: Availability::Closed.into(), ..Item::default() };
+        assert!(items(&[item]).to_string().contains("5 (closed)"));
+    }
 
     #[test]
     fn the_counters_of_an_item_are_in_one_line() {

@@ -1,11 +1,12 @@
-//! `bosingak voucher`: checks, uses, returns, lists and extends vouchers.
+//! `bosingak voucher`: checks, uses, returns, lists, extends and reissues vouchers.
 
 use std::io::{BufRead, IsTerminal, Write};
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use proto::sale::v1::{
-    ExtendVoucherRequest, GetVoucherRequest, ListVoucherUsesRequest, ListVouchersRequest, ReturnVoucherRequest,
-    UseVoucherRequest, Voucher, VoucherState,
+    ExtendVoucherRequest, GetVoucherRequest, ListVoucherUsesRequest, ListVouchersRequest, ReissueVoucherRequest,
+    ReturnVoucherRequest, UseVoucherRequest, Voucher, VoucherState,
 };
 
 use super::order::{self, grouped, state, worth};
@@ -51,12 +52,14 @@ pub enum Verb {
     },
     /// Moves the expiry of an order's vouchers to a later time, also after they have expired. For operators.
     Extend(ExtendOptions),
+    /// Gives a voucher a new code, and with --to a new holder. The old code stops working.
+    Reissue(ReissueOptions),
 }
 
 impl Verb {
     /// Returns whether the command finds its voucher by a code.
     pub fn reads_code(&self) -> bool {
-        !matches!(self, Verb::List { .. } | Verb::Extend(_))
+        !matches!(self, Verb::List { .. } | Verb::Extend(_) | Verb::Reissue(_))
     }
 }
 
@@ -104,6 +107,28 @@ pub struct ExtendOptions {
     confirm: Confirm,
 }
 
+#[derive(Args)]
+pub struct ReissueOptions {
+    /// The id of the sale.
+    sale: String,
+    /// The id of the order.
+    order: String,
+    /// The voucher, counted from 1. Needed if the order has several.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    voucher: Option<u32>,
+    /// Passes the voucher to this user, who then finds its code with `voucher list`. Refunds still go to the payer.
+    #[arg(long, alias = "user", value_name = "USER", value_parser = NonEmptyStringValueParser::new())]
+    to: Option<String>,
+    /// The reason, for the audit log: at most 200 characters without personal data.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Your id for this request (default: a new one). A retry with the same id does not replace the code again.
+    #[arg(long, alias = "request-id", value_parser = NonEmptyStringValueParser::new())]
+    id: Option<String>,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     let code = if verb.reads_code() { code(&mut std::io::stdin().lock())? } else { String::new() };
     match verb {
@@ -121,6 +146,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Uses { limit } => uses(context, code, limit).await,
         Verb::List { user, limit } => list(context, user, limit).await,
         Verb::Extend(options) => extend(context, options).await,
+        Verb::Reissue(options) => reissue(context, options).await,
     }
     .map(|()| 0)
 }
@@ -210,6 +236,26 @@ async fn extend(context: &mut Context, options: ExtendOptions) -> Result<(), Fai
     };
     let extended = context.client.send(request).await?.order.unwrap_or_default();
     order::print(context, &extended)
+}
+
+async fn reissue(context: &mut Context, options: ReissueOptions) -> Result<(), Failure> {
+    let ReissueOptions { sale, order, voucher, to, reason, id, confirm } = options;
+    let which = format!("voucher {} of {}", voucher.unwrap_or(1), clean(&order));
+    confirm.ask(&match &to {
+        Some(user) => format!("passing {which} to {}", clean(user)),
+        None => format!("replacing the code of {which}"),
+    })?;
+    let request = ReissueVoucherRequest {
+        sale_id: sale,
+        order_id: order,
+        voucher: voucher.unwrap_or_default(),
+        user_id: to.unwrap_or_default(),
+        reason,
+        request_id: id.unwrap_or_else(client::new_id),
+        ..Default::default()
+    };
+    let reissued = context.client.send(request).await?.order.unwrap_or_default();
+    order::print(context, &reissued)
 }
 
 /// Prints a response as JSON, or its voucher as one line.

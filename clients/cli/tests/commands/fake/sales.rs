@@ -163,7 +163,7 @@ impl SaleService for Fake {
         if request.into_inner().sale_id == "old" {
             return Err(tonic::Status::unimplemented(""));
         }
-        ok(QuoteCancelResponse { refund_won: 4_000, fee_won: 500, vouchers: vec![1] })
+        ok(QuoteCancelResponse { refund_won: 4_000, fee_won: 500, vouchers: vec![1], ..Default::default() })
     }
 
     async fn refund_order(&self, request: Request<RefundOrderRequest>) -> Answer<RefundOrderResponse> {
@@ -175,6 +175,12 @@ impl SaleService for Fake {
         let extended = voucher().map(|voucher| Voucher { expires_at: moment(1_830_265_200), ..voucher });
         let vouchers = extended.into_iter().collect();
         ok(ExtendVoucherResponse { order: Some(Order { vouchers, ..order(&request.into_inner().order_id) }) })
+    }
+
+    async fn reissue_voucher(&self, request: Request<ReissueVoucherRequest>) -> Answer<ReissueVoucherResponse> {
+        let ReissueVoucherRequest { order_id, user_id: holder_id, .. } = request.into_inner();
+        let passed = voucher().map(|voucher| Voucher { holder_id, code: String::new(), ..voucher });
+        ok(ReissueVoucherResponse { order: Some(Order { vouchers: passed.into_iter().collect(), ..order(&order_id) }) })
     }
 
     async fn list_voucher_uses(&self, request: Request<ListVoucherUsesRequest>) -> Answer<ListVoucherUsesResponse> {

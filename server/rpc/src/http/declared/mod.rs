@@ -148,7 +148,11 @@ async fn answer(
     let answer = answer.map_err(|problem| problem.with_fields(|field| http_field_name(call, field)))?;
     let answer = Encoded::new(call.response, answer.into())?;
     let (replayed, existed) = (answer.number("replayed") != 0, answer.number("existed") != 0);
-    let etag = answer.text("etag").map(|etag| format!("\"{etag}\""));
+    // The field covers only a seat map. A cached response must also end when its item goes on or off sale.
+    let etag = answer.text("etag").map(|etag| match answer.number("availability") {
+        0 | 1 => format!("\"{etag}\""),
+        not_on_sale => format!("\"{etag}-{not_on_sale}\""),
+    });
     // The ETag may be in a list, or marked as weak by a proxy that compresses.
     let is_known = etag
         .as_ref()

@@ -28,6 +28,7 @@ const IN_REQUESTS: &[(&str, &[&str])] = &[
     ("bosingak.sale.v1.ListVoucherUsesRequest", &["code"]),
     ("bosingak.sale.v1.PlaceOrderRequest", &["item_id"]),
     ("bosingak.sale.v1.RefundOrderRequest", &["amount_won", "reason"]),
+    ("bosingak.sale.v1.ReissueVoucherRequest", &["reason"]),
     ("bosingak.sale.v1.ReturnVoucherRequest", &["code"]),
     ("bosingak.sale.v1.Sale", &["items"]),
     ("bosingak.sale.v1.UseVoucherRequest", &["code"]),

@@ -1,0 +1,33 @@
+//! Whether an item can be ordered. Every list takes its answer from here.
+
+use scheduler::time::Timestamp;
+
+use super::command::Stocked;
+use super::record::{Sale, State};
+
+/// Whether an item can be ordered, or why not. The lowest value of its items is that of a sale.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Availability {
+    OnSale,
+    /// No unit is free, but held ones may return.
+    SoldOut,
+    NotOpen,
+    OffSale,
+    /// Its show has begun.
+    Begun,
+    Closed,
+}
+
+impl Stocked {
+    /// Returns whether a user who is admitted and within the limit can order a unit at `now`.
+    pub fn availability(&self, sale: &Sale, now: Timestamp) -> Availability {
+        match (sale.state(now), &self.item) {
+            (State::Closed, _) | (_, None) => Availability::Closed,
+            (_, Some(item)) if item.has_begun(now) => Availability::Begun,
+            (_, Some(item)) if !item.on_sale => Availability::OffSale,
+            (State::Scheduled, _) => Availability::NotOpen,
+            _ if self.free() == 0 => Availability::SoldOut,
+            _ => Availability::OnSale,
+        }
+    }
+}

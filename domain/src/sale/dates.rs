@@ -1,0 +1,169 @@
+//! Changes of the start or the validity of tickets that are sold.
+//!
+//! One command cannot rewrite all orders of an item. So the item remembers its former dates, and each order takes its
+//! dates from the item when it is read. From feature level 4 on, it keeps the best that it has ever had.
+
+use scheduler::domain::DomainError;
+use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
+
+use super::command::Stocked;
+use super::record::{Item, Order};
+use crate::context::Context;
+use crate::event::{self, Event};
+use crate::ledger::Day;
+use crate::subject;
+use crate::triggers::Purpose;
+
+/// The most former dates of an item. Beyond it the oldest two are merged, in favour of their buyers.
+const FORMER_MAX: usize = 16;
+
+/// The dates that an item had before a change.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct FormerDates {
+    /// The version of the sale that replaced them.
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    /// The number of the item's newest order at that time.
+    #[prost(uint64, tag = "2")]
+    pub last_order: u64,
+    /// The start of the show; 0: there was none.
+    #[prost(uint64, tag = "3")]
+    pub starts_at: u64,
+    /// The expiry of a voucher that was issued early enough for `valid_days` not to matter.
+    #[prost(uint64, tag = "4")]
+    pub ends_at: u64,
+    /// As in [`Item`].
+    #[prost(uint32, tag = "5")]
+    pub valid_days: u32,
+}
+
+impl FormerDates {
+    /// Returns the expiry that they gave a voucher.
+    fn voucher_ends(&self, issued: Timestamp) -> u64 {
+        match self.valid_days {
+            0 => self.ends_at,
+            days => self.ends_at.max(Day(Day::of(issued).0 + days + 1).start().as_millis()),
+        }
+    }
+}
+
+impl Item {
+    /// Returns its former dates, if this version of the sale has replaced them for tickets that were sold or held.
+    pub fn dates_replaced_by(&self, version: u64) -> Option<&FormerDates> {
+        self.former_dates.last().filter(|former| former.version == version)
+    }
+}
+
+/// Sets the fields of an item that record changes of its dates. `old` is the stored item, and `version` is the version
+/// that the sale is about to get.
+pub(super) fn remember(cx: &Context<'_, '_, '_, '_>, old: Option<&Stocked>, new: &mut Item, version: u64) {
+    (new.dates_changed, new.former_dates) = (false, Vec::new());
+    let Some(Stocked { item: Some(old), counts: Some(counts), .. }) = old else { return };
+    let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
+    let differ = dates(old) != dates(new);
+    let has_tickets = counts.orders > 0 && (old.is_ticket() || new.is_ticket());
+    new.dates_changed = cx.has_control_level() && (old.dates_changed || has_tickets && differ);
+    new.former_dates.clone_from(&old.former_dates);
+    if cx.level() < LEVEL_FOURTH || !new.dates_changed || !differ || counts.taken() == 0 {
+        return;
+    }
+    let former = &mut new.former_dates;
+    if former.len() >= FORMER_MAX {
+        let oldest = former.remove(0);
+        let next = &mut former[0];
+        next.starts_at = next.starts_at.max(oldest.starts_at);
+        next.ends_at = next.ends_at.max(oldest.ends_at);
+        next.valid_days = next.valid_days.max(oldest.valid_days);
+    }
+    former.push(FormerDates {
+        version,
+        last_order: counts.orders,
+        starts_at: old.starts_at,
+        ends_at: old.voucher_ends(Timestamp::MIN),
+        valid_days: old.valid_days,
+    });
+}
+
+/// Gives tickets the dates of their item: refunds count back from its start, and it decides their expiry.
+pub(super) fn follow(item: &Item, order: &mut Order) {
+    let started = order.terms.as_ref().map_or(0, |terms| terms.starts_at);
+    // Before feature level 3, tickets followed only a move of the start, and their validity never shrank.
+    let was_moved = started != 0 && item.starts_at != 0 && item.starts_at != started;
+    if !item.dates_changed && !was_moved {
+        return;
+    }
+    let issued = if item.dates_changed { order.placed.max(order.paying_since) } else { order.placed };
+    let issued = Timestamp::from_millis(issued);
+    let former = &item.former_dates[item.former_dates.partition_point(|former| former.last_order < order.number)..];
+    let latest_start = latest_start(order, former, issued);
+    if item.starts_at != started || latest_start > started {
+        let terms = order.terms.get_or_insert_default();
+        terms.starts_at = item.starts_at;
+        terms.latest_start = terms.latest_start.max(latest_start);
+    }
+    let ends = former.iter().map(|former| former.voucher_ends(issued)).fold(item.voucher_ends(issued), u64::max);
+    // Only changes at feature level 3 could shorten the validity, unless they left the tickets without any date.
+    let has_date = item.starts_at != 0 || item.valid_until != 0;
+    let may_shrink = item.dates_changed && item.former_dates.is_empty() && has_date;
+    for voucher in &mut order.vouchers {
+        voucher.expires_at = ends.max(if may_shrink { voucher.extended_until } else { voucher.expires_at });
+    }
+}
+
+/// Returns the latest start that a stored order has had, which is the time until which it could be cancelled.
+fn latest_start(order: &Order, former: &[FormerDates], issued: Timestamp) -> u64 {
+    let (started, has_steps) =
+        order.terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.steps.is_empty()));
+    let latest = former.iter().map(|former| former.starts_at).fold(started, u64::max);
+    if started != 0 || has_steps {
+        return latest;
+    }
+    // A voucher that was bought without a start could be cancelled until it expired.
+    let undated = former.iter().take_while(|former| former.starts_at == 0);
+    let stored = order.vouchers.first().map_or(0, |voucher| voucher.expires_at);
+    undated.map(|former| former.voucher_ends(issued).max(stored)).fold(latest, u64::max)
+}
+
+/// Removes from an order the part of [`follow`] that nodes below feature level 4 would not store.
+pub(super) fn prepare_to_store(cx: &Context<'_, '_, '_, '_>, order: &mut Order) {
+    if let Some(terms) = order.terms.as_mut().filter(|_| cx.level() < LEVEL_FOURTH) {
+        terms.latest_start = 0;
+    }
+}
+
+/// The payload of `item.dates_changed`. Do not reorder the fields: all replicas must write the same bytes.
+#[derive(Debug, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+struct DatesJson<'a> {
+    event: &'a str,
+    sale_id: &'a str,
+    item_id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    starts_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    former_starts_at: Option<String>,
+    /// The version of the sale.
+    version: String,
+}
+
+/// Schedules an event in the item's topic, if this version of the sale has changed the dates of its tickets.
+pub(super) fn announce(
+    cx: &mut Context<'_, '_, '_, '_>,
+    sale: &str,
+    item: &Item,
+    version: u64,
+) -> Result<(), DomainError> {
+    let Some(former) = item.dates_replaced_by(version).filter(|_| !item.topic.is_empty()) else { return Ok(()) };
+    let (name, time) = ("item.dates_changed", |ms: u64| (ms != 0).then(|| event::rfc3339(ms)));
+    let payload = event::json(&DatesJson {
+        event: name,
+        sale_id: sale,
+        item_id: &item.id,
+        starts_at: time(item.starts_at),
+        former_starts_at: time(former.starts_at),
+        version: version.to_string(),
+    })?;
+    let subject = subject::of_sale(sale);
+    event::schedule(cx, Event { name, subject: &subject, purpose: Purpose::Notify, topic: &item.topic, payload })
+}

@@ -1,0 +1,41 @@
+//! Closes a sale with `close_when_sold_out` in the command that leaves no unit free or held.
+
+use scheduler::domain::DomainError;
+
+use super::command::Stocked;
+use super::record::{Counts, Order, Sale, State};
+use super::{housekeeping, manage, read, transition};
+use crate::context::Context;
+use crate::keys;
+
+/// Returns whether a sale with the stored items is to close now.
+///
+/// An item that is off sale keeps the sale open while it has units, because the seller may release them later.
+pub(super) fn is_due(cx: &Context<'_, '_, '_, '_>, sale: &Sale) -> Result<bool, DomainError> {
+    if !sale.close_when_sold_out || sale.state(cx.now()) != State::Open {
+        return Ok(false);
+    }
+    let is_gone = |one: &Stocked| {
+        let has_begun = one.item.as_ref().is_some_and(|item| item.has_begun(cx.now()));
+        (one.free() == 0 || has_begun) && one.counts.as_ref().is_none_or(|counts| counts.held == 0)
+    };
+    Ok(read::stocked(cx, cx.namespace(), &sale.id)?.iter().all(is_gone))
+}
+
+/// Closes the sale if this complete order was its last.
+pub(super) fn after_order(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
+    let mut sale = manage::find(cx, &order.sale)?;
+    if !sale.close_when_sold_out {
+        return Ok(());
+    }
+    // Most orders need no look at the other items. The seats of a show may be sold through another price class.
+    let key = keys::counts_of_sale(cx.namespace(), &order.sale, &order.item);
+    let (item, counts) = (transition::item(cx, order)?, cx.get::<Counts>("counts", &key)?.unwrap_or_default());
+    let has_more = counts.held > 0 || (item.show.is_empty() && counts.free(item.stock) > 0);
+    if has_more || !is_due(cx, &sale)? {
+        return Ok(());
+    }
+    sale.close(cx.now());
+    sale.version += 1;
+    housekeeping::save(cx, sale)
+}

@@ -1,0 +1,128 @@
+//! Changes of the dates of tickets that are sold.
+
+use domain::sale::{self, CancelOrder, Item, PlaceOrder};
+use domain::triggers::Purpose;
+use scheduler::time::Timestamp;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+use serde_json::{Value, json};
+
+use crate::paid::{capture, product};
+use crate::refunds::{bought, cancel, march, some, ticket};
+use crate::world::*;
+
+/// Returns a ticket for 19:00 on a day of March, which may be beyond its end.
+fn on(day: u64) -> Item {
+    Item { starts_at: march(day, 19, 0), user_limit: 5, ..ticket(1_000, &[(10, 100), (1, 70)]) }
+}
+
+/// Returns the refund of an order's first unit at noon of each of these days; 0 if it cannot be cancelled.
+fn refunds<const N: usize>(world: &World, id: &str, days: [u64; N]) -> [u64; N] {
+    let command = CancelOrder { vouchers: vec![1], ..CancelOrder::default() };
+    days.map(|day| {
+        let quote = sale::quote(&world.order(id), &command, Timestamp::from_millis(march(day, 12, 0)), world.level);
+        quote.map_or(0, |quote| quote.refund_won())
+    })
+}
+
+fn expiry(world: &World, id: &str) -> u64 {
+    world.order(id).vouchers[0].expires_at
+}
+
+fn buy(world: &mut World, id: &str, units: u32) {
+    world.place(PlaceOrder { units, ..order(id, id) }).expect("placed");
+    capture(world, id);
+}
+
+#[test]
+fn an_earlier_show_cuts_neither_refunds_nor_validity_of_tickets_that_are_sold() {
+    let mut world = bought(on(31), 2);
+    world.put(vec![on(10)]).expect("moved");
+    buy(&mut world, "order-2", 1);
+    // The cancellation stores the order with its new start.
+    for _ in 0..2 {
+        assert_eq!(refunds(&world, "order-1", [5, 21, 22, 30, 31]), [1_000, 1_000, 700, 700, 0]);
+        assert_eq!(expiry(&world, "order-1"), march(33, 0, 0));
+        assert_eq!(cancel(&mut world, some(1, 1)), Ok(1_000));
+    }
+    assert_eq!((refunds(&world, "order-2", [5, 10]), expiry(&world, "order-2")), ([700, 0], march(12, 0, 0)));
+}
+
+#[test]
+fn a_show_that_moves_later_and_back_keeps_the_later_terms() {
+    let mut world = bought(on(31), 1);
+    world.put(vec![on(60)]).expect("moved");
+    buy(&mut world, "order-2", 1);
+    world.put(vec![on(31)]).expect("moved back");
+    buy(&mut world, "order-3", 1);
+    for (id, expected, last_day) in
+        [("order-1", [1_000, 700], 62), ("order-2", [1_000, 700], 62), ("order-3", [0, 0], 33)]
+    {
+        assert_eq!((refunds(&world, id, [50, 51]), expiry(&world, id)), (expected, march(last_day, 0, 0)), "{id}");
+    }
+}
+
+#[test]
+fn a_show_without_a_date_keeps_the_former_one_when_it_gets_an_earlier_one() {
+    let mut world = bought(on(31), 2);
+    world.put(vec![Item { starts_at: 0, refund_steps: Vec::new(), ..on(31) }]).expect("postponed");
+    cancel(&mut world, some(1, 1)).expect("cancelled");
+    assert_eq!(refunds(&world, "order-1", [30]), [1_000]);
+    world.put(vec![on(20)]).expect("dated");
+    assert_eq!(refunds(&world, "order-1", [21, 30, 31]), [1_000, 700, 0]);
+}
+
+#[test]
+fn a_coupon_that_becomes_a_ticket_keeps_its_validity_and_its_refund() {
+    let mut world = bought(product(5), 2);
+    world.put(vec![Item { show: "sun".into(), ..on(5) }]).expect("dated");
+    for _ in 0..2 {
+        assert_eq!((refunds(&world, "order-1", [31, 32]), expiry(&world, "order-1")), ([1_000, 0], march(32, 0, 0)));
+        cancel(&mut world, some(1, 1)).expect("cancelled");
+    }
+}
+
+#[test]
+fn many_changes_are_stored_in_bounded_space_and_cut_nothing() {
+    let mut world = bought(on(31), 1);
+    for day in (40..80).rev() {
+        world.put(vec![on(day)]).expect("moved");
+    }
+    assert_eq!(world.stocked()[0].item.as_ref().expect("an item").former_dates.len(), 16);
+    assert_eq!((refunds(&world, "order-1", [69, 70]), expiry(&world, "order-1")), ([1_000, 700], march(81, 0, 0)));
+}
+
+#[test]
+fn a_move_at_level_3_is_corrected_while_the_order_still_has_its_first_start() {
+    let mut world = World::at_level(LEVEL_CONTROL);
+    world.put(vec![on(31)]).expect("put");
+    world.now = OPENS;
+    buy(&mut world, "order-1", 2);
+    buy(&mut world, "order-2", 1);
+    world.put(vec![on(10)]).expect("moved");
+    assert_eq!((cancel(&mut world, some(1, 1)), expiry(&world, "order-1")), (Ok(700), march(12, 0, 0)));
+    assert_eq!(world.order("order-1").terms.expect("terms").latest_start, 0, "0.3.0 stores the same bytes");
+    assert_eq!(refunds(&world, "order-2", [5]), [700]);
+    world.level = LEVEL_FOURTH;
+    assert_eq!(refunds(&world, "order-2", [5]), [1_000]);
+}
+
+#[test]
+fn each_change_of_sold_tickets_has_one_event_for_each_item() {
+    let classes =
+        |day| ["coupon", "child", "unsold"].map(|id| Item { id: id.into(), topic: "orders".into(), ..on(day) });
+    let mut world = World::default();
+    world.put(classes(30).into()).expect("put");
+    world.put(classes(31).into()).expect("moved without orders");
+    world.now = OPENS;
+    buy(&mut world, "order-1", 1);
+    world.place(PlaceOrder { item: "child".into(), ..order("order-2", "lee") }).expect("held");
+    assert_eq!([0; 2].map(|_| world.put(classes(10).into()).expect("moved").replayed), [false, true]);
+    world.put(classes(10).map(|item| Item { stock: 9, ..item }).into()).expect("no dates change");
+    let events = world.due(Purpose::Notify).into_iter().filter(|work| work.id.starts_with("bosingak.sale."));
+    let events: Vec<Value> = events.map(|work| serde_json::from_slice(&work.payload).expect("JSON")).collect();
+    let expected = |item: &str| {
+        json!({ "event": "item.dates_changed", "saleId": "spring", "itemId": item, "version": "3",
+                "startsAt": "2027-03-10T10:00:00Z", "formerStartsAt": "2027-03-31T10:00:00Z" })
+    };
+    assert_eq!(events, ["child", "coupon"].map(expected));
+}

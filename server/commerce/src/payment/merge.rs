@@ -1,0 +1,53 @@
+//! Requests the full refunds that orders were left without before feature level 4: a partial refund had failed, and the
+//! rest of the price waited behind it. From that level on, apply requests them itself.
+
+use std::time::Duration;
+
+use domain::payment::{self, RetryRefund};
+use domain::{Kind, sale};
+use node::error::Error;
+use node::partition::{Partition, Replica};
+use scheduler::upgrade::LEVEL_FOURTH;
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+const ORDERS_PER_READ: usize = 100;
+
+/// Makes one pass over the orders that need manual review, once this node leads the partition at feature level 4.
+pub(crate) async fn run(partition: Partition) {
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let Some(replica) = partition.led_here().filter(|it| it.writes_at() >= LEVEL_FOURTH) else { continue };
+        match pass(&replica).await {
+            Ok(()) => return std::future::pending().await,
+            Err(error) => {
+                tracing::debug!(partition = partition.number(), %error, "merging refunds failed, and will be retried");
+            }
+        }
+    }
+}
+
+async fn pass(replica: &Replica) -> Result<(), Error> {
+    let namespaces = replica.find(|rows| sale::count_attention(rows, usize::MAX)).await?;
+    for namespace in namespaces.keys() {
+        let mut after = String::new();
+        loop {
+            let orders = replica.find(|rows| sale::attention(rows, namespace, &after, ORDERS_PER_READ)).await?;
+            let Some(last) = orders.last() else { break };
+            after = last.subject();
+            for order in &orders {
+                merge(replica, namespace, order.subject()).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn merge(replica: &Replica, namespace: &str, id: String) -> Result<(), Error> {
+    let found = replica.find_local(|rows| payment::get(rows, namespace, &id))?;
+    if found.is_some_and(|payment| payment.can_merge_refunds()) {
+        let command = RetryRefund { payment: id.clone(), by: "the cluster".to_owned(), ..RetryRefund::default() };
+        replica.commit(namespace, Kind::RetryRefund(command)).await?;
+        tracing::info!(namespace, payment = id, "one full refund replaces a partial refund that failed");
+    }
+    Ok(())
+}

@@ -1,0 +1,25 @@
+//! Warns a seller of the effects that a change of a sale has on its buyers.
+
+use domain::sale::{Answer, FormerDates, Item};
+
+/// Returns a warning for each item whose sold or held tickets got other dates in the sale's current version.
+pub(super) fn of_change(answer: &Answer) -> Vec<String> {
+    let version = answer.sale.as_ref().map_or(0, |sale| sale.version);
+    let items = answer.items.iter().filter_map(|stocked| stocked.item.as_ref());
+    items.filter_map(|item| Some(of_item(item, item.dates_replaced_by(version)?))).collect()
+}
+
+fn of_item(item: &Item, former: &FormerDates) -> String {
+    let change = match (former.starts_at, item.starts_at) {
+        (before, now) if before == now => "its validity has changed, but no ticket expires earlier than before",
+        (_, 0) => "its start was removed, so its tickets get their first refund step until it has a new one",
+        (0, _) => "it now has a start, and a voucher that was bought without one can be cancelled as before",
+        (before, now) if now < before => "it starts earlier, but its tickets keep their refunds and their validity",
+        _ => "it starts later, and so do the refund deadlines of its tickets, even if it is moved back",
+    };
+    let told = match item.topic.as_str() {
+        "" => "the item has no topic for an event".to_owned(),
+        topic => format!("the event item.dates_changed is in the topic {topic}"),
+    };
+    format!("{:?} has orders: {change}; inform the buyers ({told})", item.id)
+}
