@@ -39,6 +39,11 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         Context { cannot_reject: true, ..Context::new(cx, namespace) }
     }
 
+    /// Returns the context of the same command in another namespace.
+    pub(crate) fn in_namespace<'n>(&'n mut self, namespace: &'n str) -> Context<'n, 'c, 's, 'o> {
+        Context::new(self.cx, namespace)
+    }
+
     /// Returns whether a trigger was skipped since the last call.
     pub(crate) fn take_unscheduled(&mut self) -> bool {
         std::mem::take(&mut self.unscheduled) > 0
@@ -110,6 +115,12 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     pub(crate) fn add(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
         self.cx.add(key, delta)
+    }
+
+    /// Records that this command has removed personal data. See [`DomainContext::erased`].
+    pub(crate) fn erased(&mut self) -> Result<(), DomainError> {
+        self.cx.erased();
+        Ok(())
     }
 
     pub(crate) fn changed(&mut self, id: &str) {
@@ -194,6 +205,16 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     pub(crate) fn abort_trigger(&mut self, id: &str) -> Result<(), DomainError> {
         let _ = self.cx.abort(Abort { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Abort::default() })?;
         Ok(())
+    }
+
+    /// See [`DomainContext::payload`].
+    pub(crate) fn payload(&self, id: &str) -> Result<Option<Bytes>, DomainError> {
+        self.cx.payload(self.namespace, id)
+    }
+
+    /// See [`DomainContext::redact`]. Needs feature level 4.
+    pub(crate) fn redact(&mut self, id: &str, payload: Bytes) -> Result<bool, DomainError> {
+        self.cx.redact(self.namespace, id, payload)
     }
 
     /// Moves a trigger.

@@ -37,6 +37,7 @@ pub(crate) enum RequestKind {
     RefundOrder = 29,
     ResendGift = 30,
     RefundGift = 31,
+    CorrectGift = 32,
     ReissueVoucher = 50,
 }
 

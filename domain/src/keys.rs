@@ -109,7 +109,8 @@ pub const GIFT_RETENTION: u8 = 0xb8;
 pub const ARCHIVED_PAYMENT: u8 = 0xb9;
 /// (namespace, day, gift) → the gift's send time. From feature level 3 on.
 pub const GIFT_OF_DAY: u8 = 0xba;
-/// () → how far older gifts have been added to [`GIFT_OF_DAY`] and [`GIFT_OF_PHONE`].
+/// () → how far older gifts have been added to [`GIFT_OF_DAY`] and [`GIFT_OF_PHONE`]. With the byte 1: how far they
+/// have been cleaned of erased people.
 pub const GIFT_BACKFILL: u8 = 0xbb;
 /// (namespace, gift) → the preparation of a gift that is not settled. From feature level 3 on.
 pub const PREPARED: u8 = 0xbc;

@@ -5,12 +5,12 @@ use std::ops::ControlFlow;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FOURTH};
 
 use crate::business::{Answered, Business};
 use crate::context::Context;
-use crate::gift::prepared::Prepared;
-use crate::gift::{self, Gift, State};
+use crate::gift::prepared::{self, Prepared};
+use crate::gift::{self, Draw, Gift, State};
 use crate::{keys, stored};
 
 /// The business of backups and restores.
@@ -30,6 +30,13 @@ pub struct Command {
     /// With a gift: the time of the restore.
     #[prost(uint64, tag = "3")]
     pub restored_at: u64,
+    /// With a gift: its first link and code as feature level 3 derived them, if the lost cluster may have sent those.
+    /// Ignored below feature level 4.
+    #[prost(message, optional, tag = "4")]
+    pub former: Option<Draw>,
+    /// With a gift: true if the gift key is lost. Ignored below feature level 4.
+    #[prost(bool, tag = "5")]
+    pub is_key_lost: bool,
 }
 
 /// The newest complete backup.
@@ -51,8 +58,10 @@ impl Business for Recovery {
         if at > last_backup(cx)?.map_or(0, Timestamp::as_millis) {
             cx.put(&[keys::LAST_BACKUP], &LastBackup { at })?;
         }
-        if !command.gift.is_empty() {
-            gift::mark_restored(cx, &command.gift, command.restored_at)?;
+        if command.is_key_lost && cx.level() >= LEVEL_FOURTH {
+            gift::mark_key_lost(cx, &command.gift, command.restored_at)?;
+        } else if !command.gift.is_empty() {
+            gift::mark_restored(cx, &command.gift, command.restored_at, command.former)?;
         }
         Ok(Answered::now(()))
     }
@@ -82,6 +91,19 @@ pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, Stri
         }
     }
     Ok(unsent)
+}
+
+/// Returns the namespace and id of every gift whose link a recipient has or may have, except for the [`unsent_gifts`].
+pub fn sent_gifts(rows: &dyn Read) -> Result<Vec<(String, String)>, StoreError> {
+    let mut found = Vec::new();
+    each(rows, keys::GIFT, |namespace, gift: Gift| {
+        if gift.state().is_held() || gift.state() == State::SendUnknown {
+            found.push((namespace, gift.id));
+        }
+        ControlFlow::Continue(())
+    })?;
+    found.extend(prepared::unsettled(rows, 0, usize::MAX)?.into_iter().map(|(_, sent)| (sent.namespace, sent.gift)));
+    Ok(found)
 }
 
 /// Visits the records of a table in all namespaces, each with its namespace.
@@ -117,9 +139,15 @@ mod tests {
 
     #[test]
     fn stored_bytes_keep_their_meaning() {
+        let command = Command { backup_at: 1, gift: "g".into(), restored_at: 2, ..Command::default() };
+        assert_eq!(command.encode_to_vec(), [8, 1, 18, 1, b'g', 24, 2]);
+        let command = Command { former: Some(Draw::default()), is_key_lost: true, ..Command::default() };
+        assert_eq!(command.encode_to_vec(), [34, 0, 40, 1]);
+        let (former_link, former_code) = ("l".into(), "c".into());
+        let marks = gift::Restored { former_link, former_code, is_link_lost: true, sent_anew_at: 2, renewed_holder: 3 };
         assert_eq!(
-            Command { backup_at: 1, gift: "g".into(), restored_at: 2 }.encode_to_vec(),
-            [8, 1, 18, 1, b'g', 24, 2]
+            Gift { restored: Some(Box::new(marks)), ..Gift::default() }.encode_to_vec(),
+            [0xe2, 3, 12, 10, 1, b'l', 18, 1, b'c', 24, 1, 32, 2, 40, 3]
         );
         assert_eq!(stored::encode(&LastBackup { at: 3 }), [1, 8, 3]);
         assert_eq!(Gift { restored_at: 4, ..Gift::default() }.encode_to_vec(), [0xc0, 2, 4]);

@@ -42,6 +42,7 @@ businesses!(
     gift::Privacy,
     gift::Moves,
     gift::Backfill,
+    gift::Cleanup,
     gift::prepared::Preparation,
     gift::Support
 );

@@ -137,7 +137,8 @@ enum Command {
         /// The zone of a node in a placed restore. If nodes have zones, repeat it for each node.
         #[arg(long = "zone", value_name = "NODE=ZONE", requires = "placed", value_parser = parse_zone)]
         zones: Vec<(u64, String)>,
-        /// Restores without the old gift key. Existing links, codes and logins stop working.
+        /// Restores without the old gift key. Existing links, codes and logins stop working, and sent gifts are listed
+        /// for review.
         #[arg(long)]
         gift_key_lost: bool,
         /// Prints one line of JSON instead of text.

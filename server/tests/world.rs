@@ -319,7 +319,10 @@ async fn done(
             Ok(Some(any("bosingak.gift.v1.SendFound", &gift::SendFound { gift, kind: kind.into(), provider_id })))
         }
         _ => {
-            let notice = notification::Notice::decode(payload).expect("news");
+            let mut notice = notification::Notice::decode(payload).expect("news");
+            if notice.withdrawn {
+                notice.set_news(notification::News::Withdrawn);
+            }
             if notice.news() == notification::News::TerminalLocked {
                 script.lock().expect("not poisoned").locked.push((notice.shop, notice.terminal));
                 return Ok(None);

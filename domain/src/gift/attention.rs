@@ -9,6 +9,9 @@ use crate::notification::News;
 use super::record::Gift;
 use super::{add_event, find, notify, save};
 
+/// The review reason of a gift whose holder has no working link.
+pub(super) const LINK_LOST: &str = "its link was lost with the gift key: resend it to send a new one, or refund it";
+
 /// Marks a gift for manual review. Notifies the operators unless it is marked already.
 pub(crate) fn needs_attention(cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &str) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
@@ -25,12 +28,15 @@ pub(crate) fn needs_attention(cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &
     Ok(gift)
 }
 
-/// Removes a gift from the review list.
+/// Removes a gift from the review list, unless its holder has a lost link. Such a gift is put on the list instead,
+/// without a notification, because a restore can leave thousands of them.
 pub(super) fn settle_attention(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
-    if gift.attention {
+    if gift.has_lost_link() && gift.state().is_held() {
+        (gift.attention, gift.trouble) = (true, LINK_LOST.to_owned());
+        cx.put_raw(&keys::attention(cx.namespace(), &gift.id), &[])?;
+    } else if gift.attention {
         gift.attention = false;
-        let key = keys::attention(cx.namespace(), &gift.id);
-        cx.delete(&key)?;
+        cx.delete(&keys::attention(cx.namespace(), &gift.id))?;
     }
     Ok(())
 }

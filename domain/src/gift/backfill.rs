@@ -1,26 +1,36 @@
-//! Adds older gifts to the indexes by send time and by phone number, which commands maintain from feature level 3 on.
+//! One-time passes that bring older gifts up to date with a feature level.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
-use super::{Gift, phone_index, time_index};
+use super::{Gift, phone_index, save, scrub, time_index};
 use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::{keys, stored};
 
-/// The number of gifts that one [`Backfill`] command indexes.
+/// The number of gifts that one command reads.
 const BACKFILL_GIFTS: usize = 200;
+/// The key of the progress of [`Backfill`].
+const INDEXED: &[u8] = &[keys::GIFT_BACKFILL];
+/// The key of the progress of [`Cleanup`].
+const CLEANED: &[u8] = &[keys::GIFT_BACKFILL, 1];
 
-/// Indexes the partition's next gifts, in all namespaces. It answers whether the indexes are complete.
+/// Adds the partition's next gifts, in all namespaces, to the indexes by send time and by phone number. It answers
+/// whether the indexes are complete.
 #[derive(Clone, Copy, Debug)]
 pub struct Backfill;
 
-/// The stored progress of [`Backfill`].
+/// Removes from the partition's next gifts, in all namespaces, the erased people and former recipients that feature
+/// levels below 4 left. It answers whether all gifts are done.
+#[derive(Clone, Copy, Debug)]
+pub struct Cleanup;
+
+/// The stored progress of a pass.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct Progress {
-    /// The key from which gifts may lack their index rows. Empty: the first gift.
+    /// The key of the next gift. Empty: the first gift.
     #[prost(bytes = "bytes", tag = "1")]
     next: Bytes,
     #[prost(bool, tag = "2")]
@@ -34,29 +44,57 @@ impl Business for Backfill {
     type Answer = bool;
 
     fn apply(cx: &mut Context<'_, '_, '_, '_>, (): ()) -> Result<Answered<bool>, DomainError> {
-        let before = progress(cx)?;
-        if before.is_complete {
-            return Ok(Answered::again(true));
-        }
-        let from = Some(&before.next[..]).filter(|key| !key.is_empty());
-        let (gifts, next) = stored::page::<Gift>(cx, "gift", keys::GIFT, from, BACKFILL_GIFTS)?;
-        for (namespace, gift) in &gifts {
-            cx.put(&time_index::key(namespace, gift), &gift.send_at)?;
-            phone_index::keys_of(namespace, gift).iter().try_for_each(|key| cx.put_raw(key, &[]))?;
-        }
-        let after = Progress { is_complete: next.is_none(), next: next.unwrap_or_default().into() };
-        cx.put(&[keys::GIFT_BACKFILL], &after)?;
-        Ok(Answered::now(after.is_complete))
+        advance(cx, INDEXED, |cx, gift| {
+            cx.put(&time_index::key(cx.namespace(), &gift), &gift.send_at)?;
+            phone_index::keys_of(cx.namespace(), &gift).iter().try_for_each(|key| cx.put_raw(key, &[]))
+        })
     }
 }
 
-fn progress(rows: &dyn Read) -> Result<Progress, StoreError> {
-    Ok(stored::read(rows, "gift backfill", &[keys::GIFT_BACKFILL])?.unwrap_or_default())
+impl Business for Cleanup {
+    const NUMBER: u32 = 19;
+    const LEVEL: u32 = LEVEL_FOURTH;
+    type Command = ();
+    type Answer = bool;
+
+    fn apply(cx: &mut Context<'_, '_, '_, '_>, (): ()) -> Result<Answered<bool>, DomainError> {
+        // The row of a RESERVED gift does not change here, so a prepared one need not be settled.
+        advance(cx, CLEANED, |cx, mut gift| if scrub::catch_up(cx, &mut gift)? { save(cx, &mut gift) } else { Ok(()) })
+    }
+}
+
+/// Visits the next gifts of the pass whose progress is at `key`, each in its namespace.
+fn advance(
+    cx: &mut Context<'_, '_, '_, '_>,
+    key: &[u8],
+    visit: impl Fn(&mut Context<'_, '_, '_, '_>, Gift) -> Result<(), DomainError>,
+) -> Result<Answered<bool>, DomainError> {
+    let before = progress(cx, key)?;
+    if before.is_complete {
+        return Ok(Answered::again(true));
+    }
+    let from = Some(&before.next[..]).filter(|key| !key.is_empty());
+    let (gifts, next) = stored::page::<Gift>(cx, "gift", keys::GIFT, from, BACKFILL_GIFTS)?;
+    for (namespace, gift) in gifts {
+        visit(&mut cx.in_namespace(&namespace), gift)?;
+    }
+    let after = Progress { is_complete: next.is_none(), next: next.unwrap_or_default().into() };
+    cx.put(key, &after)?;
+    Ok(Answered::now(after.is_complete))
+}
+
+fn progress(rows: &dyn Read, key: &[u8]) -> Result<Progress, StoreError> {
+    Ok(stored::read(rows, "gift backfill", key)?.unwrap_or_default())
 }
 
 /// Returns whether every gift of the partition is in the indexes, now and from now on.
 pub fn is_indexed(rows: &dyn Read) -> Result<bool, StoreError> {
-    Ok(progress(rows)?.is_complete)
+    Ok(progress(rows, INDEXED)?.is_complete)
+}
+
+/// Returns whether [`Cleanup`] has finished in the partition.
+pub fn is_cleaned(rows: &dyn Read) -> Result<bool, StoreError> {
+    Ok(progress(rows, CLEANED)?.is_complete)
 }
 
 /// Returns whether the partition has a gift in any namespace.

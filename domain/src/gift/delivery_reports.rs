@@ -2,19 +2,21 @@
 //! does not exist.
 //!
 //! An undelivered message is sent again as a notification on the next channel. If no channel is left, the gift needs
-//! manual review. So does a gift whose message is still pending or unknown at the last check.
+//! manual review. So does a gift whose message is still pending or unknown at the last check. Once the link
+//! has [arrived](super::arrival), only a resend still goes on to the next channel, and nothing needs review.
 
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use crate::business::Answered;
 use crate::context::Context;
 use crate::notification::{self, Channel, Fate, News, Notification, Told};
 use crate::triggers::{self, Planned, Purpose};
 
-use super::{Found, Gift, ResolveSend, SendWork, State, add_event, load, notify, save, undelivered};
+use super::{Found, Gift, ResolveSend, SendWork, State, add_event, arrival, load, notify, save, undelivered};
 
 /// The delay before the first check. Most messages have arrived or failed by then.
 const ASK_AFTER: Delay = Delay::from_secs(300);
@@ -88,6 +90,9 @@ pub(super) fn apply_report(
     if cx.has_control_level() && command.found() == Found::Nothing {
         return unconfirmed(cx, gift, &command.provider_id);
     }
+    if cx.level() >= LEVEL_FOURTH && command.found() == Found::Sent {
+        return delivered(cx, gift, &command.provider_id);
+    }
     let has_failed = command.found() == Found::NotSent && !command.provider_id.is_empty();
     if !cx.is_corrected() || !has_failed || !gift.state().is_held() {
         return Ok(Answered::again(gift));
@@ -106,6 +111,12 @@ pub(super) fn apply_report(
         }
     }
     let Some(news) = news.or(is_own.then_some(News::Arrived)) else { return Ok(Answered::again(gift)) };
+    let has_arrived = arrival::is_proven(cx, &gift);
+    if has_arrived && (is_own || gift.resent_at.is_empty()) {
+        add_event(cx, &mut gift, "a message has failed, but the recipient has the link");
+        save(cx, &mut gift)?;
+        return Ok(Answered::now(gift));
+    }
     let goes_on = gift.is_valid_at(cx.now()) && notify::send_except(cx, &gift, news, &failed)?;
     let what =
         if goes_on { "its message reached nobody, the next channel is tried" } else { "its message reached nobody" };
@@ -117,6 +128,31 @@ pub(super) fn apply_report(
     Ok(Answered::now(gift))
 }
 
+/// Records that the holder has the link, if the delivered message contained the current one.
+fn delivered(
+    cx: &mut Context<'_, '_, '_, '_>,
+    mut gift: Gift,
+    provider_id: &str,
+) -> Result<Answered<Gift>, DomainError> {
+    if !gift.state().is_held() || gift.arrived || !has_current_link(cx, &gift, provider_id)? {
+        return Ok(Answered::again(gift));
+    }
+    arrival::record(cx, &mut gift);
+    undelivered::settle(cx, &mut gift)?;
+    save(cx, &mut gift)?;
+    Ok(Answered::now(gift))
+}
+
+/// Returns whether this message contains the current link, and is not known to have failed.
+fn has_current_link(cx: &Context<'_, '_, '_, '_>, gift: &Gift, provider_id: &str) -> Result<bool, DomainError> {
+    if provider_id.is_empty() {
+        return Ok(false);
+    }
+    let own = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| gift.holder == 1);
+    let is_own = own.is_some_and(|own| own.provider_id == provider_id && own.error.is_empty());
+    Ok(is_own || notification::may_have_brought_link(cx, &gift.id, gift.holder, provider_id)?)
+}
+
 /// Puts a gift up for manual review, because the last check found the message with its link neither delivered nor
 /// failed. The message may still arrive, so no other channel is tried.
 fn unconfirmed(
@@ -125,16 +161,12 @@ fn unconfirmed(
     provider_id: &str,
 ) -> Result<Answered<Gift>, DomainError> {
     // A later holder can inherit the state ACCEPTED without ever seeing the link.
-    let has_link = gift.state() == State::Accepted && gift.holder == 1;
-    if provider_id.is_empty() || !gift.state().is_held() || has_link || undelivered::is_marked(&gift) {
+    let has_link = gift.state() == State::Accepted && gift.holder == 1 || arrival::is_proven(cx, &gift);
+    let is_open = gift.state().is_held() && !has_link && !undelivered::is_marked(&gift);
+    if !is_open || !has_current_link(cx, &gift, provider_id)? {
         return Ok(Answered::again(gift));
     }
-    let own = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| gift.holder == 1);
-    let is_own = own.is_some_and(|own| own.provider_id == provider_id && own.error.is_empty());
-    if !is_own && !notification::may_have_brought_link(cx, &gift.id, gift.holder, provider_id)? {
-        return Ok(Answered::again(gift));
-    }
-    add_event(cx, &mut gift, "the provider has not confirmed the delivery of its message");
+    add_event(cx, &mut gift, arrival::UNCONFIRMED_EVENT);
     save(cx, &mut gift)?;
     Ok(Answered::now(undelivered::mark(cx, &gift.id)?))
 }

@@ -1,7 +1,8 @@
 //! Erases a sender or a recipient from gifts. The gifts are paid for, so they are still delivered and can be used: an
-//! erasure marks them, and `save` overwrites a marked gift once it has ended.
+//! erasure marks them, and every write of a marked gift overwrites what it no longer needs ([`scrub`](super::scrub)).
 
 use scheduler::domain::DomainError;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::read::{get, list_of_sender};
 use super::store::{find, save};
@@ -50,6 +51,8 @@ pub(super) fn erase(cx: &mut Context<'_, '_, '_, '_>, command: &Erase) -> Result
         }
         save(cx, &mut gift)?;
     }
+    // Even without a gift, the files may contain the person: as a former recipient, or in a rejected command.
+    cx.erased()?;
     Ok(true)
 }
 
@@ -62,14 +65,15 @@ pub(crate) fn erase_of_sender(cx: &mut Context<'_, '_, '_, '_>, sender: &str, be
         let mut gift = find(cx, &listed.id)?;
         mark_sender(cx, &mut gift)?;
         save(cx, &mut gift)?;
+        cx.erased()?;
     }
     Ok(next)
 }
 
 fn mark_sender(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     gift.erased = true;
-    // The recipient's address is still needed for reminders.
-    if gift.state().is_held() {
+    // From feature level 4 on, every write does this.
+    if gift.state().is_held() && cx.level() < LEVEL_FOURTH {
         phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Edits and cancels gifts that are not sent yet, and redirects undelivered gifts to another address.
+//! Edits and cancels gifts that are not sent yet.
 
 use scheduler::command::{Reschedule, When};
 use scheduler::domain::DomainError;
@@ -7,15 +7,13 @@ use scheduler::time::Timestamp;
 use crate::business::Answered;
 use crate::context::Context;
 use crate::idempotency::{Request, RequestKind};
-use crate::keys;
 use crate::ledger::Account;
-use crate::notification::News;
 use crate::payment::Payment;
 use crate::refusal::Refusal;
 
 use super::{
-    Cancel, EDIT_BEFORE, Edit, Gift, State, add_event, change_state, expect_version, find, notify, phone_index,
-    receive, save, start_refund, time_index, undelivered, validate,
+    Cancel, EDIT_BEFORE, Edit, Gift, State, add_event, change_state, expect_version, find, redirect, save, scrub,
+    start_refund, time_index, undelivered, validate,
 };
 
 pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Answered<Gift>, DomainError> {
@@ -26,7 +24,10 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
     }
     expect_version(&gift, command.expected_version)?;
     if cx.is_corrected() && gift.state().is_held() && undelivered::is_marked(&gift) {
-        return redirect(cx, gift, command, &request);
+        redirect::edit(cx, &mut gift, command)?;
+        request.remember(cx, &gift.id, &mut gift.requests)?;
+        save(cx, &mut gift)?;
+        return Ok(Answered::now(gift));
     }
     if gift.state() != State::Reserved {
         return Err(Refusal::wrong_state(gift.state(), State::Reserved).into());
@@ -37,7 +38,7 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
     request.remember(cx, &gift.id, &mut gift.requests)?;
     if let Some(recipient) = command.recipient {
         validate::check_party("recipient", &recipient)?;
-        phone_index::change_parties(cx, &mut gift, |gift| gift.recipient = Some(recipient))?;
+        scrub::replace_recipient(cx, &mut gift, recipient)?;
         validate::is_reachable(gift.recipient(), gift.sender())?;
     }
     if let Some(message) = command.message {
@@ -66,39 +67,6 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
     Ok(Answered::now(gift))
 }
 
-/// Sends an undelivered gift to a corrected address. The old link is invalidated, in case the wrong person received it.
-fn redirect(
-    cx: &mut Context<'_, '_, '_, '_>,
-    mut gift: Gift,
-    command: Edit,
-    request: &Request,
-) -> Result<Answered<Gift>, DomainError> {
-    let state = gift.state();
-    receive::in_time(cx, &gift, state)?;
-    if command.message.is_some() || command.send_at != 0 {
-        return Err(Refusal::invalid("recipient", "alone: the gift was sent, only where it goes can be changed").into());
-    }
-    if gift.transferred && !command.sender.is_empty() {
-        return Err(Refusal::too_late(state, state, "by its sender until it was passed on").into());
-    }
-    let to = command.recipient.ok_or_else(|| Refusal::invalid("recipient", "present"))?;
-    validate::check_party("recipient", &to)?;
-    if to.gift_channels().is_empty() {
-        return Err(Refusal::invalid("recipient", "a phone number, a Kakao id or an e-mail address").into());
-    }
-    let void = gift.draw.as_ref().and_then(|draw| draw.link.as_ref()).map(|link| link.hash.clone());
-    receive::hand_over(cx, &mut gift, to, command.draw)?;
-    if let Some(void) = void {
-        let link = keys::link(cx.namespace(), &void);
-        cx.delete(&link)?;
-    }
-    request.remember(cx, &gift.id, &mut gift.requests)?;
-    add_event(cx, &mut gift, "its link reached nobody, it goes to another address");
-    notify::send(cx, &gift, News::Arrived)?;
-    save(cx, &mut gift)?;
-    Ok(Answered::now(gift))
-}
-
 pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Result<Answered<Gift>, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
     let request = Request::new(RequestKind::Cancel, &command.request, &());
@@ -113,6 +81,12 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
             gift.taken_back = true;
             add_event(cx, &mut gift, "taken back by the sender, whatever becomes of the payment");
         }
+        save(cx, &mut gift)?;
+        return Ok(Answered::now(gift));
+    }
+    if command.sender.is_empty() && super::restored::is_in_doubt(cx, &gift) {
+        request.remember(cx, &gift.id, &mut gift.requests)?;
+        super::restored::cancel(cx, &mut gift)?;
         save(cx, &mut gift)?;
         return Ok(Answered::now(gift));
     }

@@ -31,7 +31,7 @@ pub(super) fn send_except(
     });
     let gift = overwritten.as_deref().unwrap_or(gift);
     let to = match news {
-        News::Arrived | News::ExpiresSoon => Some(gift.recipient().clone()),
+        News::Arrived | News::ExpiresSoon | News::Withdrawn => Some(gift.recipient().clone()),
         News::Attention | News::TerminalLocked | News::Unspecified => None,
         _ => Some(gift.sender().clone()),
     };
@@ -51,7 +51,7 @@ pub(super) fn send_except(
         send_at: gift.send_at,
         expires_at: gift.expires_at,
         reason: gift.trouble.clone(),
-        holder: if news.has_link() { gift.holder } else { 0 },
+        holder: if news.has_link() || news == News::Withdrawn { gift.holder } else { 0 },
         ..Notice::default()
     };
     notification::schedule(cx, &notice)

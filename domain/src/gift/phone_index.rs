@@ -10,15 +10,17 @@ use std::ops::ControlFlow;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use super::{Gift, get, is_indexed, list, normalized_phone};
+use super::{Gift, Party, get, is_indexed, list, normalized_phone};
 use crate::context::Context;
 use crate::keys;
 
+/// Returns the number by which searches and erasures find a sender or a recipient.
+pub(super) fn phone_of(party: &Party) -> Option<Cow<'_, str>> {
+    (!party.phone.is_empty()).then(|| normalized_phone(&party.phone))
+}
+
 fn phones(gift: &Gift) -> impl Iterator<Item = Cow<'_, str>> {
-    [&gift.sender().phone, &gift.recipient().phone]
-        .into_iter()
-        .filter(|phone| !phone.is_empty())
-        .map(|phone| normalized_phone(phone))
+    [gift.sender(), gift.recipient()].into_iter().filter_map(phone_of)
 }
 
 /// Returns the keys of a gift's rows: at most two.

@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 use crate::triggers;
 
 use super::{
-    Accept, Draw, Gift, Party, Redeem, State, Transfer, add_event, change_state, find_by, notify, phone_index, save,
+    Accept, Draw, Gift, Party, Redeem, State, Transfer, add_event, arrival, change_state, find_by, notify, save, scrub,
     settle_attention, undelivered, validate,
 };
 
@@ -27,7 +27,8 @@ pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Resul
         return Ok(Answered::again(gift));
     }
     in_time(cx, &gift, State::Accepted)?;
-    change_state(cx, &mut gift, State::Accepted, "accepted by the recipient")?;
+    change_state(cx, &mut gift, State::Accepted, arrival::ACCEPTED_EVENT)?;
+    arrival::record(cx, &mut gift);
     request.remember(cx, &gift.id, &mut gift.requests)?;
     undelivered::settle(cx, &mut gift)?;
     notify::send(cx, &gift, News::Received)?;
@@ -58,7 +59,7 @@ pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> R
     hand_over(cx, &mut gift, to, command.draw)?;
     gift.transferred = true;
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    add_event(cx, &mut gift, "passed on to somebody else");
+    add_event(cx, &mut gift, arrival::TRANSFERRED_EVENT);
     notify::send(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
@@ -88,8 +89,10 @@ pub(super) fn hand_over(
     cx.put_raw(&new_link, gift.id.as_bytes())?;
     cx.put_raw(&new_code, gift.id.as_bytes())?;
     gift.draw = draw;
+    super::restored::draw_replaced(cx, gift)?;
     gift.holder += 1;
-    phone_index::change_parties(cx, gift, |gift| gift.recipient = Some(to))?;
+    gift.arrived = false;
+    scrub::replace_recipient(cx, gift, to)?;
     undelivered::settle(cx, gift)?;
     Ok(())
 }
@@ -119,8 +122,7 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
 /// Returns the gift of a link. Rejects the link of an earlier holder.
 fn held(cx: &mut Context<'_, '_, '_, '_>, link: &[u8], wanted: State) -> Result<Gift, DomainError> {
     let gift = find_by(cx, &keys::link(cx.namespace(), link), "link")?;
-    let current = gift.draw.as_ref().and_then(|draw| draw.link.as_ref());
-    if current.is_none_or(|current| current.hash != link) {
+    if !gift.is_current_link(link) {
         return Err(Refusal { wanted: wanted.into(), ..Refusal::stale("link") }.into());
     }
     Ok(gift)

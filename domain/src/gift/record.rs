@@ -98,6 +98,27 @@ pub struct Event {
     pub log_index: u64,
 }
 
+/// The marks that a restore leaves on a gift. They hold no personal data.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct Restored {
+    /// The hash of the first link as feature level 3 derived it; empty: none. The lost cluster may have sent that link,
+    /// so it works beside the one in [`Gift::draw`].
+    #[prost(bytes = "bytes", tag = "1")]
+    pub former_link: Bytes,
+    /// The same for the code.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub former_code: Bytes,
+    /// True while the stored link and code are those of a lost gift key.
+    #[prost(bool, tag = "3")]
+    pub is_link_lost: bool,
+    /// The time of a restore without the gift key that found the gift due and not sent; 0: none.
+    #[prost(uint64, tag = "4")]
+    pub sent_anew_at: u64,
+    /// The value of [`Gift::holder`] after a lost link was replaced; 0: none was.
+    #[prost(uint32, tag = "5")]
+    pub renewed_holder: u32,
+}
+
 /// A gift.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Gift {
@@ -186,19 +207,26 @@ pub struct Gift {
     /// True if the link was not delivered. This is a reason for manual review, independent of any other.
     #[prost(bool, tag = "29")]
     pub untold: bool,
-    /// Whether the sender was erased. The remaining personal data is overwritten when the gift ends.
+    /// Whether the sender was erased. Every write overwrites the personal data that is no longer needed.
     #[prost(bool, tag = "41")]
     pub erased: bool,
     /// The time of a restore that found the gift due and not sent; 0: none. The lost cluster may have sent it before
     /// then.
     #[prost(uint64, tag = "40")]
     pub restored_at: u64,
-    /// Whether its recipient was erased. The recipient's data is overwritten when the gift ends.
+    /// Whether its recipient was erased. The recipient is overwritten once the gift can no longer be used.
     #[prost(bool, tag = "42")]
     pub recipient_erased: bool,
     /// The times at which the link was resent, oldest first. A resend drops those that no longer count for its limit.
     #[prost(uint64, repeated, tag = "43")]
     pub resent_at: Vec<u64>,
+    /// True if the current holder has accepted the gift, or a provider has confirmed the delivery of the current link.
+    /// Stored from feature level 4 on.
+    #[prost(bool, tag = "50")]
+    pub arrived: bool,
+    /// Present if a restore has marked the gift. Stored from feature level 4 on.
+    #[prost(message, optional, boxed, tag = "60")]
+    pub restored: Option<Box<Restored>>,
 }
 
 impl Gift {
@@ -217,6 +245,21 @@ impl Gift {
         self.product.as_ref().unwrap_or(&EMPTY_PRODUCT)
     }
 
+    /// Returns whether the link with this hash belongs to the current holder.
+    pub fn is_current_link(&self, hash: &[u8]) -> bool {
+        let link = self.draw.as_ref().and_then(|draw| draw.link.as_ref());
+        link.is_some_and(|link| link.hash == hash || self.holder == 1 && self.is_former_link(hash))
+    }
+
+    pub(super) fn is_former_link(&self, hash: &[u8]) -> bool {
+        self.restored.as_ref().is_some_and(|restored| restored.former_link == hash)
+    }
+
+    /// Returns whether the stored link and code are those of a lost gift key.
+    pub fn has_lost_link(&self) -> bool {
+        self.restored.as_ref().is_some_and(|restored| restored.is_link_lost)
+    }
+
     /// Returns whether `now` is before the expiry. The state is not checked.
     pub fn is_valid_at(&self, now: scheduler::time::Timestamp) -> bool {
         now.as_millis() < self.expires_at
@@ -225,25 +268,6 @@ impl Gift {
     /// Returns whether the gift is final. A FAILED gift that was paid is not final until it is refunded.
     pub fn has_ended(&self) -> bool {
         matches!(self.state(), State::Used | State::Refunded) || self.state() == State::Failed && self.unpaid
-    }
-
-    /// Overwrites the sender's personal data and the message.
-    pub(super) fn erase_sender(&mut self) {
-        let name = if self.recipient().language == "en" { "A former user" } else { "탈퇴한 회원" };
-        self.sender = Some(Party { name: name.to_owned(), ..self.sender().erased() });
-        self.message.clear();
-    }
-
-    /// Overwrites the recipient, the message, and the errors of sending, in which a provider may quote the address.
-    pub(super) fn erase_recipient(&mut self) {
-        self.recipient = Some(Party { id: String::new(), ..self.recipient().erased() });
-        self.message.clear();
-        if let Some(sending) = &mut self.sending {
-            sending.rejected.iter_mut().for_each(|attempt| attempt.error.clear());
-            if !self.attention {
-                self.trouble.clear();
-            }
-        }
     }
 
     /// Appends an event to the history.

@@ -19,8 +19,8 @@ use crate::triggers::{self, Planned, Purpose};
 
 use super::manage::take_back;
 use super::{
-    Gift, Reserve, SendWork, State, add_event, change_state, find, get, notify, phone_index, save, settle_attention,
-    start_refund, time_index, validate,
+    Gift, Reserve, SendWork, State, add_event, change_state, find, get, notify, phone_index, save, scrub,
+    settle_attention, start_refund, time_index, validate,
 };
 
 /// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
@@ -155,6 +155,7 @@ pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(),
     if gift.state() != State::PendingPayment {
         return Err(Refusal::wrong_state(gift.state(), State::Unspecified).into());
     }
+    scrub::before_withdrawal(cx, id)?;
     let listed = keys::gift_of_sender(cx.namespace(), &gift.sender().id, Generation::from_number(gift.made));
     let (own, payment) = (keys::gift(cx.namespace(), id), keys::payment(cx.namespace(), id));
     let (attention, news) = (keys::attention(cx.namespace(), id), keys::notifications(cx.namespace(), id));

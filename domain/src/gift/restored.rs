@@ -1,14 +1,140 @@
-//! Gifts that a lost cluster may have sent after its backup.
+//! Gifts after a restore: those that the lost cluster may have sent, and those whose link died with the gift key.
 
+use bytes::Bytes;
 use scheduler::domain::DomainError;
+use scheduler::upgrade::LEVEL_FOURTH;
 
-use super::{add_event, find, save};
+use super::attention::{LINK_LOST, settle_attention};
+use super::{Draw, Gift, Restored, State, add_event, change_state, find, save, send, start_refund};
 use crate::context::Context;
+use crate::keys;
+use crate::ledger::Account;
+use crate::refusal::Refusal;
 
-/// Marks a gift so that executors check with the providers before they send it.
-pub(crate) fn mark_restored(cx: &mut Context<'_, '_, '_, '_>, id: &str, at: u64) -> Result<(), DomainError> {
+/// Marks a gift so that executors check with the providers before they send it. `former` is a second link and code that
+/// the lost cluster may have sent.
+pub(crate) fn mark_restored(
+    cx: &mut Context<'_, '_, '_, '_>,
+    id: &str,
+    at: u64,
+    former: Option<Draw>,
+) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     gift.restored_at = at;
+    if cx.level() >= LEVEL_FOURTH {
+        let restored = gift.restored.get_or_insert_default();
+        if let Some(former) = former.filter(|_| gift.draw.is_none() && restored.former_link.is_empty())
+            && let Some((link, code)) = former.whole()
+            && send::claim(cx, id, &former)?
+        {
+            // The ciphertexts are left out, because each node of a placed restore has its own.
+            (restored.former_link, restored.former_code) = (link.hash.clone(), code.hash.clone());
+        }
+    }
     add_event(cx, &mut gift, "the cluster was restored; it may have been sent already");
     save(cx, &mut gift)
+}
+
+/// Records that no link of the gift works any more. A gift that is still to be sent is sent anew, without a search for
+/// earlier messages. Any other needs manual review once it is SENT.
+pub(crate) fn mark_key_lost(cx: &mut Context<'_, '_, '_, '_>, id: &str, at: u64) -> Result<(), DomainError> {
+    let mut gift = find(cx, id)?;
+    let is_unsent = matches!(gift.state(), State::PendingPayment | State::Reserved | State::Sending);
+    let restored = gift.restored.get_or_insert_default();
+    restored.is_link_lost = gift.draw.is_some();
+    if is_unsent {
+        (restored.sent_anew_at, gift.restored_at) = (at, 0);
+        if let Some(sending) = &mut gift.sending {
+            (sending.begun, sending.nonce) = (None, 0);
+        }
+    }
+    if gift.state().is_held() {
+        settle_attention(cx, &mut gift)?;
+    }
+    add_event(cx, &mut gift, "the cluster was restored without the gift key");
+    save(cx, &mut gift)
+}
+
+/// Replaces a link and a code that were lost with the gift key.
+pub(super) fn replace_lost(
+    cx: &mut Context<'_, '_, '_, '_>,
+    gift: &mut Gift,
+    draw: Option<&Draw>,
+) -> Result<(), DomainError> {
+    send::release(cx, gift.draw.as_ref().unwrap_or(&Draw::default()))?;
+    release_former(cx, gift)?;
+    // Without a draw, the server has read an older version of the gift. A collision makes it retry.
+    if !send::claim(cx, &gift.id, draw.unwrap_or(&Draw::default()))? {
+        return Err(Refusal::collision("the code or link").into());
+    }
+    gift.draw = draw.cloned();
+    draw_replaced(cx, gift)
+}
+
+/// Gives the holder of a gift a new link and code in place of lost ones. The caller sends the link.
+pub(super) fn renew(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, draw: Option<&Draw>) -> Result<(), DomainError> {
+    replace_lost(cx, gift, draw)?;
+    // The earlier messages prove nothing about this link.
+    (gift.holder, gift.arrived) = (gift.holder + 1, false);
+    gift.restored.get_or_insert_default().renewed_holder = gift.holder;
+    add_event(cx, gift, "it got a new link and code");
+    super::undelivered::settle(cx, gift).map(drop)
+}
+
+/// Puts a gift back on the review list if the link that [`renew`] gave it was not delivered. Returns whether it did.
+/// Unlike the mark of an undelivered gift, this does not let the sender redirect it.
+pub(super) fn renewal_failed(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<bool, DomainError> {
+    let is_open = |restored: &&mut Restored| restored.renewed_holder == gift.holder && !gift.arrived;
+    let Some(restored) = gift.restored.as_deref_mut().filter(is_open) else { return Ok(false) };
+    restored.is_link_lost = true;
+    settle_attention(cx, gift)?;
+    save(cx, gift)?;
+    Ok(true)
+}
+
+/// Invalidates the former code of a gift that has got a new link and code, and ends its review for a lost link.
+pub(super) fn draw_replaced(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
+    let Some(restored) = &mut gift.restored else { return Ok(()) };
+    release(cx, &mut restored.former_code, keys::code)?;
+    if std::mem::take(&mut restored.is_link_lost) && gift.trouble == LINK_LOST {
+        gift.trouble.clear();
+        settle_attention(cx, gift)?;
+    }
+    Ok(())
+}
+
+/// Removes the former link and code from the indexes.
+pub(super) fn release_former(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
+    let Some(restored) = &mut gift.restored else { return Ok(()) };
+    release(cx, &mut restored.former_link, keys::link)?;
+    release(cx, &mut restored.former_code, keys::code)
+}
+
+fn release(
+    cx: &mut Context<'_, '_, '_, '_>,
+    hash: &mut Bytes,
+    key: fn(&str, &[u8]) -> Vec<u8>,
+) -> Result<(), DomainError> {
+    if hash.is_empty() { Ok(()) } else { cx.delete(&key(cx.namespace(), &std::mem::take(hash))) }
+}
+
+/// Returns whether a restore found the gift due, and it is paid but still not known to be sent.
+pub(super) fn is_in_doubt(cx: &Context<'_, '_, '_, '_>, gift: &Gift) -> bool {
+    let is_unsent = matches!(gift.state(), State::Reserved | State::Sending | State::SendUnknown);
+    cx.level() >= LEVEL_FOURTH && is_unsent && (gift.restored_at != 0 || gift.restored.is_some())
+}
+
+/// Cancels a gift that is in doubt, although its send trigger may have fired. The lost cluster may have refunded it,
+/// and this one must not send it unpaid.
+pub(super) fn cancel(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
+    let (to, from) = match gift.state() {
+        State::Reserved => (State::Cancelled, Account::Held),
+        _ => (State::Failed, Account::InTransit),
+    };
+    change_state(cx, gift, to, "cancelled after a restore")?;
+    cx.abort_trigger(&gift.send_trigger)?;
+    send::release(cx, gift.draw.as_ref().unwrap_or(&Draw::default()))?;
+    release_former(cx, gift)?;
+    settle_attention(cx, gift)?;
+    start_refund(cx, gift, from, "the gift was cancelled").map(drop)
 }

@@ -8,6 +8,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::{Gift, get, phone_index, time_index, watched};
 use crate::context::Context;
@@ -90,7 +91,8 @@ pub fn first_links(
     })?;
     let mut first = Vec::new();
     for link in links {
-        let current = get(rows, namespace, &link.id)?.and_then(|gift| gift.draw?.link);
+        let gift = get(rows, namespace, &link.id)?.filter(|gift| !gift.is_former_link(&link.first_link));
+        let current = gift.and_then(|gift| gift.draw?.link);
         if current.is_some_and(|current| current.hash != link.first_link) {
             first.push(link);
         }
@@ -142,6 +144,9 @@ fn delete_rows(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, first_link: &[u8])
     if let Some((link, code)) = gift.draw.as_ref().and_then(super::Draw::whole) {
         secrets.extend([keys::link(namespace, &link.hash), keys::code(namespace, &code.hash)]);
     }
+    if let Some(restored) = &gift.restored {
+        secrets.extend([keys::link(namespace, &restored.former_link), keys::code(namespace, &restored.former_code)]);
+    }
     for key in secrets {
         // A gift that could not be sent has released its code, and another gift may have it now.
         if cx.raw(&key)?.is_some_and(|owner| owner == gift.id.as_bytes()) {
@@ -149,6 +154,11 @@ fn delete_rows(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, first_link: &[u8])
         }
     }
     notification::delete_all(cx, &gift.id)?;
+    if cx.level() >= LEVEL_FOURTH {
+        // Its error may quote the recipient's address, and no later erasure could find it.
+        cx.drop_dead_letter(&gift.send_trigger)?;
+        cx.abort_trigger(&gift.send_trigger)?;
+    }
     payment::archive(cx, &gift.id)?;
     cx.delete(&keys::gift_unknown(namespace, &gift.id))?;
     cx.delete(&keys::gift_of_sender(namespace, &gift.sender().id, Generation::from_number(gift.made)))?;
@@ -156,5 +166,5 @@ fn delete_rows(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, first_link: &[u8])
     phone_index::remove(cx, gift)?;
     cx.delete(&keys::gift(namespace, &gift.id))?;
     cx.changed(&watched(&gift.id));
-    Ok(())
+    cx.erased()
 }

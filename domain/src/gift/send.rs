@@ -69,9 +69,13 @@ pub(crate) fn begin_send(
     command: BeginSend,
 ) -> Result<Answered<(Gift, Turn)>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
+    let is_in_round = gift.sending.as_ref().is_some_and(|sending| sending.round == command.round);
     match gift.state() {
         State::Reserved => first_turn(cx, &mut gift, &command)?,
         State::Sending if planted::is(Bug::DrawsEveryTurn) => gift.draw = Some(draw_anew(cx, &gift, &command)?),
+        State::Sending if gift.has_lost_link() && is_in_round => {
+            super::restored::replace_lost(cx, &mut gift, command.draw.as_ref())?;
+        }
         State::Sending => {}
         _ => return Ok(over(gift)),
     }

@@ -7,7 +7,7 @@ use crate::keys;
 use crate::refusal::Refusal;
 
 use super::record::{Event, Gift};
-use super::{State, announce, phone_index, prepared};
+use super::{State, announce, prepared, scrub};
 
 /// Returns a gift that the command may change. If it is prepared, this settles it first.
 pub(super) fn load(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Option<Gift>, DomainError> {
@@ -41,33 +41,17 @@ pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<
 /// Writes the gift, schedules the event for its change, and notifies watchers.
 pub(super) fn write(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.erased || gift.recipient_erased {
-        overwrite(cx, gift)?;
+        if cx.has_control_level() {
+            // The hash has no key, so trying all phone numbers against it would reveal an erased one.
+            gift.fingerprint = 0;
+        }
+        scrub::erased_people(cx, gift)?;
     }
     announce::changes(cx, gift)?;
     let key = keys::gift(cx.namespace(), &gift.id);
     cx.put(&key, gift)?;
     cx.changed(&watched(&gift.id));
     Ok(())
-}
-
-/// Removes the personal data that a gift no longer needs after an erasure.
-fn overwrite(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
-    if cx.has_control_level() {
-        // The hash has no key, so trying all phone numbers against it would reveal an erased one.
-        gift.fingerprint = 0;
-    }
-    if !gift.has_ended() {
-        return Ok(());
-    }
-    if gift.erased {
-        phone_index::change_parties(cx, gift, Gift::erase_sender)?;
-    }
-    if cx.has_control_level() {
-        phone_index::change_parties(cx, gift, Gift::erase_recipient)?;
-    } else {
-        gift.recipient = Some(gift.recipient().erased());
-    }
-    crate::notification::erase_addressees(cx, &gift.id)
 }
 
 /// Returns the id under which watchers learn of a gift's changes. It cannot collide with a trigger id.

@@ -1,13 +1,13 @@
-//! The commands of customer support for a gift that its recipient holds: resend its link, or refund it.
+//! The commands of customer support for a gift: resend its link, correct its recipient's number, or refund it.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::time::Delay;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
 use super::{
-    Gift, State, add_event, change_state, expect_version, find, notify, receive, save, settle_attention, start_refund,
-    undelivered,
+    Correction, Gift, State, add_event, change_state, expect_version, find, notify, receive, redirect, save,
+    settle_attention, start_refund, undelivered,
 };
 use crate::business::{Answered, Business};
 use crate::context::Context;
@@ -36,12 +36,15 @@ pub struct SupportCommand {
     /// 0 matches any version.
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
-    #[prost(oneof = "SupportKind", tags = "4, 5")]
+    #[prost(oneof = "SupportKind", tags = "4, 5, 6")]
     pub kind: Option<SupportKind>,
+    /// The new link and code for a resend, if the gift has a lost link.
+    #[prost(message, optional, tag = "10")]
+    pub draw: Option<super::Draw>,
 }
 
 /// The action of a [`SupportCommand`].
-#[derive(Clone, Copy, PartialEq, Eq, prost::Oneof)]
+#[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum SupportKind {
     /// Sends the current link to its holder again.
     #[prost(message, tag = "4")]
@@ -49,6 +52,9 @@ pub enum SupportKind {
     /// Cancels the gift and starts its refund.
     #[prost(message, tag = "5")]
     Refund(()),
+    /// Gives the gift another phone number, and sends a new link there if it was sent. Needs feature level 4.
+    #[prost(message, tag = "6")]
+    Correct(Correction),
 }
 
 impl Business for Support {
@@ -58,22 +64,29 @@ impl Business for Support {
     type Answer = Gift;
 
     fn apply(cx: &mut Context<'_, '_, '_, '_>, command: SupportCommand) -> Result<Answered<Gift>, DomainError> {
-        let Some(kind) = command.kind else {
+        let is_known = |kind: &SupportKind| cx.level() >= LEVEL_FOURTH || !matches!(kind, SupportKind::Correct(_));
+        let Some(kind) = command.kind.filter(is_known) else {
             return Err(DomainError::Halt("a support command that this build does not know".to_owned()));
         };
-        let asked = match kind {
-            SupportKind::Resend(()) => RequestKind::ResendGift,
-            SupportKind::Refund(()) => RequestKind::RefundGift,
+        let request = match &kind {
+            SupportKind::Resend(()) => Request::new(RequestKind::ResendGift, &command.request, &()),
+            SupportKind::Refund(()) => Request::new(RequestKind::RefundGift, &command.request, &()),
+            SupportKind::Correct(to) => Request::new(RequestKind::CorrectGift, &command.request, &to.checksum),
         };
         let mut gift = find(cx, &command.gift)?;
-        let request = Request::new(asked, &command.request, &());
         if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
             return Ok(first.again(without_secrets(gift)));
         }
         expect_version(&gift, command.expected_version)?;
         match kind {
-            SupportKind::Resend(()) => resend(cx, &mut gift)?,
+            SupportKind::Resend(()) => {
+                if gift.has_lost_link() && gift.state().is_held() {
+                    super::restored::renew(cx, &mut gift, command.draw.as_ref())?;
+                }
+                resend(cx, &mut gift)?;
+            }
             SupportKind::Refund(()) => refund(cx, &mut gift)?,
+            SupportKind::Correct(to) => correct(cx, &mut gift, to)?,
         }
         request.remember(cx, &gift.id, &mut gift.requests)?;
         save(cx, &mut gift)?;
@@ -106,12 +119,23 @@ fn resend(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), Domai
     Ok(())
 }
 
+fn correct(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, to: Correction) -> Result<(), DomainError> {
+    let why = match gift.state() {
+        // The lost cluster may have sent the link that this one would send to the new number.
+        State::Reserved if gift.restored_at != 0 => "it may have been sent before a restore, so wait until it is SENT",
+        State::Reserved | State::Sent => return redirect::correct(cx, gift, to),
+        _ => "only the number of a RESERVED or SENT gift can be corrected",
+    };
+    Err(wrong_state(gift, State::Sent, why).into())
+}
+
 /// The link and the code still lead to the gift, as after an expiry. So its page can show what happened, and a shop's
 /// attempt is rejected for the state instead of counting as a guessed code.
 fn refund(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     if !gift.state().is_held() {
         return Err(wrong_state(gift, State::Cancelled, "only a SENT or ACCEPTED gift can be refunded").into());
     }
+    redirect::notify_withdrawal(cx, gift)?;
     change_state(cx, gift, State::Cancelled, "cancelled by the seller after it was sent")?;
     let clock = std::mem::take(&mut gift.clock_trigger);
     triggers::drop_quietly(cx, &clock)?;

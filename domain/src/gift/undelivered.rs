@@ -1,14 +1,15 @@
 //! Gifts whose link was not delivered: its notification became a dead letter, or the provider reported a failure.
 //!
 //! The money would be stuck until the gift expires, so the gift is marked for manual review. The mark is cleared when
-//! the link is delivered after all, is opened, or is redirected to another address.
+//! the link is delivered after all, is accepted, or is redirected to another address. A gift that has arrived is never
+//! marked.
 
 use scheduler::domain::DomainError;
 
 use crate::context::Context;
 use crate::notification::{News, Notification};
 
-use super::{Gift, find, get, needs_attention, save, settle_attention};
+use super::{Gift, arrival, find, get, needs_attention, save, settle_attention};
 
 /// The review reason of such a gift.
 const TROUBLE: &str = "its link reached nobody: tell it again, or pass it on by hand";
@@ -41,7 +42,10 @@ pub(super) fn mark(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, D
     if !cx.is_corrected() {
         return needs_attention(cx, id, TROUBLE);
     }
-    let known = find(cx, id)?;
+    let mut known = find(cx, id)?;
+    if super::restored::renewal_failed(cx, &mut known)? || arrival::is_proven(cx, &known) {
+        return Ok(known);
+    }
     // Keep an existing review reason: a later delivery of the link does not resolve it.
     let waits_for_more = known.attention && known.trouble != TROUBLE;
     let mut gift = if waits_for_more { known } else { needs_attention(cx, id, TROUBLE)? };
@@ -63,6 +67,10 @@ pub(super) fn settle(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Resul
 
 /// Clears every review reason except an undelivered link.
 pub(super) fn settle_all_else(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
+    // Earlier releases marked gifts that had arrived.
+    if arrival::is_proven(cx, gift) {
+        settle(cx, gift)?;
+    }
     if cx.is_corrected() && is_marked(gift) {
         TROUBLE.clone_into(&mut gift.trouble);
         return Ok(());

@@ -9,12 +9,14 @@ pub mod mask;
 mod news;
 mod party;
 mod record;
+mod redact;
 
 pub use channel::Channel;
 pub use news::News;
 pub use party::Party;
 pub use record::{Fate, KEPT_MAX, Notification, Told, Way, list};
 pub(crate) use record::{dead_lettered, delete_all, erase_addressees, may_have_brought_link, not_delivered, told};
+pub(crate) use redact::{Current, redact};
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -70,6 +72,20 @@ pub struct Notice {
     /// gift has another holder.
     #[prost(uint32, tag = "16")]
     pub holder: u32,
+    /// True in the payload of [`News::Withdrawn`], whose `news` is [`News::ExpiresSoon`].
+    #[prost(bool, tag = "20")]
+    pub withdrawn: bool,
+}
+
+impl Notice {
+    /// Encodes the notice for executors. Those of release 0.3.0 fail an unknown kind until it is a dead letter, but
+    /// drop a reminder whose link no longer works. So a withdrawal looks like such a reminder to them.
+    fn payload(&self) -> Vec<u8> {
+        if self.news() == News::Withdrawn {
+            return Notice { news: News::ExpiresSoon.into(), withdrawn: true, ..self.clone() }.encode_to_vec();
+        }
+        self.encode_to_vec()
+    }
 }
 
 /// Schedules a notification for now, to be sent on the first channel that accepts it. Returns false if there is no
@@ -90,7 +106,7 @@ pub(crate) fn schedule(cx: &mut Context<'_, '_, '_, '_>, notice: &Notice) -> Res
             topic: first.topic(),
             due: now,
             local: None,
-            payload: notice.encode_to_vec(),
+            payload: notice.payload(),
             class: Class::Low,
             retry: notice.news().retry(),
         },

@@ -32,6 +32,8 @@ pub enum News {
     Declined = 10,
     /// To the operators: a terminal is locked and may have been used to guess codes.
     TerminalLocked = 11,
+    /// To a recipient: your link no longer works, because the gift was refunded or sent to another address.
+    Withdrawn = 20,
 }
 
 impl News {

@@ -1,8 +1,10 @@
 //! The stored notifications of a gift: addressee, channels and result. They have their own row, so they change neither
 //! the gift nor its version.
 
+use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use crate::context::Context;
 use crate::text::cut;
@@ -22,7 +24,7 @@ pub enum Fate {
     Open = 0,
     /// A provider accepted it.
     Told = 1,
-    /// It became obsolete, because the gift or its link had ended.
+    /// It became obsolete, because the gift or its link had ended, or its addressee was erased.
     Moot = 2,
     /// It became a dead letter, which can be requeued.
     Dead = 3,
@@ -82,11 +84,10 @@ pub(super) struct Notifications {
 }
 
 impl Notifications {
-    fn push(&mut self, notification: Notification) {
-        if self.kept.len() >= KEPT_MAX {
-            self.kept.remove(0);
-        }
+    /// Appends a notification, and returns the one that was dropped for it.
+    fn push(&mut self, notification: Notification) -> Option<Notification> {
         self.kept.push(notification);
+        (self.kept.len() > KEPT_MAX).then(|| self.kept.remove(0))
     }
 }
 
@@ -117,7 +118,10 @@ pub(super) fn keep(
 ) -> Result<(), DomainError> {
     let key = keys::notifications(cx.namespace(), gift);
     let mut found: Notifications = cx.get("notifications", &key)?.unwrap_or_default();
-    found.push(notification);
+    // An erasure finds only the triggers of stored notifications.
+    if let Some(dropped) = found.push(notification).filter(|_| cx.level() >= LEVEL_FOURTH) {
+        end_trigger(cx, &triggers::id(gift, Purpose::Notify, dropped.number))?;
+    }
     cx.put(&key, &found)
 }
 
@@ -150,9 +154,15 @@ pub(crate) fn told(cx: &mut Context<'_, '_, '_, '_>, command: Told) -> Result<Op
     let fate = if command.moot { Fate::Moot } else { Fate::Told };
     let channel = command.channel();
     let provider_id = cut(command.provider_id, 128);
-    decide(cx, &command.gift, command.number, fate, |one| {
+    let decided = decide(cx, &command.gift, command.number, fate, |one| {
         (one.channel, one.provider_id) = (channel.into(), provider_id);
-    })
+    })?;
+    // Its payload had the last copy of an erased sender's address.
+    let is_erased = |one: &Notification| one.to.is_empty() && one.ways.iter().all(|way| way.address.is_empty());
+    if decided.as_ref().is_some_and(|one| one.news() == News::PassOn && is_erased(one)) {
+        cx.erased()?;
+    }
+    Ok(decided)
 }
 
 /// Records a dead letter. Returns the notification, unless it was sent in the meantime.
@@ -203,7 +213,7 @@ pub(crate) fn may_have_brought_link(
     Ok(links.any(|one| one.provider_id == provider_id && !one.undelivered))
 }
 
-/// Removes the masked names and addresses from a gift's notifications.
+/// Removes the masked names and addresses from a gift's notifications, below feature level 4.
 pub(crate) fn erase_addressees(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Result<(), DomainError> {
     let key = keys::notifications(cx.namespace(), gift);
     let Some(mut found) = cx.get::<Notifications>("notifications", &key)? else { return Ok(()) };
@@ -218,13 +228,21 @@ pub(crate) fn erase_addressees(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> 
 pub(crate) fn delete_all(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Result<(), DomainError> {
     for news in list(cx, cx.namespace(), gift)? {
         if matches!(news.fate(), Fate::Open | Fate::Dead) {
-            // A dead letter may have been requeued, so the fate does not show which of the two applies.
-            let trigger = triggers::id(gift, Purpose::Notify, news.number);
-            cx.drop_dead_letter(&trigger)?;
-            cx.abort_trigger(&trigger)?;
+            end_trigger(cx, &triggers::id(gift, Purpose::Notify, news.number))?;
         }
     }
     cx.delete(&keys::notifications(cx.namespace(), gift))
+}
+
+/// Ends the trigger of a notification in any state, and removes its payload.
+pub(super) fn end_trigger(cx: &mut Context<'_, '_, '_, '_>, trigger: &str) -> Result<(), DomainError> {
+    cx.drop_dead_letter(trigger)?;
+    cx.abort_trigger(trigger)?;
+    if cx.level() >= LEVEL_FOURTH {
+        // One that was completed without a result may still have its row.
+        cx.redact(trigger, Bytes::new())?;
+    }
+    Ok(())
 }
 
 /// Returns the newest [`KEPT_MAX`] notifications of a gift, in order.

@@ -135,6 +135,7 @@ fn erase(cx: &mut Context<'_, '_, '_, '_>, id: String) -> Result<(), DomainError
     cx.delete(&keys::login(namespace, &user.login))?;
     cx.delete(&keys::user(namespace, &id))?;
     cx.changed(&watched(&id));
+    cx.erased()?;
     cx.put(&keys::erasure(due, &id), &Erasure { namespace: namespace.to_owned(), user: id, due, is_last: false })
 }
 

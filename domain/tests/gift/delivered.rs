@@ -1,13 +1,14 @@
 //! Delivery reports from providers, and gifts whose link was not delivered.
 
 use domain::gift::{Accept, Edit, Found, Party, ResolveSend, SendWork, State, Transfer};
-use domain::notification::{Channel, News, Notice};
+use domain::notification::{Channel, News, Notice, Told};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use prost::Message;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST, LEVEL_FOURTH};
 
+use crate::support;
 use crate::world::*;
 
 /// Returns a recipient whose only address is a mistyped phone number.
@@ -184,4 +185,108 @@ fn it_can_be_given_to_another_address() {
     let mut old = untold(LEVEL_FIRST);
     let again = Edit { gift: "g1".into(), recipient: Some(friend()), draw: Some(old.draw()), ..Edit::default() };
     assert_eq!(old.ask(Kind::Edit(again)).expect_err("as the first release").reason(), Reason::WrongState);
+}
+
+fn accept(world: &mut World) {
+    world.ask(Kind::Accept(Accept { link: world.link("g1"), ..Accept::default() })).expect("accepted");
+    world.told();
+}
+
+fn confirm(world: &mut World) {
+    world.ask(said(Found::Sent)).expect("delivered");
+}
+
+/// Resends the link, and lets the notification become a dead letter.
+fn fail_a_resend(world: &mut World) {
+    world.ask(support::kind(&support::resend(1))).expect("resent");
+    world.failed(&world.notify());
+}
+
+fn redirect(world: &mut World) -> Result<domain::Reply, domain::Refusal> {
+    let draw = Some(world.draw());
+    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(friend()), draw, ..Edit::default() }))
+}
+
+#[test]
+fn a_gift_that_has_arrived_stays_arrived() {
+    let failures: [fn(&mut World); 3] = [
+        fail_a_resend,
+        |world| drop(world.ask(said(Found::NotSent)).expect("a late report")),
+        |world| drop(world.ask(said(Found::Nothing)).expect("the last check")),
+    ];
+    for arrive in [accept, confirm] {
+        for fail in failures {
+            let mut world = taken_for(LEVEL_FOURTH, mistyped());
+            arrive(&mut world);
+            fail(&mut world);
+            assert_eq!((world.gift("g1").attention, world.told()), (false, vec![]));
+            assert_eq!(redirect(&mut world).expect_err("arrived").reason(), Reason::WrongState);
+        }
+    }
+}
+
+#[test]
+fn a_resend_still_falls_back_after_the_arrival() {
+    let mut world = taken_for(LEVEL_FOURTH, mistyped());
+    accept(&mut world);
+    world.ask(support::kind(&support::resend(1))).expect("resent");
+    for (channel, id) in [(Channel::Kakao, "m-2"), (Channel::Sms, "m-3")] {
+        let work = world.notify();
+        assert_eq!(work.notice().channels().next(), Some(channel));
+        let Kind::Told(told) = told(&work, channel.into(), true) else { unreachable!("a result") };
+        world.done(&work, Some(Kind::Told(Told { provider_id: id.into(), ..told })));
+        let Kind::ResolveSend(report) = said(Found::NotSent) else { unreachable!("a report") };
+        world.ask(Kind::ResolveSend(ResolveSend { provider_id: id.into(), ..report })).expect("applied");
+    }
+    assert_eq!((world.gift("g1").attention, world.told()), (false, vec![]));
+}
+
+/// The recipient may have opened the first message, which leaves no record.
+#[test]
+fn only_a_gift_whose_messages_all_failed_or_stayed_unconfirmed_is_redirected() {
+    let mut world = taken_for(LEVEL_FOURTH, mistyped());
+    fail_a_resend(&mut world);
+    assert_eq!(redirect(&mut world).expect_err("the first message has not failed").reason(), Reason::TooLate);
+    confirm(&mut world);
+    assert!(!world.gift("g1").attention);
+
+    let mut world = taken_for(LEVEL_FOURTH, mistyped());
+    world.ask(said(Found::Nothing)).expect("the last check");
+    world.told();
+    redirect(&mut world).expect("unconfirmed");
+    let mut news = world.told();
+    news.sort();
+    assert_eq!(news, [News::Arrived, News::Withdrawn]);
+
+    // A resend that was rejected after the last check changes nothing about that.
+    let mut world = taken_for(LEVEL_FOURTH, mistyped());
+    world.ask(said(Found::Nothing)).expect("the last check");
+    world.told();
+    fail_a_resend(&mut world);
+    redirect(&mut world).expect("unconfirmed");
+}
+
+#[test]
+fn a_new_holder_does_not_inherit_the_arrival() {
+    let mut world = taken_for(LEVEL_FOURTH, friend());
+    accept(&mut world);
+    let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
+    world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("transferred");
+    confirm(&mut world);
+    world.failed(&world.notify());
+    assert!(world.gift("g1").attention);
+    redirect(&mut world).expect("the second holder was never reached");
+}
+
+#[test]
+fn an_accepted_gift_that_an_earlier_release_marked_is_not_redirected() {
+    let mut world = taken_for(LEVEL_CONTROL, mistyped());
+    accept(&mut world);
+    fail_a_resend(&mut world);
+    assert!(world.gift("g1").attention);
+    world.level = LEVEL_FOURTH;
+    assert_eq!(redirect(&mut world).expect_err("accepted").reason(), Reason::TooLate);
+    let remind = world.wait_for(Purpose::Remind);
+    world.run_internal(&remind);
+    assert!(!world.gift("g1").attention);
 }

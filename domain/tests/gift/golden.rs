@@ -84,7 +84,9 @@ fn gift() -> Gift {
         erased: false,
         recipient_erased: false,
         restored_at: 0,
+        restored: None,
         resent_at: Vec::new(),
+        arrived: false,
     }
 }
 

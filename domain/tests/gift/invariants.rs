@@ -188,8 +188,13 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
     }
     let gifts = &gifts;
     let owner = |value: Vec<u8>| String::from_utf8(value).expect("an id");
+    // A restore can give a gift a second link and code.
+    let is_former = |(hash, id): &(Vec<u8>, Vec<u8>)| {
+        let restored = gifts[&owner(id.clone())].restored.as_ref();
+        restored.is_some_and(|restored| restored.former_link == *hash || restored.former_code == *hash)
+    };
     let mut with_code = BTreeSet::new();
-    for (hash, id) in rows(store, keys::CODE) {
+    for (hash, id) in rows(store, keys::CODE).into_iter().filter(|row| !is_former(row)) {
         let id = owner(id);
         let code = gifts[&id].draw.as_ref().and_then(|draw| draw.code.as_ref()).expect("a code");
         assert_eq!(code.hash, hash, "{id}: a code that is not its own");
@@ -197,7 +202,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
     }
     let mut with_link = BTreeSet::new();
     let mut links: BTreeMap<String, usize> = BTreeMap::new();
-    for (hash, id) in rows(store, keys::LINK) {
+    for (hash, id) in rows(store, keys::LINK).into_iter().filter(|row| !is_former(row)) {
         let id = owner(id);
         let link = gifts[&id].draw.as_ref().and_then(|draw| draw.link.as_ref()).expect("a link");
         if link.hash == hash {

@@ -227,7 +227,7 @@ fn a_restore_doubts_it_until_it_is_reported_as_sent() {
     let doubted = |world: &World| recovery::unsent_gifts(&world.store, Timestamp::MAX).expect("read").len();
     assert_eq!([doubted(&ready().0), doubted(&in_turn().0), doubted(&sent_unsettled())], [1, 1, 0]);
     let (mut world, _) = ready();
-    let mark = recovery::Command { gift: "g1".into(), restored_at: world.now, backup_at: 0 };
+    let mark = recovery::Command { gift: "g1".into(), restored_at: world.now, ..Default::default() };
     world.ask(Kind::Own(Own::of::<recovery::Recovery>(&mark))).expect("marked");
     prepare(&mut world, "g1", 1);
     assert!(!is_prepared(&world, "g1"));

@@ -243,6 +243,7 @@ fn stored_bytes_are_kept() {
     for (name, bytes) in [
         ("commands", commands.map(|kind| own(kind).encode_length_delimited_to_vec()).concat()),
         ("keys", [keys::gift_retention("shop"), keys::archived_payment("shop", "g1")].concat()),
+        ("cleanup", Own::of::<gift::Cleanup>(&()).encode_to_vec()),
         ("retention", stored::encode(&30_u32)),
         ("recipient-erased", stored::encode(&Gift { recipient_erased: true, ..Gift::default() })),
     ] {

@@ -5,7 +5,7 @@
 //!
 //! - `triggers`: the result of running `triggers.sh`, in the same folder, against a node.
 //! - `gifts-…`: the partitions of a `bosingak-gift-demo` run in which every node was killed.
-//! - `random`: the first runs of `random.rs`.
+//! - `random`: random commands of the first release, valid or not.
 //! - `business-…`: the partitions of each release since 0.2.0, after `server/tests/golden/record.py`.
 //!
 //! Files named `*.1.txt` are from the first release. In later ones, a line ends with `=>` and a digest of each reply.
@@ -32,8 +32,6 @@ use sha2::{Digest, Sha256};
 
 /// After this many entries the replica restarts from its rows.
 const RESTART_EVERY: usize = 100;
-/// The number of random runs in the golden log.
-const RUNS: usize = 20;
 
 /// For each table tag, the number of rows and the sum of their hashes.
 type Tables = BTreeMap<u8, (usize, u64)>;
@@ -43,10 +41,6 @@ type Tables = BTreeMap<u8, (usize, u64)>;
 fn released_logs_lead_to_the_same_rows_and_replies() {
     let writes = std::env::var("GOLDEN").is_ok_and(|value| value == "write");
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/log");
-    let random = dir.join("random.1.txt");
-    if writes && !random.exists() {
-        fs::write(random, written(crate::random::logs(RUNS))).expect("written");
-    }
     let files = fs::read_dir(dir).expect("logs").map(|file| file.expect("a file").path());
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "txt")) {
         let kept = fs::read_to_string(&path).expect("a log");
@@ -66,15 +60,6 @@ fn released_logs_lead_to_the_same_rows_and_replies() {
             fs::write(&path, today).expect("written");
         }
     }
-}
-
-/// Formats logs as golden files, without the tables.
-fn written(logs: Vec<Vec<Bytes>>) -> String {
-    let log = |entries: Vec<Bytes>| {
-        let lines = entries.iter().enumerate();
-        lines.map(|(at, entry)| format!("{} {}\n", at + 1, ::golden::hex(entry).replace('\n', ""))).collect::<String>()
-    };
-    logs.into_iter().map(log).collect::<Vec<_>>().join("\n")
 }
 
 /// A replica, and the sums of its tables.

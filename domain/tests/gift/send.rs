@@ -354,6 +354,9 @@ fn unknown_is_asked_about_after_a_minute_and_found() {
         assert_eq!((world.state("g1"), world.gift("g1").attention), (state, false));
         let refusal = world.ask(resolve(Found::Sent, "lee")).expect_err("known by now");
         assert_eq!((refusal.reason(), refusal.state(), refusal.wanted()), (Reason::WrongState, state, State::Sent));
+        // The delivery check of a message that was sent reports in the same way.
+        let confirms = found == Found::Sent;
+        assert_eq!(world.ask(resolve(Found::Sent, "provider")).expect("a report").replayed, !confirms);
         assert!(world.ask(resolve(Found::Sent, "provider")).expect("a repetition").replayed);
     }
 }

@@ -1,15 +1,17 @@
-//! Resending the link of a gift, and refunding a gift that was sent.
+//! Resending the link of a gift, correcting its number, and refunding a gift that was sent.
 
 use bytes::Bytes;
-use domain::gift::{self, Accept, Gift, Party, Redeem, Reserve, State, Support, SupportCommand, SupportKind, Transfer};
-use domain::notification::{Channel, News};
+use domain::gift::{
+    self, Accept, Correction, Gift, Party, Redeem, Reserve, State, Support, SupportCommand, SupportKind, Transfer,
+};
+use domain::notification::{Channel, News, Notice};
 use domain::payment::{Outcome, RefundOutcome};
 use domain::triggers::Purpose;
 use domain::{Answered, Detail, Kind, Own, Reason, Refusal, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use crate::world::*;
 
@@ -19,13 +21,20 @@ pub fn kind(command: &SupportCommand) -> Kind {
     Kind::Own(Own::of::<Support>(command))
 }
 
-fn resend(number: u8) -> SupportCommand {
+pub fn resend(number: u8) -> SupportCommand {
     let kind = Some(SupportKind::Resend(()));
-    SupportCommand { gift: "g1".into(), request: request(number), expected_version: 0, kind }
+    SupportCommand { gift: "g1".into(), request: request(number), expected_version: 0, kind, draw: None }
 }
 
 fn refund(number: u8) -> SupportCommand {
     SupportCommand { kind: Some(SupportKind::Refund(())), ..resend(number) }
+}
+
+const RIGHT: &str = "+821055556666";
+
+fn correct(world: &mut World, number: u8, phone: &str) -> SupportCommand {
+    let to = Correction { phone: phone.into(), draw: Some(world.draw()), checksum: phone.len() as u32 };
+    SupportCommand { kind: Some(SupportKind::Correct(to)), ..resend(number) }
 }
 
 fn ask(world: &mut World, command: SupportCommand) -> Result<Answered<Gift>, Refusal> {
@@ -125,6 +134,7 @@ fn a_refund_voids_the_link_and_the_code_and_returns_the_money_once() {
         let command = SupportCommand { expected_version: version, ..refund(1) };
         let first = ask(&mut world, command.clone()).expect("refunded");
         assert_eq!((first.answer.state(), world.money()), (State::Cancelled, [0, WON, 0, 0]));
+        assert_eq!(world.told(), [News::Withdrawn]);
 
         let (link, code, draw) = (world.link("g1"), world.code("g1"), Some(world.draw()));
         for void in [
@@ -189,15 +199,106 @@ fn a_gift_that_is_not_sent_yet_is_rejected_with_its_state() {
 
 #[test]
 fn a_prepared_gift_is_settled_first() {
-    for (command, state, news) in
-        [(resend(1), State::Sent, &[News::Sent, News::Arrived][..]), (refund(1), State::Cancelled, &[News::Sent])]
-    {
+    for (command, state, news) in [
+        (resend(1), State::Sent, [News::Sent, News::Arrived]),
+        (refund(1), State::Cancelled, [News::Sent, News::Withdrawn]),
+    ] {
         let mut world = crate::prepared::sent_unsettled();
         let expected_version = world.gift("g1").version;
         ask(&mut world, SupportCommand { expected_version, ..command }).expect("applied");
-        assert_eq!((world.state("g1"), &world.told()[..]), (state, news));
+        let mut told = world.told();
+        told.sort();
+        assert_eq!((world.state("g1"), told), (state, news.to_vec()));
         assert_eq!(gift::prepared::unsettled(&world.store, 0, 9), Ok(Vec::new()));
     }
+}
+
+#[test]
+fn a_refund_is_announced_to_a_recipient_who_may_have_the_link() {
+    let mut world = sent_to(friend());
+    ask(&mut world, refund(1)).expect("refunded");
+    let work = world.notify();
+    assert_eq!((work.notice().news(), work.notice().to), (News::Withdrawn, Some(friend())));
+    // An executor of 0.3.0 reads a reminder, finds no link for it, and drops it.
+    let old = Notice::decode(work.payload).expect("a notice");
+    assert_eq!((old.news(), old.holder, old.channels().next()), (News::ExpiresSoon, 1, Some(Channel::Sms)));
+
+    let erased: fn(&mut World) = |world| {
+        crate::privacy::erase(world, "g1", true);
+    };
+    let never_reached: fn(&mut World) = |world| {
+        let (link, draw) = (world.link("g1"), Some(world.draw()));
+        world.ask(Kind::Transfer(Transfer { link, to: Some(friend()), draw, ..Transfer::default() })).expect("applied");
+        world.failed(&world.notify());
+        world.told();
+    };
+    for story in [erased, never_reached] {
+        let mut world = sent_to(friend());
+        story(&mut world);
+        ask(&mut world, refund(1)).expect("refunded");
+        assert_eq!(world.told(), []);
+    }
+}
+
+#[test]
+fn a_correction_voids_the_strangers_link_and_sends_a_new_one_once() {
+    let mut world = sent_to(friend());
+    let (link, code, expires_at) = (world.link("g1"), world.code("g1"), world.gift("g1").expires_at);
+    for wrong in ["", "010-5555-6666", &friend().phone] {
+        let command = correct(&mut world, 1, wrong);
+        assert_eq!(ask(&mut world, command).expect_err(wrong).field, "phone");
+    }
+    for replayed in [false, true] {
+        let command = correct(&mut world, 1, RIGHT);
+        assert_eq!(ask(&mut world, command).expect("corrected").replayed, replayed);
+    }
+    let other = correct(&mut world, 1, "+12125550100");
+    assert_eq!(ask(&mut world, other).expect_err("another number").field, "request_id");
+    let right = Party { phone: RIGHT.into(), email: String::new(), ..friend() };
+    let mut news: Vec<_> = world.news().into_iter().map(|one| (one.news(), one.holder, one.to)).collect();
+    news.sort_by_key(|one| one.1);
+    assert_eq!(news, [(News::Withdrawn, 1, Some(friend())), (News::Arrived, 2, Some(right))]);
+    assert_eq!(gift::by_link(&world.store, SHOP, &link), Ok(None));
+    assert_eq!(gift::by_code(&world.store, SHOP, &code), Ok(None));
+
+    world.ask(Kind::Accept(Accept { link: world.link("g1"), request: Bytes::new() })).expect("accepted");
+    let late = correct(&mut world, 2, "+12125550100");
+    assert_eq!(ask(&mut world, late).expect_err("accepted").name, "WRONG_STATE");
+    assert_eq!(world.gift("g1").expires_at, expires_at);
+}
+
+#[test]
+fn a_reserved_gift_is_corrected_until_it_is_sent() {
+    let mut world = World::default();
+    let send_at = world.paid("g1");
+    world.told();
+    world.pass_to(send_at);
+    let command = correct(&mut world, 1, "+12125550100");
+    ask(&mut world, command).expect("corrected");
+    assert_eq!((world.told(), world.begin("g1", 1).channel()), (vec![], Channel::Sms));
+    let command = correct(&mut world, 2, RIGHT);
+    assert_eq!(ask(&mut world, command).expect_err("in flight").name, "WRONG_STATE");
+}
+
+#[test]
+fn a_gift_goes_to_at_most_ten_addresses() {
+    let mut world = sent_to(friend());
+    for number in 2..=11 {
+        let command = correct(&mut world, number, &format!("+8210555566{number:02}"));
+        let refused = ask(&mut world, command).err().map(|refusal| refusal.name);
+        assert_eq!(refused.as_deref(), (number == 11).then_some("LIMIT_REACHED"));
+    }
+}
+
+#[test]
+fn corrections_and_withdrawals_need_feature_level_4() {
+    let mut world = World::at_level(LEVEL_CONTROL);
+    world.sent("g1");
+    world.told();
+    ask(&mut world, refund(1)).expect("refunded");
+    assert_eq!(world.told(), []);
+    let command = correct(&mut world, 2, RIGHT);
+    assert!(world.try_entry(vec![business(kind(&command))]).is_err());
 }
 
 #[test]
@@ -213,6 +314,9 @@ fn stored_bytes_are_kept() {
     let command = |command| Own::of::<Support>(&command).encode_to_vec();
     golden.bytes("resend", &command(resend(7)));
     golden.bytes("refund", &command(SupportCommand { expected_version: 5, ..refund(7) }));
+    golden.bytes("correct", &command(correct(&mut World::default(), 7, RIGHT)));
+    golden.bytes("arrived", &stored::encode(&Gift { arrived: true, ..Gift::default() }));
+    golden.bytes("withdrawn", &Notice { withdrawn: true, ..Notice::default() }.encode_to_vec());
     golden.bytes("resent", &stored::encode(&Gift { resent_at: vec![1, 2], ..Gift::default() }));
     golden.bytes("phone-key", &keys::gift_of_phone(SHOP, "+821012345678", "g1"));
     golden.done();

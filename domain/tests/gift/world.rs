@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use domain::gift::{self, BeginSend, Draw, Gift, Party, Reserve, Secret, SendWork, Sent, State, Turn};
 use domain::ledger::{Report, report};
+use domain::notification::{News, Notice};
 use domain::payment::{
     self, Ask, Outcome, PayWork, Payment, RefundOutcome, RefundState, RefundWork, Resolve, ResolveRefund, RetryRefund,
     Settle, SettleRefund,
@@ -46,6 +47,10 @@ pub struct Work {
 impl Work {
     pub fn purpose(&self) -> Purpose {
         triggers::parse(&self.id).expect("a trigger of a gift").purpose
+    }
+
+    pub fn notice(&self) -> Notice {
+        notice_of(self.payload.clone())
     }
 
     /// Returns the round in the payload of a send trigger.
@@ -93,6 +98,12 @@ impl World {
         World { machine, store, now: START, log: Vec::new(), level, topic: "", drawn: 0 }
     }
 
+    /// Returns a copy of the partition.
+    pub fn fork(&self) -> World {
+        let machine = Machine::open(Domains, &self.store).expect("readable");
+        World { machine, store: self.store.clone(), log: self.log.clone(), ..*self }
+    }
+
     /// Applies the next entry, or returns why the replica halts.
     pub fn try_entry(&mut self, commands: Vec<Asked>) -> Result<Applied, Halt> {
         let commands = commands.into_iter().map(|kind| Stored { kind: Some(kind) }).collect();
@@ -135,7 +146,7 @@ impl World {
     }
 
     /// Returns the fired alerts about shops.
-    pub fn alerts(&self) -> Vec<domain::notification::Notice> {
+    pub fn alerts(&self) -> Vec<Notice> {
         let (alerts, _) = self.everything_fired().into_iter().partition::<Vec<_>, _>(|work| is_of_shop(&work.id));
         alerts.into_iter().map(|work| Message::decode(work.payload).expect("a notice")).collect()
     }
@@ -154,9 +165,9 @@ impl World {
     }
 
     /// Returns the notifications that wait for an executor.
-    pub fn news(&self) -> Vec<domain::notification::Notice> {
+    pub fn news(&self) -> Vec<Notice> {
         let notices = self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify);
-        notices.map(|work| Message::decode(work.payload).expect("a notice")).collect()
+        notices.map(|work| work.notice()).collect()
     }
 
     /// Returns the trigger of the only notification that waits for an executor.
@@ -172,12 +183,11 @@ impl World {
     }
 
     /// Completes all waiting notifications, and returns their kinds in order.
-    pub fn told(&mut self) -> Vec<domain::notification::News> {
+    pub fn told(&mut self) -> Vec<News> {
         let works: Vec<Work> = self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify).collect();
         let mut news = Vec::new();
         for work in works {
-            let notice: domain::notification::Notice = Message::decode(work.payload.clone()).expect("a notice");
-            news.push(notice.news());
+            news.push(work.notice().news());
             self.done(&work, None);
         }
         news
@@ -384,6 +394,12 @@ impl World {
         assert_eq!(self.payment(id).refund(), RefundState::Requested);
         self.done(&work, Some(settle_refund(id, outcome)));
     }
+}
+
+/// Decodes the payload of a notification, with the kind that an executor of this release reads from it.
+pub fn notice_of(payload: Bytes) -> Notice {
+    let notice = Notice::decode(payload).expect("a notice");
+    if notice.withdrawn { Notice { news: News::Withdrawn.into(), ..notice } } else { notice }
 }
 
 fn is_of_shop(id: &str) -> bool {

@@ -91,7 +91,7 @@ impl Notify {
                 delivery.mark_no_effect();
             }
         })?;
-        if subject.has_link() && link.is_empty() {
+        if subject.has_link() && link.is_empty() && !notice.withdrawn {
             // The gift has ended or has another holder, so the notification is obsolete.
             return Ok(Told { gift: notice.gift, moot: true, ..Told::default() }.report());
         }
@@ -128,7 +128,7 @@ impl Notify {
                 notice.news
             )));
         };
-        if !subject.has_link() {
+        if !subject.has_link() || notice.withdrawn {
             return Ok((subject, String::new()));
         }
         let (namespace, gift_id) = (delivery.namespace().to_owned(), notice.gift.clone());
@@ -158,7 +158,11 @@ impl Notify {
             Channel::Kakao => Some(self.templates.fill(subject, language, &facts).ok_or("NO_TEMPLATE")?),
             _ => None,
         };
-        let words = texts::words(subject, &facts, language, channel);
+        let words = if notice.withdrawn {
+            texts::withdrawal(&facts, language, channel)
+        } else {
+            texts::words(subject, &facts, language, channel)
+        };
         let has_link = !link.is_empty();
         let message = Message {
             to,

@@ -94,6 +94,17 @@ async fn operators_are_notified_of_a_locked_terminal() {
     world.close().await;
 }
 
+/// Fails if it is dropped for lack of a link, or has the text of a reminder.
+#[tokio::test]
+async fn a_recipient_is_notified_of_a_withdrawal() {
+    let world = World::open().await;
+    let withdrawn = Notice { withdrawn: true, holder: 1, ..notice(News::ExpiresSoon, &[Channel::Operator]) };
+    world.tell(&withdrawn, 1).await;
+    let received = world.inbox(OPERATORS).pop().expect("a message");
+    assert!(received.body.contains("취소") && !received.body.contains("http"), "{}", received.body);
+    world.close().await;
+}
+
 #[tokio::test]
 async fn a_rejection_leads_to_the_next_channel() {
     let world = World::open().await;

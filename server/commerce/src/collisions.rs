@@ -4,7 +4,7 @@ use domain::Reason;
 use node::error::Error;
 
 /// The maximum number of attempts to generate an unused code or link. In practice the first one succeeds.
-const DRAWS_MAX: usize = 4;
+pub(crate) const DRAWS_MAX: usize = 4;
 
 /// Calls `attempt` until it does not fail with a collision. Its argument is the number of the attempt, from 1.
 pub(crate) async fn retry<T, F: Future<Output = Result<T, Error>>>(attempt: impl Fn(usize) -> F) -> Result<T, Error> {

@@ -48,6 +48,7 @@ use rpc::pagination;
 use utoipa::openapi::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 
+pub use gift::former_draw;
 use gift::{Directory, GiftHandler};
 use notification::NotificationHandler;
 use payment::PaymentHandler;

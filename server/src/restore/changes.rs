@@ -5,9 +5,10 @@ use std::ops::ControlFlow;
 
 use domain::calendar::{self, Calendars};
 use domain::recovery::{self, Recovery};
-use domain::sale::{self, Sale, Sales};
+use domain::sale::{self, Order, Sale, Sales, VoucherState};
 use node::cluster::shares::share_of;
 use node::partition::commands::wrapped;
+use node::security::vault::Vault;
 use node::validate::DEFAULT_NAMESPACE;
 use scheduler::command::{DeleteTopic, Kind, Pause, SetNamespace, SetPause, SetTopic};
 use scheduler::read;
@@ -17,7 +18,7 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
 use super::Error;
 use super::replica::Replica;
-use super::report::ClosedSale;
+use super::report::{ClosedSale, LostKey};
 use crate::backup::manifest::rfc3339;
 
 const EVERYTHING: &str = "*";
@@ -107,14 +108,41 @@ pub(super) fn close_sales(replica: &mut Replica) -> Result<Vec<ClosedSale>, Erro
     Ok(sales)
 }
 
-/// Marks the gifts that the lost cluster may have sent, and returns their number.
-pub(super) fn mark_gifts(replica: &mut Replica, now: Timestamp) -> Result<usize, Error> {
+/// Marks the gifts that the lost cluster may have sent, and returns their number. `level` is the last feature level
+/// that the partition is known to have had there.
+pub(super) fn mark_gifts(
+    replica: &mut Replica,
+    vault: Option<&Vault>,
+    level: u32,
+    now: Timestamp,
+) -> Result<usize, Error> {
     let gifts = recovery::unsent_gifts(&replica.rows(), now)?;
     for (namespace, gift) in &gifts {
-        let command = recovery::Command { gift: gift.clone(), restored_at: now.as_millis(), backup_at: 0 };
-        replica.run(wrapped::<Recovery>(namespace, &command))?;
+        let former = vault.map(|vault| commerce::former_draw(vault, &replica.rows(), level, namespace, gift));
+        let former = former.transpose()?.flatten();
+        let command =
+            recovery::Command { gift: gift.clone(), restored_at: now.as_millis(), former, ..Default::default() };
+        replica.run_at(LEVEL_FOURTH, wrapped::<Recovery>(namespace, &command))?;
     }
     Ok(gifts.len())
+}
+
+/// Marks the gifts whose links were lost with the gift key, and adds them and the lost voucher codes to `lost`.
+pub(super) fn mark_key_lost(replica: &mut Replica, now: Timestamp, lost: &mut LostKey) -> Result<(), Error> {
+    let (unsent, sent) = (recovery::unsent_gifts(&replica.rows(), now)?, recovery::sent_gifts(&replica.rows())?);
+    lost.gifts_sent_anew += unsent.len();
+    lost.gifts_for_review += sent.len();
+    for (namespace, gift) in unsent.into_iter().chain(sent) {
+        let command = recovery::Command { gift, restored_at: now.as_millis(), is_key_lost: true, ..Default::default() };
+        replica.run_at(LEVEL_FOURTH, wrapped::<Recovery>(&namespace, &command))?;
+    }
+    Ok(recovery::each(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {
+        let issued = order.vouchers.iter().filter(|one| one.state(now) == VoucherState::Issued).count();
+        if issued > 0 {
+            *lost.vouchers.entry(namespace).or_default().entry(order.sale).or_default() += issued;
+        }
+        ControlFlow::Continue(())
+    })?)
 }
 
 /// Records the backup's time, because a backup does not contain the record of its own completion.

@@ -26,6 +26,11 @@ pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<
     }
 }
 
+/// Returns whether the configured key is certainly that of the backup.
+pub(super) fn matches(config: &Config, manifest: &Manifest) -> bool {
+    manifest.gift_key_fingerprint.is_some() && check_fingerprint(config, manifest).is_ok()
+}
+
 /// Checks the key against data directories, which store no fingerprint. If they contain links or voucher codes, the key
 /// must decrypt one of them.
 pub(super) fn check_secrets<'a>(config: &Config, replicas: impl Iterator<Item = &'a Replica>) -> Result<(), Error> {
@@ -56,7 +61,7 @@ pub(super) fn check_secrets<'a>(config: &Config, replicas: impl Iterator<Item = 
     vault.and(Err(Error::GiftKey("the gift key decrypts none of the stored links and codes".into())))
 }
 
-fn vault(config: &Config) -> Result<Vault, Error> {
+pub(super) fn vault(config: &Config) -> Result<Vault, Error> {
     let file = config.gift_key_file.as_ref().ok_or_else(|| Error::GiftKey("no gift key is configured".into()))?;
     Vault::open(file, false).map_err(|error| Error::GiftKey(error.to_string()))
 }

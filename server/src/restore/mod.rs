@@ -34,7 +34,7 @@ pub struct Options {
     pub partitions: Option<u32>,
     /// The source has every write of the old cluster. Sessions and sales stay open, and no gift is in doubt.
     pub planned: bool,
-    /// The old gift key is not required.
+    /// The old gift key is not required. Gifts whose links are lost with it are sent anew or listed for review.
     pub gift_key_lost: bool,
     /// Restores this node's part of a cluster of all `cluster.members`, instead of a cluster of one node.
     pub placement: Option<Placement>,
@@ -105,11 +105,13 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     if let Some(manifest) = sources.manifest().filter(|_| !gift_key_lost) {
         gift_key::check_fingerprint(config, manifest)?;
     }
+    let is_key_lost = gift_key_lost && !sources.manifest().is_some_and(|manifest| gift_key::matches(config, manifest));
 
     let old_count = sources.partitions.len() as u32;
     let partitions = split::new_count(partitions, old_count)?;
     let splits = partitions > old_count;
-    let layout = placement.as_ref().map(|it| it.layout(config, &sources, partitions, planned)).transpose()?;
+    let layout = placement.as_ref().map(|it| it.layout(config, &sources, partitions, (planned, is_key_lost)));
+    let layout = layout.transpose()?;
     let target = Target::create(raft::Config { partitions, ..new_node(config) })?;
     let mut replicas = Vec::new();
     for (partition, (source, version)) in (0..).zip(&sources.partitions) {
@@ -150,13 +152,19 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         }
         replica.begin_epoch(epoch, epoch * ENTRIES_PER_SECOND_MAX)?;
     }
+    let levels = replicas.iter().map(Replica::level).collect::<Result<Vec<_>, _>>()?;
     changes::pause(&mut replicas, &sources.cluster, now)?;
     changes::align_topics(&mut replicas)?;
     changes::align_calendars(&mut replicas)?;
-    if !planned {
-        for replica in &mut replicas {
+    let vault = gift_key::vault(config).ok();
+    for (replica, level) in replicas.iter_mut().zip(levels) {
+        if !planned {
             report.closed_sales.extend(changes::close_sales(replica)?);
-            report.gifts_in_doubt += changes::mark_gifts(replica, now)?;
+        }
+        if is_key_lost {
+            changes::mark_key_lost(replica, now, report.lost_key.get_or_insert_default())?;
+        } else if !planned {
+            report.gifts_in_doubt += changes::mark_gifts(replica, vault.as_ref(), level, now)?;
         }
     }
     if let (Some(manifest), Some(first)) = (sources.manifest(), replicas.first_mut()) {

@@ -33,7 +33,7 @@ impl Placement {
         config: &Config,
         sources: &Sources,
         partitions: u32,
-        planned: bool,
+        (planned, is_key_lost): (bool, bool),
     ) -> Result<Layout, Error> {
         let replicas = config.replicas.ok_or_else(|| refused("--placed", "cluster.replicas in the configuration"))?;
         let mut members = config.members.clone();
@@ -47,7 +47,7 @@ impl Placement {
         let ids: Vec<u64> = members.iter().map(|member| member.node).collect();
         let ends: Vec<_> = sources.partitions.iter().map(|(source, _)| source.last()).collect();
         let build = (env!("CARGO_PKG_VERSION"), build_level());
-        let inputs = (build, &sources.cluster, ends, self.time.as_millis(), planned, ids, &voters);
+        let inputs = (build, &sources.cluster, ends, self.time.as_millis(), planned, is_key_lost, ids, &voters);
         let hash = Sha256::digest(format!("{inputs:?}"));
         Ok(Layout { members, voters, fingerprint: u16::from_be_bytes([hash[0], hash[1]]).max(1) })
     }

@@ -68,6 +68,10 @@ impl Replica {
         self.machine.epoch()
     }
 
+    pub fn level(&self) -> Result<u32, Error> {
+        Ok(scheduler::read::status(&self.rows())?.feature_level)
+    }
+
     /// Sets the epoch. The next entry follows `index`.
     pub fn begin_epoch(&mut self, epoch: u64, index: u64) -> Result<(), Error> {
         if self.is_read_only {
@@ -86,7 +90,7 @@ impl Replica {
         self.run_at(LEVEL_CORRECTED, kind)
     }
 
-    /// Works like [`run`](Self::run), for a command of a feature level that the old cluster had reached.
+    /// Works like [`run`](Self::run), for a command of a later feature level. That level is then in force.
     pub fn run_at(&mut self, level: u32, kind: Kind) -> Result<(), Error> {
         if self.is_read_only {
             return Ok(());

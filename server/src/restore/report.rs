@@ -1,5 +1,6 @@
 //! The report of a restore, as text or JSON.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use jiff::SignedDuration;
@@ -21,6 +22,8 @@ pub struct Report {
     partitions: Vec<Partition>,
     pub(super) closed_sales: Vec<ClosedSale>,
     pub(super) gifts_in_doubt: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) lost_key: Option<LostKey>,
     pub(super) wallet_differences: Vec<Difference>,
     #[serde(skip_serializing_if = "Option::is_none")]
     placement: Option<Placement>,
@@ -59,6 +62,15 @@ pub(super) struct ClosedSale {
     pub closes_at: String,
 }
 
+/// The links and codes that were lost with the gift key.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct LostKey {
+    pub gifts_sent_anew: usize,
+    pub gifts_for_review: usize,
+    /// The number of usable vouchers, by namespace and sale.
+    pub vouchers: BTreeMap<String, BTreeMap<String, usize>>,
+}
+
 impl Report {
     pub(super) fn new(config: &Config, sources: &Sources, replicas: &[Replica], epoch: u64, now: Timestamp) -> Report {
         let old_count = sources.partitions.len();
@@ -80,6 +92,7 @@ impl Report {
             partitions: partitions.collect(),
             closed_sales: Vec::new(),
             gifts_in_doubt: 0,
+            lost_key: None,
             wallet_differences: Vec::new(),
             placement: None,
         }
@@ -110,6 +123,16 @@ impl fmt::Display for Report {
                 "{} due gifts may have been sent already; executors ask the provider first.",
                 self.gifts_in_doubt
             )?;
+        }
+        if let Some(LostKey { gifts_sent_anew, gifts_for_review, vouchers }) = &self.lost_key {
+            writeln!(f, "The gift key is lost. See \"Without the gift key\" in docs/runbooks/Restore.md:")?;
+            writeln!(f, "  {gifts_sent_anew} due gifts will be sent with new links")?;
+            writeln!(f, "  {gifts_for_review} sent gifts have dead links, and need manual review")?;
+            for (namespace, sales) in vouchers {
+                for (sale, count) in sales {
+                    writeln!(f, "  {count} vouchers of sale {sale} of namespace {namespace} need new codes")?;
+                }
+            }
         }
         if !self.wallet_differences.is_empty() {
             writeln!(f, "These wallets and orders disagree. Correct them as in docs/runbooks/QuorumLost.md:")?;

@@ -42,13 +42,22 @@ async fn any_node_erases_in_all_partitions_and_the_audit_log_has_no_address() {
         ["+821011112222", "+821033334444"].map(|phone| gift.contains(phone))
     };
     assert_eq!([known(&ended[1]).await, known("waiting").await], [[true, false], [true, true]]);
-    let answer = nodes.ok("app.s", "POST gift-erasure", json!({ "senderId": "kim", "reason": "request 17" })).await;
-    assert_eq!(answer, json!({ "erased": 3, "pending": 1, "nextPageToken": "" }));
-    assert_eq!(known(&ended[2]).await, [false, false]);
+    // An address finds senders too.
+    for person in [json!({ "recipientAddress": "010-1111-2222" }), json!({ "senderId": "kim", "reason": "request 17" })]
+    {
+        let answer = nodes.ok("app.s", "POST gift-erasure", person).await;
+        assert_eq!(answer, json!({ "erased": 3, "pending": 1, "nextPageToken": "" }));
+        assert_eq!(known(&ended[2]).await, [false, false]);
+    }
 
     let entries = super::audit::entries(&nodes).await;
     let erasures = entries.iter().filter(|entry| entry["method"] == "EraseGiftData" && entry["outcome"] == "OK");
     let subjects: Vec<_> = erasures.map(|entry| entry["subject"].as_str().expect("text")).collect();
-    assert_eq!(subjects, ["namespace=shop", "namespace=shop", "namespace=shop", "namespace=shop sender_id=kim"]);
+    assert_eq!(subjects, [&["namespace=shop"; 4][..], &["namespace=shop sender_id=kim"]].concat());
+    // Each leader runs the pass over older gifts by itself.
+    let is_cleaned = |partition: &&node::partition::Partition| {
+        partition.led_here().is_some_and(|replica| replica.read_local(domain::gift::is_cleaned).expect("read"))
+    };
+    until(async || (partitions().filter(is_cleaned).count() == 3).then_some(())).await;
     nodes.cluster.shutdown().await;
 }

@@ -32,6 +32,9 @@ async fn any_node_finds_gifts_and_the_audit_log_has_the_reasons_but_no_number() 
         assert_eq!(answer["replayed"], replayed);
     }
 
+    let correct = format!("POST gifts/{}/resend", ids[2]);
+    nodes.ok("root.s", &correct, json!({ "phone": "010-5555-6666", "reason": "case 3" })).await;
+
     let entries = super::audit::entries(&nodes).await;
     let field = |method: &str, name: &str| -> Vec<String> {
         let of_method = entries.iter().filter(|entry| entry["method"] == method);
@@ -39,6 +42,9 @@ async fn any_node_finds_gifts_and_the_audit_log_has_the_reasons_but_no_number() 
     };
     assert_eq!(field("FindGifts", "subject"), ["namespace=shop"; 3]);
     assert_eq!(field("CancelGift", "reason"), ["case 1", "case 2"]);
+    let [subject] = field("ResendGift", "subject").try_into().expect("one entry");
+    assert!(subject.contains("phone=*") && !subject.contains("5555"), "{subject}");
+    assert_eq!(field("ResendGift", "reason"), ["case 3"]);
     let order = json!({ "id": "order-1", "itemId": "coupon", "userId": "kim@example.com" });
     nodes.ok("app.s", "POST sales/spring/orders", order).await;
     denied_rights_are_enforced(&nodes, &ids[1]).await;
@@ -53,6 +59,7 @@ async fn denied_rights_are_enforced(nodes: &Guarded, gift: &str) {
         ("GET gift-search", Null, "full-data", 200),
         ("GET orders?saleId=spring", Null, "full-data", 200),
         ("GET orders?attention=true", Null, "full-data", 200),
+        ("POST gifts/none/resend", json!({ "phone": "010-5555-6666" }), "full-data", 404),
         (&refund, json!({}), "refunds-beyond-terms", 409),
         ("POST sales/spring/orders/order-1/cancel/quote", json!({ "inFull": true }), "refunds-beyond-terms", 200),
         ("POST sales/spring/orders/order-2/cancel", json!({ "inFull": true }), "refunds-beyond-terms", 404),

@@ -166,3 +166,21 @@ async fn decisions_without_a_name_or_a_reason_are_refused_by_field() {
     assert_eq!(reason(payments().resolve_refund(resolve_refund("g")).await).1, "NOT_FOUND");
     assert_eq!(reason(payments().retry_refund(retry_refund("g")).await).1, "NOT_FOUND");
 }
+
+/// Fails if a sender is not warned that a refund at the gift's expiry would be too late for the provider.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gift_that_outlives_its_refund_deadline_has_a_warning() {
+    let world = World::start().await;
+    let in_days = |days: u64| crate::world::NOON_BEFORE + days * 86_400_000;
+    let deadlines = [("phone".to_owned(), in_days(15)), ("transfer".to_owned(), in_days(180))];
+    world.script.lock().expect("not poisoned").deadlines.extend(deadlines);
+    for (id, warnings) in [("card", 0), ("phone", 1), ("transfer", 0)] {
+        let answer = within(world.gifts().reserve(wish(id))).await.expect("reserved").into_inner();
+        assert_eq!(answer.warnings.len(), warnings, "{id}: {:?}", answer.warnings);
+        assert_eq!(answer.payment.expect("a payment").refundable_until.is_some(), id != "card");
+    }
+    let edit = gift::EditGiftRequest { gift_id: "transfer".into(), send: Some(on("2027-08-01")), ..Default::default() };
+    let warnings = within(world.gifts().edit_gift(edit)).await.expect("edited").into_inner().warnings;
+    assert!(warnings[0].contains("only until 2027-08-12T03:00:00Z"), "{warnings:?}");
+    world.one.stop().await;
+}

@@ -76,6 +76,30 @@ async fn a_resend_sends_the_same_link_once_and_the_fourth_is_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_corrected_number_gets_a_new_link_and_the_old_one_is_unknown() {
+    let world = with_sent_gift().await;
+    let (http, old) = (Http::of(&world.one).await, world.token("g-1"));
+    let correct = async |phone: &str| {
+        http.post("/v1/namespaces/default/gifts/g-1/resend", json!({ "requestId": "r-1", "phone": phone })).await
+    };
+    for wrong in [" ", "010-5555-666", "kim@example.com"] {
+        assert_eq!(correct(wrong).await.reason(), (400, "INVALID_FIELD"), "{wrong}");
+    }
+    for (phone, replayed) in [("010-5555-6666", false), ("+82 10 5555 6666", true)] {
+        let json = correct(phone).await.json;
+        assert_eq!((&json["corrected"], &json["replayed"]), (&json!(true), &json!(replayed)), "{json}");
+    }
+    assert_eq!(correct("010-5555-7777").await.reason(), (400, "INVALID_FIELD"));
+    assert_eq!(find(&world, "010-5555-6666").await, ["g-1"]);
+
+    world.advance(60).await;
+    let links = world.script.lock().expect("not poisoned").links["g-1"].clone();
+    assert!(links.len() == 2 && links[0] != links[1], "{links:?}");
+    let open = gift::OpenGiftRequest { token: old, ..Default::default() };
+    assert_eq!(reason(world.gifts().open_gift(open).await).0, Code::NotFound);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_accepted_gift_is_refunded_once_and_cannot_be_redeemed() {
     let world = with_sent_gift().await;
     let token = world.token("g-1");
@@ -108,7 +132,7 @@ async fn an_accepted_gift_is_refunded_once_and_cannot_be_redeemed() {
     assert!(shown.contains(" 410 ") && shown.contains("This gift was refunded"), "{shown}");
 
     world.advance(40 * 86_400).await;
-    assert_eq!(world.news("g-1"), [News::Reserved, News::Sent, News::Received, News::Refunded]);
+    assert_eq!(world.news("g-1"), [News::Reserved, News::Sent, News::Received, News::Withdrawn, News::Refunded]);
     let total = world.reconciled().await;
     assert_eq!((total.captured_won, total.delivered_won, total.refunded_won), (4_500, 0, 4_500));
     assert_eq!(world.script.lock().expect("not poisoned").refunds["g-1"], 4_500);

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Client, Error};
 use jiff::SignedDuration;
-use proto::gift::v1::{GetGiftRequest, Gift, GiftState, Party, PaymentRequest, ReserveRequest, SendTime, send_time};
+use proto::gift::v1::{
+    GetGiftRequest, Gift, GiftState, Party, PaymentRequest, ReserveRequest, ReserveResponse, SendTime, send_time,
+};
 use proto::product::v1::{GetProductRequest, Product};
 use proto::v1::LocalTime;
 use tables::import::Rows;
@@ -124,7 +126,11 @@ impl Kind for Gifts {
 
     async fn send(client: &Client, requests: Vec<ReserveRequest>) -> Vec<Result<Verdict, Error>> {
         let answers = futures::future::join_all(requests.into_iter().map(|request| client.reserve_gift(request))).await;
-        answers.into_iter().map(|answer| Ok(verdict(&answer?.gift.unwrap_or_default(), Outcome::Reserved))).collect()
+        let judge = |answer: ReserveResponse| {
+            let (outcome, note) = verdict(&answer.gift.unwrap_or_default(), Outcome::Reserved);
+            (outcome, answer.warnings.into_iter().next().unwrap_or(note))
+        };
+        answers.into_iter().map(|answer| answer.map(judge)).collect()
     }
 }
 

@@ -117,3 +117,13 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
     };
     Text { title: title.to_owned(), body: format!("[Bosingak] {text}"), label }
 }
+
+/// Returns the text for a recipient whose link no longer works.
+pub(super) fn withdrawal(Facts { sender, product, .. }: &Facts, is_short: bool) -> Text {
+    let body = if is_short {
+        format!("[Bosingak] {product} from {sender} was withdrawn and cannot be used.")
+    } else {
+        format!("The gift from {sender} was withdrawn. Its link and code no longer work.\n\nGift: {product}")
+    };
+    Text { title: "A gift was withdrawn".to_owned(), body, label: "" }
+}

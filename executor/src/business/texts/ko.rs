@@ -121,6 +121,16 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
     Text { title: title.to_owned(), body: format!("[보신각] {text}"), label }
 }
 
+/// Returns the text for a recipient whose link no longer works.
+pub(super) fn withdrawal(Facts { sender, product, .. }: &Facts, is_short: bool) -> Text {
+    let body = if is_short {
+        format!("[보신각] {sender}님의 선물 {product}, 취소되어 사용할 수 없어요.")
+    } else {
+        format!("{sender}님의 선물이 취소되었어요. 받으신 링크와 코드는 더 쓸 수 없어요.\n\n상품: {product}")
+    };
+    Text { title: "선물이 취소되었어요".to_owned(), body, label: "" }
+}
+
 fn or<'a>(text: &'a str, otherwise: &'a str) -> &'a str {
     if text.is_empty() { otherwise } else { text }
 }

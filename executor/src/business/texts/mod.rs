@@ -85,7 +85,7 @@ impl Subject {
     /// Returns the subject of a notification, or `None` if this build does not know its kind.
     pub(super) fn of(news: News) -> Option<Self> {
         Some(match news {
-            News::Unspecified => return None,
+            News::Unspecified | News::Withdrawn => return None,
             News::Reserved => Subject::Reserved,
             News::Sent => Subject::Sent,
             News::Received => Subject::Received,
@@ -130,6 +130,17 @@ pub(super) fn words(subject: Subject, facts: &Facts, language: Language, channel
         words.label = "";
     }
     words
+}
+
+/// Returns the text for a recipient whose link no longer works. It has no [`Subject`], because that released enum
+/// cannot grow.
+pub(super) fn withdrawal(facts: &Facts, language: Language, channel: Channel) -> Text {
+    let is_short = matches!(channel, Channel::Sms | Channel::Kakao);
+    let facts = if is_short { facts.shortened(language) } else { facts.clone() };
+    match language {
+        Language::Korean => ko::withdrawal(&facts, is_short),
+        Language::English => en::withdrawal(&facts, is_short),
+    }
 }
 
 #[cfg(test)]

@@ -114,6 +114,16 @@ fn text_messages_are_short() {
 }
 
 #[test]
+fn a_withdrawal_names_the_gift_and_fits_a_text_message() {
+    for language in LANGUAGES {
+        let long = withdrawal(&Facts::of_notice(&notice("김보신"), language), language, Channel::Email);
+        assert!(long.body.contains("김보신") && !long.body.contains("SOLAPI") && long.label.is_empty(), "{long:?}");
+        let short = withdrawal(&Facts::of_notice(&notice("가"), language), language, Channel::Sms);
+        assert!(euc_kr_bytes(&short.body) <= 90, "{short:?}");
+    }
+}
+
+#[test]
 fn each_text_contains_the_values_of_its_subject() {
     for language in LANGUAGES {
         let facts = Facts::of_notice(&notice("김보신"), language);

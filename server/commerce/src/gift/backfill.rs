@@ -1,8 +1,9 @@
-//! The task that adds the gifts of earlier releases to the indexes of send times and phone numbers.
+//! The task that brings the gifts of earlier releases up to date: it indexes them, and completes their erasures.
 
 use std::time::Duration;
 
-use domain::gift::{self, Backfill};
+use domain::Business;
+use domain::gift::{self, Backfill, Cleanup};
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::validate::DEFAULT_NAMESPACE;
@@ -11,25 +12,38 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The pause after each command, which leaves the partition to other work.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Completes the indexes whenever this node leads the partition. The progress is replicated, so a new leader continues.
+/// Runs the passes whenever this node leads the partition. The progress is replicated, so a new leader continues.
 pub(crate) async fn run(partition: Partition) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let Some(replica) = partition.led_here() else { continue };
         if let Err(error) = complete(&replica).await {
-            tracing::debug!(partition = partition.number(), %error, "indexing gifts failed, and will be retried");
+            tracing::debug!(partition = partition.number(), %error, "updating older gifts failed, and will be retried");
         }
     }
 }
 
 async fn complete(replica: &Replica) -> Result<(), Error> {
+    let (is_indexed, is_cleaned) = replica.find_local(|rows| Ok((gift::is_indexed(rows)?, gift::is_cleaned(rows)?)))?;
     // A cluster that is not used for gifts writes nothing.
-    if !replica.find_local(|rows| Ok(!gift::is_indexed(rows)? && gift::has_gifts(rows)?))? {
+    if is_indexed && is_cleaned || !replica.find_local(gift::has_gifts)? {
         return Ok(());
     }
-    while !replica.commit_as::<Backfill>(DEFAULT_NAMESPACE, ()).await?.answer {
+    if !is_indexed {
+        run_pass::<Backfill>(replica).await?;
+        tracing::info!(partition = replica.number(), "all gifts are indexed by their send time and phone numbers");
+    }
+    if !is_cleaned {
+        // This is rejected until feature level 4 is in force.
+        run_pass::<Cleanup>(replica).await?;
+        tracing::info!(partition = replica.number(), "all earlier erasures of gifts are complete");
+    }
+    Ok(())
+}
+
+async fn run_pass<B: Business<Command = (), Answer = bool>>(replica: &Replica) -> Result<(), Error> {
+    while !replica.commit_as::<B>(DEFAULT_NAMESPACE, ()).await?.answer {
         tokio::time::sleep(PAUSE).await;
     }
-    tracing::info!(partition = replica.number(), "all gifts are indexed by their send time and phone numbers");
     Ok(())
 }

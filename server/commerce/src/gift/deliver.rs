@@ -65,7 +65,7 @@ impl GiftHandler {
                 gift: gift.id.clone(),
                 round: message.round,
                 rejected: rejected.clone(),
-                draw: Some(restored::first_draw(vault, namespace, &gift, draws)),
+                draw: Some(restored::first_draw(vault, namespace, &gift, partition.writes_at(), draws)),
                 expires_at: moments.expires_at,
                 remind_at: moments.remind_at.clone(),
                 turn: message.turn,
@@ -135,7 +135,7 @@ impl Lead<v1::GetLinkRequest> for GiftHandler {
         let gift = found.ok_or_else(|| not_found(at.partition.number(), "gift"))?;
         let attempt = gift.sending.clone().and_then(|sending| sending.begun.or(sending.sent)).unwrap_or_default();
         let is_theirs = message.holder == 0 || message.holder == gift.holder;
-        let link = if gift.state().is_held() && is_theirs {
+        let link = if gift.state().is_held() && is_theirs && !gift.has_lost_link() {
             self.link_of(at.namespace, &gift.id, gift.draw.as_ref())?
         } else {
             String::new()

@@ -1,7 +1,7 @@
 //! The calls with which senders and operators read, edit and cancel gifts, and resolve unknown send results.
 
 use domain::gift::{self, Found, Gift};
-use domain::{Kind, Reason};
+use domain::{Kind, Reason, payment};
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::security::vault::Vault;
@@ -13,7 +13,7 @@ use rpc::calls::{At, Lead};
 
 use super::receive::drawn;
 use super::reserve::gift_id;
-use super::{GiftHandler, convert, people};
+use super::{GiftHandler, convert, people, warnings};
 
 impl Lead<v1::GetGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetGiftRequest) -> Result<v1::GetGiftResponse, Error> {
@@ -44,6 +44,7 @@ impl GiftHandler {
         check_id(&message.gift_id)?;
         let now = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
         let now = of_sender(at.partition, now, &message.sender_id)?;
+        let payment = at.partition.find_local(|rows| payment::get(rows, at.namespace, &message.gift_id))?;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
         let checksum = checksum(vault, at.namespace, &message);
@@ -74,7 +75,8 @@ impl GiftHandler {
         });
         let reply = at.partition.commit(at.namespace, command).await?;
         let receipt = Some(convert::receipt(at.partition.number(), &reply));
-        Ok(v1::EditGiftResponse { gift: reply.gift.map(convert::shown), receipt })
+        let warning = reply.gift.as_ref().and_then(|gift| warnings::of_refund(zones, gift, payment.as_ref()));
+        Ok(v1::EditGiftResponse { gift: reply.gift.map(convert::shown), receipt, warnings: Vec::from_iter(warning) })
     }
 }
 

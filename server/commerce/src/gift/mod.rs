@@ -23,6 +23,7 @@ mod support;
 mod terminal;
 mod turn_request;
 mod turns;
+mod warnings;
 mod watch;
 
 use node::Node;
@@ -36,6 +37,7 @@ pub use people::Directory;
 pub(crate) use people::{Contact, contact};
 pub(crate) use prepare::run as prepare_bursts;
 pub(crate) use reserve::gift_id;
+pub use restored::former_draw;
 pub(crate) use retention::run as delete_ended;
 pub(crate) use settle::run as settle_sent;
 pub use summary::figures;

@@ -1,50 +1,26 @@
-//! Identifies the person whose data is to be erased, and matches gifts against that person.
+//! Parses the person whose data is to be erased or searched for.
 
-use domain::gift::{Party, normalized_phone};
+use domain::gift::Person;
 use input::text::plain;
 use node::error::Error;
 use proto::gift::v1;
 
 use super::Directory;
 
-/// The subject of an erasure. It has no `Debug`, and no error quotes it, so that an address cannot reach a log.
-pub(super) enum Person {
-    Sender(String),
-    /// A recipient's number in E.164.
-    Phone(String),
-    Email(String),
-    /// A recipient's Kakao id as it was given, and the directory's address for it.
-    Kakao(String, Option<String>),
-}
-
-impl Person {
-    pub fn read(request: &v1::EraseGiftDataRequest, directory: &Directory) -> Result<Person, Error> {
-        match (request.sender_id.as_str(), plain(&request.recipient_address).as_str(), request.recipient_kakao.trim()) {
-            ("", "", "") => {
-                Err(Error::invalid("sender_id", "expected one of sender_id, recipient_address and recipient_kakao"))
-            }
-            (sender, "", "") => {
-                domain::check_user("sender_id", sender).map_err(node::error::invalid)?;
-                Ok(Person::Sender(sender.to_owned()))
-            }
-            ("", address, "") => of_address(address)
-                .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),
-            ("", "", id) => Ok(Person::Kakao(id.to_owned(), directory.resolve(id).ok())),
-            _ => Err(Error::invalid(
-                "sender_id",
-                "expected only one of sender_id, recipient_address and recipient_kakao",
-            )),
+/// Returns the subject of an erasure. No error quotes it, so that an address cannot reach a log.
+pub(super) fn read(request: &v1::EraseGiftDataRequest, directory: &Directory) -> Result<Person, Error> {
+    match (request.sender_id.as_str(), plain(&request.recipient_address).as_str(), request.recipient_kakao.trim()) {
+        ("", "", "") => {
+            Err(Error::invalid("sender_id", "expected one of sender_id, recipient_address and recipient_kakao"))
         }
-    }
-
-    /// Returns whether a gift's recipient is this person.
-    pub fn is_recipient(&self, recipient: &Party) -> bool {
-        match self {
-            Person::Sender(_) => false,
-            Person::Phone(phone) => normalized_phone(&recipient.phone) == phone.as_str(),
-            Person::Email(email) => recipient.email.trim_start_matches("mailto:").eq_ignore_ascii_case(email),
-            Person::Kakao(id, address) => recipient.kakao == *id || address.as_ref() == Some(&recipient.kakao),
+        (sender, "", "") => {
+            domain::check_user("sender_id", sender).map_err(node::error::invalid)?;
+            Ok(Person::Sender(sender.to_owned()))
         }
+        ("", address, "") => of_address(address)
+            .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),
+        ("", "", id) => Ok(Person::Kakao(id.to_owned(), directory.resolve(id).ok())),
+        _ => Err(Error::invalid("sender_id", "expected only one of sender_id, recipient_address and recipient_kakao")),
     }
 }
 
@@ -66,13 +42,12 @@ pub(super) fn phone_to_search(typed: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use domain::gift::Party;
+
     use super::*;
 
     fn by_address(typed: &str) -> Result<Person, Error> {
-        Person::read(
-            &v1::EraseGiftDataRequest { recipient_address: typed.into(), ..Default::default() },
-            &Directory::default(),
-        )
+        read(&v1::EraseGiftDataRequest { recipient_address: typed.into(), ..Default::default() }, &Directory::default())
     }
 
     #[test]
@@ -96,8 +71,8 @@ mod tests {
             "김보신 <kim@example.com>",
         ] {
             let person = by_address(typed).expect(typed);
-            assert!(same.iter().all(|party| person.is_recipient(party)), "{typed}");
-            assert!(!others.iter().any(|party| person.is_recipient(party)), "{typed}");
+            assert!(same.iter().all(|party| person.has_address_of(party)), "{typed}");
+            assert!(!others.iter().any(|party| person.has_address_of(party)), "{typed}");
         }
     }
 
@@ -117,8 +92,11 @@ mod tests {
         let recipient = Party { kakao: "kakao-uid-1".into(), ..Party::default() };
         for (id, expected) in [("ryan", true), ("kakao-uid-1", true), ("apeach", false)] {
             let request = v1::EraseGiftDataRequest { recipient_kakao: id.into(), ..Default::default() };
-            let person = Person::read(&request, &directory).expect(id);
-            assert_eq!((person.is_recipient(&recipient), person.is_recipient(&Party::default())), (expected, false));
+            let person = read(&request, &directory).expect(id);
+            assert_eq!(
+                (person.has_address_of(&recipient), person.has_address_of(&Party::default())),
+                (expected, false)
+            );
         }
     }
 }

@@ -76,7 +76,8 @@ async fn prepare_minute(
         let (began, now) = (Instant::now(), replica.present());
         let found = replica.read_local(|rows| prepared::due_gifts(rows, namespace, (lane, *from), now, GIFTS_MAX))?;
         let (gifts, Some(last)) = found else { break };
-        let with_draw = |gift| Prepare { draw: Some(first_draw(vault, namespace, gift, 1)), gift: gift.id.clone() };
+        let draw = |gift| Some(first_draw(vault, namespace, gift, replica.writes_at(), 1));
+        let with_draw = |gift| Prepare { draw: draw(gift), gift: gift.id.clone() };
         let prepare: Vec<Prepare> = gifts.iter().map(with_draw).collect();
         if !prepare.is_empty() {
             count += prepare.len();

@@ -31,7 +31,7 @@ impl Lead<v1::OpenGiftRequest> for GiftHandler {
             Ok((gift, scheduler::read::status(rows)?.watermark()))
         });
         let (Some(gift), now) = found.await? else { return Err(not_found(partition.number(), "link")) };
-        let passed_on = !is_of(&gift, &token);
+        let passed_on = !gift.is_current_link(&token.hash);
         let code = match passed_on || gift.state() != State::Accepted || !gift.is_valid_at(now) {
             true => String::new(),
             false => code_of(vault, namespace, &gift)?,
@@ -150,8 +150,8 @@ impl GiftHandler {
         }
         let hash = link::code_hash(vault, namespace, &code.text);
         let (shop, terminal) = (message.shop, message.terminal);
-        let command = Kind::Redeem(gift::Redeem { code: hash, request, shop, terminal });
-        let reply = partition.commit(namespace, command).await?;
+        let command = gift::Redeem { code: hash, request, shop, terminal };
+        let reply = super::restored::redeem(partition, namespace, command).await?;
         Ok(v1::RedeemGiftResponse {
             receipt: Some(convert::receipt(partition.number(), &reply)),
             replayed: reply.replayed,
@@ -170,7 +170,7 @@ impl GiftHandler {
         let found = partition.read(|rows| gift::by_link(rows, namespace, &token.hash)).await?;
         let gift = found.ok_or_else(|| not_found(partition.number(), "link"))?;
         let stale = |what| Error::Domain { partition: partition.number(), refusal: domain::Refusal::stale(what) };
-        if !is_of(&gift, token) {
+        if !gift.is_current_link(&token.hash) {
             return Err(stale("link"));
         }
         if !self.node.gift_vault()?.is_nonce(&nonce_names(namespace, &gift.id, gift.holder.to_string().as_str()), nonce)
@@ -185,11 +185,6 @@ impl GiftHandler {
 fn is_same(one: &Party, other: &Party) -> bool {
     let same = |one: &str, other: &str| !one.is_empty() && one.eq_ignore_ascii_case(other);
     same(&one.phone, &other.phone) || same(&one.kakao, &other.kakao) || same(&one.email, &other.email)
-}
-
-/// Returns whether the link belongs to the gift's current holder.
-fn is_of(gift: &Gift, token: &Token) -> bool {
-    gift.draw.as_ref().and_then(|draw| draw.link.as_ref()).is_some_and(|link| link.hash == token.hash)
 }
 
 /// Returns the recipient's view at `now`. A gift past its expiry is shown as expired even if its expiry trigger has not

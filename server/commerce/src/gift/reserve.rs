@@ -12,7 +12,7 @@ use proto::gift::v1;
 use rpc::calls::{At, Lead};
 use sha2::{Digest, Sha256};
 
-use super::{GiftHandler, convert, people};
+use super::{GiftHandler, convert, people, warnings};
 use crate::payment::{PROVIDER, settled};
 
 impl Lead<v1::ReserveRequest> for GiftHandler {
@@ -69,6 +69,7 @@ impl Lead<v1::ReserveRequest> for GiftHandler {
             return Err(Error::PaymentNotReached { partition: partition.number() });
         };
         Ok(v1::ReserveResponse {
+            warnings: Vec::from_iter(warnings::of_refund(self.node.zones(), &gift, payment.as_ref())),
             gift: Some(convert::shown(gift)),
             payment: payment.map(crate::payment::shown),
             receipt: Some(receipt),

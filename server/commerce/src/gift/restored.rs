@@ -1,22 +1,71 @@
 //! Lets gifts survive a restore from a backup. The restored cluster generates the same link and code, and gives
 //! executors the keys to look up messages that were sent after the backup.
 
-use domain::gift::{Draw, Gift};
+use bytes::Bytes;
+use domain::gift::{self, Draw, Gift, State};
 use domain::notification::Channel;
+use domain::{Kind, Reason, Reply};
+use node::error::Error;
+use node::partition::Partition;
 use node::replica::routing;
 use node::security::vault::Vault;
 use node::wire::moment;
 use proto::gift::v1;
 use rpc::codes;
+use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::{convert, link};
+use crate::collisions::DRAWS_MAX;
 
-/// Returns the first link and code of a gift. They are derived from the key, so a restored cluster generates the same
-/// ones that the lost cluster sent. `number` starts at 1 and increases after each collision.
-pub(super) fn first_draw(vault: &Vault, namespace: &str, gift: &Gift, number: usize) -> Draw {
+/// Returns the first link and code of a gift at a feature level. They are derived from the key, so a restored cluster
+/// generates the same ones that the lost cluster sent. `number` starts at 1 and increases after each collision.
+pub(super) fn first_draw(vault: &Vault, namespace: &str, gift: &Gift, level: u32, number: usize) -> Draw {
+    derive(vault, namespace, gift, fingerprint_in_seed(gift, level), number)
+}
+
+/// Returns the fingerprint from which a gift's link is derived. An erasure sets it to 0, so from feature level 4 on it
+/// always counts as 0. The exception is a gift that a restore at an earlier level has marked.
+fn fingerprint_in_seed(gift: &Gift, level: u32) -> u64 {
+    let was_marked_earlier = gift.restored_at != 0 && gift.restored.is_none();
+    if level < LEVEL_FOURTH || was_marked_earlier { gift.fingerprint } else { 0 }
+}
+
+/// Returns the link and code that a lost cluster may have derived from the fingerprint of an unsent gift. `rows` are
+/// its last known rows, and `level` is their feature level.
+///
+/// The rows cannot show whether an erasure or an upgrade came before the gift was sent, so a restore lets these work
+/// beside the ones that it derives without the fingerprint.
+pub fn former_draw(
+    vault: &Vault,
+    rows: &dyn Read,
+    level: u32,
+    namespace: &str,
+    id: &str,
+) -> Result<Option<Draw>, StoreError> {
+    let Some((gift, prepared)) = gift::get_with_preparation(rows, namespace, id)? else { return Ok(None) };
+    if let Some(prepared) = prepared {
+        // It may have been prepared before the level rose.
+        let link = |draw: &Draw| draw.link.as_ref().map(|link| link.hash.clone());
+        return Ok((link(&prepared) != link(&derive(vault, namespace, &gift, 0, 1))).then_some(prepared));
+    }
+    if gift.draw.is_some() || fingerprint_in_seed(&gift, level) == 0 {
+        return Ok(None);
+    }
+    for number in 1..=DRAWS_MAX {
+        let draw = first_draw(vault, namespace, &gift, level, number);
+        let code = draw.code.as_ref().map_or(&[][..], |code| &code.hash);
+        if gift::by_code(rows, namespace, code)?.is_none() {
+            return Ok(Some(draw));
+        }
+    }
+    Ok(None)
+}
+
+fn derive(vault: &Vault, namespace: &str, gift: &Gift, fingerprint: u64, number: usize) -> Draw {
     let slot = routing::slot(namespace, &gift.id);
-    let seed = format!("{namespace} {} {} {} {} {number}", gift.id, gift.made, gift.created, gift.fingerprint);
+    let seed = format!("{namespace} {} {} {} {fingerprint} {number}", gift.id, gift.made, gift.created);
     let token = link::draw_with(slot, dice(vault, "link", &seed));
     let mut bytes = dice(vault, "code", &seed);
     let code = codes::draw_with(gift.product().code_form(), slot, || u64::from_be_bytes(bytes()));
@@ -37,7 +86,11 @@ fn dice<const N: usize>(vault: &Vault, purpose: &str, seed: &str) -> impl FnMut(
 
 /// Returns the idempotency key of a message, without its retry round.
 pub(super) fn key_prefix(namespace: &str, gift: &Gift, channel: &str) -> String {
-    format!("{namespace}/{}/{}/send/{channel}/", gift.id, gift.made)
+    // A message with a new link must not count as a duplicate of one whose link was lost.
+    match gift.restored.as_ref().map_or(0, |restored| restored.sent_anew_at) {
+        0 => format!("{namespace}/{}/{}/send/{channel}/", gift.id, gift.made),
+        at => format!("{namespace}/{}/{}-{at}/send/{channel}/", gift.id, gift.made),
+    }
 }
 
 /// Returns the earliest time at which a message may have been sent, given that the recorded attempt began at
@@ -60,22 +113,60 @@ pub(super) fn lost_sends(namespace: &str, gift: &Gift, resumed: bool) -> Option<
     })
 }
 
+/// Redeems a code. A restored cluster first accepts a SENT gift: only an acceptance reveals the code, so the restore
+/// has lost it.
+pub(super) async fn redeem(partition: &Partition, namespace: &str, command: gift::Redeem) -> Result<Reply, Error> {
+    let answer = partition.commit(namespace, Kind::Redeem(command.clone())).await;
+    if !matches!(&answer, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::WrongState) {
+        return answer;
+    }
+    let unaccepted_link = |rows: &dyn Read| {
+        let is_restored = scheduler::read::status(rows)?.epoch > 1;
+        let gift = gift::by_code(rows, namespace, &command.code)?;
+        Ok(gift.filter(|gift| is_restored && gift.state() == State::Sent).and_then(|gift| gift.draw?.link))
+    };
+    let Some(link) = partition.find(unaccepted_link).await? else { return answer };
+    partition.commit(namespace, Kind::Accept(gift::Accept { link: link.hash, request: Bytes::new() })).await?;
+    partition.commit(namespace, Kind::Redeem(command)).await
+}
+
 #[cfg(test)]
 mod tests {
+    use scheduler::upgrade::LEVEL_CONTROL;
+
     use super::*;
+
+    fn token(gift: &Gift, level: u32, number: usize) -> String {
+        let vault = Vault::new([0x77; 32]);
+        let draw = first_draw(&vault, "shop", gift, level, number);
+        link::open(&vault, "link", "shop", "g", draw.link.as_ref()).unwrap()
+    }
+
+    fn reserved() -> Gift {
+        Gift { id: "g".into(), made: 1, created: 2, fingerprint: 3, ..Gift::default() }
+    }
 
     /// Later builds must derive the same values. Otherwise a restore would break the links that were sent before it.
     #[test]
     fn the_derivation_never_changes() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, "7".repeat(64)).unwrap();
-        let vault = Vault::open(file.path(), false).unwrap();
-        let gift = Gift { id: "g".into(), made: 1, created: 2, fingerprint: 3, ..Gift::default() };
-        let token = |number| {
-            link::open(&vault, "link", "shop", "g", first_draw(&vault, "shop", &gift, number).link.as_ref()).unwrap()
-        };
-        assert!(token(1).ends_with("iJSShz_ly-sH0p9WOVUSY"));
-        assert_ne!(token(1), token(2));
-        assert_eq!(hex::encode(dice::<8>(&vault, "code", "shop g 1 2 3 1")()), "f1e050e8db29873d");
+        assert!(token(&reserved(), LEVEL_CONTROL, 1).ends_with("iJSShz_ly-sH0p9WOVUSY"));
+        assert!(token(&reserved(), LEVEL_FOURTH, 1).ends_with("kCyctJbgqj2u3HJsIkZHS"));
+        assert_ne!(token(&reserved(), LEVEL_FOURTH, 1), token(&reserved(), LEVEL_FOURTH, 2));
+        assert_eq!(hex::encode(dice::<8>(&Vault::new([0x77; 32]), "code", "shop g 1 2 3 1")()), "f1e050e8db29873d");
+    }
+
+    #[test]
+    fn an_erasure_changes_no_link() {
+        let erased = Gift { fingerprint: 0, ..reserved() };
+        let marked = Gift { restored_at: 1, restored: Some(Box::default()), ..reserved() };
+        for gift in [&erased, &marked, &reserved()] {
+            assert_eq!(token(gift, LEVEL_FOURTH, 1), token(&erased, LEVEL_CONTROL, 1));
+        }
+    }
+
+    #[test]
+    fn an_upgrade_keeps_the_link_of_a_gift_that_an_earlier_restore_has_marked() {
+        let marked = Gift { restored_at: 1, ..reserved() };
+        assert_eq!(token(&marked, LEVEL_FOURTH, 1), token(&reserved(), LEVEL_CONTROL, 1));
     }
 }

@@ -1,11 +1,12 @@
-//! The calls of customer support: find gifts by a phone number, resend a link, and refund a gift that was sent.
+//! The calls of customer support: find gifts by a phone number, resend a link, correct a number, and refund a gift.
 
 use std::fmt;
 
 use domain::Answered;
-use domain::gift::{self, Support, SupportCommand, SupportKind};
+use domain::gift::{self, Correction, Support, SupportCommand, SupportKind};
 use node::call::Call;
-use node::error::Error;
+use node::error::{Error, not_found};
+use node::partition::commands::require_level;
 use node::validate::Violations;
 use node::wire::moment;
 use proto::gift::v1;
@@ -13,10 +14,13 @@ use rpc::calls::{Anywhere, At, Lead};
 use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::manage::check_id;
 use super::person::phone_to_search;
-use super::{GiftHandler, convert};
+use super::receive::drawn;
+use super::{GiftHandler, convert, people};
+use crate::collisions;
 
 impl Anywhere<v1::FindGiftsRequest> for GiftHandler {
     async fn anywhere(
@@ -66,8 +70,41 @@ impl List for OfPhone {
 impl Lead<v1::ResendGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::ResendGiftRequest) -> Result<v1::ResendGiftResponse, Error> {
         let command = command(SupportKind::Resend(()), message.gift_id, &message.request_id)?;
-        let (gift, receipt, replayed) = commit(at, command).await?;
-        Ok(v1::ResendGiftResponse { gift: Some(gift), receipt: Some(receipt), replayed })
+        let corrected = !message.phone.is_empty();
+        let (gift, receipt, replayed) = match corrected {
+            true => self.correct(at, command, &message.phone).await?,
+            false => collisions::retry(|_| self.resend(at, command.clone())).await?,
+        };
+        Ok(v1::ResendGiftResponse { gift: Some(gift), receipt: Some(receipt), replayed, corrected })
+    }
+}
+
+impl GiftHandler {
+    /// Commits a resend, with a new link and code if those of the gift were lost with the gift key.
+    async fn resend(&self, at: At<'_>, mut command: SupportCommand) -> Result<Committed, Error> {
+        let found = at.partition.find(|rows| gift::get(rows, at.namespace, &command.gift)).await?;
+        if let Some(gift) = found.filter(gift::Gift::has_lost_link) {
+            command.draw = Some(drawn(self.node.gift_vault()?, at.namespace, &gift));
+        }
+        commit(at, command).await
+    }
+
+    /// Commits `command` as a correction of the recipient's number.
+    async fn correct(&self, at: At<'_>, command: SupportCommand, phone: &str) -> Result<Committed, Error> {
+        let Some(people::Contact::Phone(phone)) = people::contact(phone) else {
+            return Err(Error::invalid("phone", "expected a Korean number, or one with + and its country code"));
+        };
+        require_level(at.partition, LEVEL_FOURTH)?;
+        let vault = self.node.gift_vault()?;
+        let found = at.partition.find(|rows| gift::get(rows, at.namespace, &command.gift)).await?;
+        let gift = found.ok_or_else(|| not_found(at.partition.number(), "gift"))?;
+        let hash = vault.hash(&["correct", at.namespace, &gift.id], &phone);
+        let checksum = u16::from_be_bytes([hash[0], hash[1]]).into();
+        let attempt = |_| {
+            let to = Correction { phone: phone.clone(), draw: Some(drawn(vault, at.namespace, &gift)), checksum };
+            commit(at, SupportCommand { kind: Some(SupportKind::Correct(to)), ..command.clone() })
+        };
+        collisions::retry(attempt).await
     }
 }
 
@@ -83,11 +120,13 @@ impl Lead<v1::RefundGiftRequest> for GiftHandler {
 fn command(kind: SupportKind, gift: String, request_id: &str) -> Result<SupportCommand, Error> {
     check_id(&gift)?;
     let request = Violations::check(|v| v.request_id("request_id", request_id))?;
-    Ok(SupportCommand { gift, request, expected_version: 0, kind: Some(kind) })
+    Ok(SupportCommand { gift, request, expected_version: 0, kind: Some(kind), draw: None })
 }
 
-/// Returns the gift, the receipt, and whether the request was a duplicate.
-async fn commit(at: At<'_>, command: SupportCommand) -> Result<(v1::Gift, v1::GiftReceipt, bool), Error> {
+/// The gift, the receipt, and whether the request was a duplicate.
+type Committed = (v1::Gift, v1::GiftReceipt, bool);
+
+async fn commit(at: At<'_>, command: SupportCommand) -> Result<Committed, Error> {
     let Answered { answer, replayed, log_index, time } =
         at.partition.commit_as::<Support>(at.namespace, command).await?;
     let decided = Some(moment(Timestamp::from_millis(time)));

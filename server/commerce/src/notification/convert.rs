@@ -74,6 +74,7 @@ fn news(news: News) -> v1::News {
         News::ExpiresSoon => v1::News::ExpiresSoon,
         News::Attention => v1::News::Attention,
         News::Declined => v1::News::Declined,
+        News::Withdrawn => v1::News::Withdrawn,
         News::TerminalLocked => v1::News::TerminalLocked,
     }
 }

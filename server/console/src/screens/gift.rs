@@ -1,4 +1,4 @@
-//! One gift: its people, masked unless they are revealed, its timeline, and the forms that resend, cancel or refund it.
+//! One gift: its people, masked unless they are revealed, its timeline, and the forms that change it.
 
 use node::error::Error;
 use node::security::api_keys::Right;
@@ -60,7 +60,7 @@ fn facts(cx: &Cx, gift: &Gift, is_revealed: bool) -> Block {
 /// Returns the actions that a gift's state and the person's key allow, with their buttons.
 fn actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
     let price = price(cx, gift);
-    match gift.state() {
+    let mut actions = match gift.state() {
         GiftState::PendingPayment | GiftState::Reserved => {
             vec![("cancel", tr!(cx, "취소하고 {price} 환불", "Cancel and refund {price}"))]
         }
@@ -72,7 +72,11 @@ fn actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
             actions
         }
         _ => Vec::new(),
+    };
+    if matches!(gift.state(), GiftState::Reserved | GiftState::Sent) && cx.has_right(Right::FullData) {
+        actions.push(("correct", tr!(cx, "번호 바로잡기", "Correct number")));
     }
+    actions
 }
 
 pub async fn show(cx: &Cx) -> Answer {
@@ -137,6 +141,15 @@ pub async fn change_form(cx: &Cx) -> Answer {
             ),
             form,
         ),
+        "correct" => (
+            cx.t(
+                "받는 사람의 연락처를 모두 이 번호로 바꿉니다. 이미 보낸 링크는 쓸 수 없게 되고, 새 링크를 보냅니다.",
+                "This number replaces all addresses of the recipient. A link that was sent stops working, and a new one \
+                 is sent.",
+            ),
+            form.fields([cx.field("phone", cx.t("올바른 전화번호", "Correct phone number")).required(), cx.reason_field()])
+                .dangerous(),
+        ),
         "refund" => (
             cx.t(
                 "링크와 코드를 더 쓸 수 없게 되고, 보낸 사람에게 환불합니다. 되돌릴 수 없습니다.",
@@ -177,6 +190,17 @@ pub async fn change(cx: &Cx) -> Answer {
             let sent = cx.call(ResendGiftRequest { gift_id, ..Default::default() }).await;
             sent.map_err(|error| if reason(&error) == "LIMIT_REACHED" { too_often() } else { error })?;
             cx.t("링크를 다시 보냅니다.", "The link is being sent again.")
+        }
+        "correct" => {
+            let (phone, reason) = (cx.required("phone")?, cx.reason()?);
+            if !cx.call(ResendGiftRequest { gift_id, phone, reason, ..Default::default() }).await?.corrected {
+                let why = cx.t(
+                    "업그레이드가 끝나지 않아 번호를 바꾸지 못했고, 링크를 이전 번호로 다시 보냈습니다.",
+                    "The upgrade is not finished, so the number is unchanged, and the link was resent to it.",
+                );
+                return Err(Error::invalid("request", why));
+            }
+            cx.t("번호를 바로잡았습니다.", "The number is corrected.")
         }
         "refund" => cx
             .call(RefundGiftRequest { gift_id, expected_version, reason: cx.reason()?, ..Default::default() })

@@ -40,6 +40,7 @@ pub fn message(cx: &Cx, it: &Notification) -> Event {
         News::PassOn | News::Arrived => cx.t("선물 링크", "Link to the gift"),
         News::Refunded => cx.t("환불 안내", "Refund"),
         News::ExpiresSoon => cx.t("만료 예정 안내", "Expiry reminder"),
+        News::Withdrawn => cx.t("회수 안내", "Gift withdrawn"),
         News::Declined => cx.t("결제 거절 안내", "Payment declined"),
         News::Attention | News::TerminalLocked | News::Unspecified => cx.t("운영자 알림", "Alert for operators"),
     };

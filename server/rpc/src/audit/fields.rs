@@ -52,7 +52,7 @@ pub(super) fn shows_entries(field: &FieldDescriptor) -> bool {
 /// Returns whether an entry shows only that a request sets this field.
 fn is_personal(field: &FieldDescriptor) -> bool {
     let is_of_person = field.parent_message().name() == "Party" && !["id", "time_zone"].contains(&field.name());
-    is_of_person || field.name() == "message"
+    is_of_person || field.name() == "message" || field.full_name() == "bosingak.gift.v1.ResendGiftRequest.phone"
 }
 
 fn is_shown(field: &FieldDescriptor) -> bool {

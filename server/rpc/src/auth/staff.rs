@@ -5,7 +5,7 @@ use node::error::Error;
 use node::security::api_keys::{Right, Role};
 use prost::Message;
 use proto::calls::Call;
-use proto::gift::v1::SearchGiftsRequest;
+use proto::gift::v1::{ResendGiftRequest, SearchGiftsRequest};
 use proto::sale::v1::{
     CancelOrderRequest, CancelOrderResponse, GetOrderResponse, GetVoucherResponse, ListOrdersRequest, Order,
     QuoteCancelRequest, ReissueVoucherRequest, ReissueVoucherResponse, Voucher,
@@ -75,6 +75,9 @@ pub(crate) fn check_request(caller: &Caller, method: &str, request: &Bytes) -> R
         "ListOrders" if decoded::<ListOrdersRequest>(request.clone())?.user_id.is_empty() => {
             caller.check_right(Right::FullData, "list orders without a user_id")
         }
+        "ResendGift" if !decoded::<ResendGiftRequest>(request.clone())?.phone.is_empty() => {
+            caller.check_right(Right::FullData, "send a gift to another number")
+        }
         "RefundGift" => caller.check_right(Right::RefundsBeyondTerms, "refund a gift that was sent"),
         // The new holder can read the code.
         "ReissueVoucher" if !decoded::<ReissueVoucherRequest>(request.clone())?.user_id.is_empty() => {
@@ -134,7 +137,7 @@ mod tests {
         "QuoteCancel sale_id order_id units seats vouchers in_full",
         "RefundGift gift_id request_id expected_version reason",
         "ReissueVoucher sale_id order_id voucher user_id reason request_id",
-        "ResendGift gift_id request_id",
+        "ResendGift gift_id request_id phone reason",
         "SearchGifts sender_id shop send_from send_to page_size page_token",
     ];
 

@@ -71,6 +71,28 @@ async fn the_backup_of_release_3_is_restored_into_a_working_cluster() {
     RELEASE_3.restore_backup().await;
 }
 
+/// Release 0.3.0 sent this link and code when it continued from the recording. It derived them from data that an
+/// erasure clears.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_link_that_release_3_sent_after_its_backup_works_after_a_restore_and_an_erasure() {
+    const LINK: &str = r#"{"token":"CR2Y3fSoQWIXC_vkDw0srLiG"}"#;
+    const CODE: &str = r#"{"code":"XGGPAZS1N67RX9WR","shop":"cafe"}"#;
+    let (dir, now) = (RELEASE_3.unpacked(), END + 13 * 3_600_000);
+    let setup = Setup { name: "restored", data: vec!["restored/node-1"], now, ..RELEASE_3.setup(dir.path()) };
+    setup.restore(&["backup"], Options::default()).expect("restored");
+    let mut caller = Caller::start(setup).await;
+    let erase = r#"POST /v1/namespaces/default/gift-erasure {"recipientAddress":"010-3333-4444"}"#;
+    assert_eq!(caller.ask(erase).await["status"], 200);
+    assert_eq!(caller.ask("POST /v1/namespaces/*/resume {}").await["status"], 200);
+    caller.ask("work").await;
+    caller.ask("until GIFT_STATE_SENT GET /v1/namespaces/default/gifts/gift-reserved").await;
+    let page = caller.ask(&format!("POST /v1/namespaces/default/links/open {LINK}")).await;
+    assert!(page["status"] == 200 && page["body"]["passedOn"] == false, "{page}");
+    let redeemed = caller.ask(&format!("POST /v1/namespaces/default/redeem {CODE}")).await;
+    assert!(redeemed.to_string().contains("GIFT_STATE_USED"), "{redeemed}");
+    caller.nodes.stop().await;
+}
+
 impl Recording {
     async fn continue_directories(&self) {
         let dir = self.unpacked();

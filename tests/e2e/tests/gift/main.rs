@@ -3,7 +3,7 @@
 //! - Gifts: `story`, `faults`, `demo`.
 //! - Sales and payments: `sales`, `checkout`, `compare`.
 //! - The CLI: `cli`, `sales_cli`, `import`, and `released` for compatibility with releases.
-//! - Operations: `console`, `migrate`, `proxy`, `restore`.
+//! - Operations: `console`, `migrate`, `proxy`, `restore`, `scrub`.
 
 mod checkout;
 mod cli;
@@ -18,4 +18,5 @@ mod released;
 mod restore;
 mod sales;
 mod sales_cli;
+mod scrub;
 mod story;

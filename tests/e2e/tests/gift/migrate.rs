@@ -1,4 +1,4 @@
-//! Gifts that were reserved before a rolling upgrade are prepared and sent after it.
+//! After a rolling upgrade, earlier gifts are prepared and sent, and earlier erasures are scrubbed.
 //!
 //! `./dev upgrade-test` starts the nodes and the first executor from the previous release. Otherwise they are today's
 //! programs.
@@ -85,4 +85,24 @@ async fn gifts_of_the_release_are_prepared_and_sent_once_by_its_executor() -> Re
     let provider = world.fakes().toss().ledger(0);
     assert_eq!((provider.captured_won, provider.refunded_won), (GIFTS as u64 * 4_500, CANCELLED as u64 * 4_500));
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erasures_of_the_release_are_unknown_during_an_upgrade_and_scrubbed_after_it() -> Result<()> {
+    let release = binary::released("bosingakd")?;
+    let mut site = crate::scrub::Site::start(&release.to_string_lossy()).await?;
+    site.run(0, "gift erase --sender erased --yes").await?;
+    for node in site.cluster.ids() {
+        site.cluster.terminate(node)?;
+        site.cluster.spawn_build(node, "bosingakd")?;
+        site.cluster.ready().await?;
+        if node == 1 && release != binary::find("bosingakd")? {
+            site.until_listed(&[(1, false, true), (2, false, true), (3, false, true)]).await?;
+            assert!(site.run(0, "cluster status").await?.contains("runs an older release"));
+        }
+    }
+    site.until_listed(&[(1, true, false), (2, true, false), (3, true, false)]).await?;
+    site.assert_on_node(1, &crate::scrub::Place::Log);
+    site.run(0, "cluster scrub").await?;
+    site.assert_gone().await
 }

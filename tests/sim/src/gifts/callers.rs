@@ -177,7 +177,7 @@ impl Gifts {
 
     fn support(&mut self, request: Bytes, asked: Request, kind: SupportKind) -> Chosen {
         let (gift, _) = self.link()?;
-        let command = SupportCommand { gift: gift.clone(), request, expected_version: 0, kind: Some(kind) };
+        let command = SupportCommand { gift: gift.clone(), request, expected_version: 0, kind: Some(kind), draw: None };
         Some((gift, asked, Kind::Own(Own::of::<Support>(&command))))
     }
 

@@ -17,7 +17,7 @@ use proto::gift::v1::{
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, LABEL_COLUMNS};
+use crate::common::output::{Format, LABEL_COLUMNS, warn};
 use crate::common::table::{clean, cut};
 use crate::common::{json, money, paging, timestamp, when};
 
@@ -268,6 +268,7 @@ async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure
     let line =
         format!("{} will be sent {}, version {}", clean(&gift.id), timestamp::with_korean(gift.send_at), gift.version);
     context.out.print(&answer, &line)?;
+    answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
     Ok(0)
 }
 

@@ -24,10 +24,10 @@ struct Person {
     /// The sender id with which the gifts were reserved.
     #[arg(long, value_name = "ID")]
     sender: Option<String>,
-    /// A recipient's phone number or e-mail address.
+    /// A phone number or an e-mail address. It is erased from gifts that the person received or sent.
     #[arg(long, value_name = "ADDRESS")]
     recipient: Option<String>,
-    /// A recipient's Kakao id.
+    /// A Kakao id. It is erased from gifts that the person received or sent.
     #[arg(long, value_name = "ID")]
     recipient_kakao: Option<String>,
 }

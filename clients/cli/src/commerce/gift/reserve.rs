@@ -7,7 +7,7 @@ use proto::product::v1::GetProductRequest;
 use super::{people, show};
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::remark;
+use crate::common::output::{remark, warn};
 use crate::common::table::clean;
 use crate::common::{money, timestamp};
 
@@ -100,6 +100,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         ),
     };
     context.out.print(&answer, &line)?;
+    answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
     if gift.state() == GiftState::PendingPayment {
         let id = clean(&gift.id);
         remark(

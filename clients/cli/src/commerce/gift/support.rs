@@ -23,6 +23,13 @@ pub struct FindOptions {
 pub struct ResendOptions {
     /// The id of the gift.
     id: String,
+    /// Corrects the number of a gift that is not accepted yet. It replaces all addresses of the recipient. A link that
+    /// was sent stops working, and a new one goes to this number.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    phone: Option<String>,
+    /// The reason, for the audit log. Do not put a name or an address into it.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
     /// Your id for this request. If you retry with the same id, nothing more is sent.
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
@@ -48,11 +55,22 @@ pub async fn find(context: &mut Context, FindOptions { phone, limit }: FindOptio
     paging::print_stream(&mut context.out, "gifts", found, limit, show::table).await.map(|()| 0)
 }
 
-pub async fn resend(context: &mut Context, ResendOptions { id, request_id }: ResendOptions) -> Result<u8, Failure> {
-    let request_id = request_id.unwrap_or_default();
-    let request = ResendGiftRequest { gift_id: id.clone(), request_id, ..Default::default() };
+pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8, Failure> {
+    let ResendOptions { id, phone, reason, request_id } = options;
+    let corrects = phone.is_some();
+    let [phone, reason, request_id] = [phone, reason, request_id].map(Option::unwrap_or_default);
+    let request = ResendGiftRequest { gift_id: id.clone(), request_id, phone, reason, ..Default::default() };
     let answer = context.client.resend_gift(request).await?;
-    let what = if answer.replayed { "was already sent again by this request" } else { "will be sent again" };
+    if corrects && !answer.corrected {
+        let failure = Failure::error("the server ignored --phone, and resent the link to the old number");
+        return Err(failure.or_hint("finish the upgrade of the cluster, and run the command again"));
+    }
+    let what = match (corrects, answer.replayed) {
+        (true, true) => "was already directed to this number by this request",
+        (true, false) => "will be sent to the new number",
+        (false, true) => "was already sent again by this request",
+        (false, false) => "will be sent again",
+    };
     context.out.print(&answer, &format!("the link of {} {what}{}", clean(&id), decided(answer.receipt)))?;
     Ok(0)
 }

@@ -167,7 +167,7 @@ impl GiftService for Fake {
         let error = if declined { "REJECT_CARD_PAYMENT" } else { "" }.to_owned();
         let payment = Payment { captured_won: amount, error, ..Payment::default() };
         let (gift, payment) = (gift(&given.gift_id, state), Some(payment));
-        ok(ReserveResponse { gift, payment, receipt: decided(), replayed: false })
+        ok(ReserveResponse { gift, payment, receipt: decided(), ..Default::default() })
     }
 
     async fn get_gift(&self, request: Request<GetGiftRequest>) -> Answer<GetGiftResponse> {
@@ -186,7 +186,8 @@ impl GiftService for Fake {
     async fn edit_gift(&self, request: Request<EditGiftRequest>) -> Answer<EditGiftResponse> {
         let given = request.into_inner();
         refused(&given.gift_id)?;
-        ok(EditGiftResponse { gift: gift(&given.gift_id, GiftState::Reserved), receipt: decided() })
+        let gift = gift(&given.gift_id, GiftState::Reserved);
+        ok(EditGiftResponse { gift, receipt: decided(), ..Default::default() })
     }
 
     async fn cancel_gift(&self, request: Request<CancelGiftRequest>) -> Answer<CancelGiftResponse> {
@@ -207,7 +208,8 @@ impl GiftService for Fake {
     async fn resend_gift(&self, request: Request<ResendGiftRequest>) -> Answer<ResendGiftResponse> {
         let given = request.into_inner();
         let receipt = decided().filter(|_| !given.request_id.is_empty());
-        ok(ResendGiftResponse { gift: gift(&given.gift_id, GiftState::Sent), receipt, replayed: false })
+        let corrected = given.phone == "010-5555-6666";
+        ok(ResendGiftResponse { gift: gift(&given.gift_id, GiftState::Sent), receipt, replayed: false, corrected })
     }
 
     async fn refund_gift(&self, request: Request<RefundGiftRequest>) -> Answer<RefundGiftResponse> {

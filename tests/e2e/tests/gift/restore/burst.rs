@@ -1,17 +1,13 @@
 //! A backup in the middle of a midnight burst of gifts.
 
-use std::time::Duration;
-
 use fakes::solapi;
 use fakes::switches::{Mode, Switch};
 use futures::StreamExt;
-use gifts::{Midnight, Options, World};
-use harness::{caller, clock};
+use gifts::Midnight;
 use jiff::{SignedDuration, Timestamp};
-use proto::admin::v1::{AdvanceClockRequest, advance_clock_request::Target};
 use proto::gift::v1::GiftState;
 
-use super::{PATIENCE, Site};
+use super::Site;
 
 const BURST: usize = 200;
 /// A limit that each partition's share of the burst exceeds, so that the backup holds prepared gifts.
@@ -23,22 +19,12 @@ const MISSED: usize = BURST + 1;
 /// A gift that is cancelled and refunded after the backup.
 const CANCELLED: usize = BURST + 2;
 
-async fn advance(site: &Site, seconds: u64) {
-    for endpoint in site.cluster.endpoints() {
-        let request = AdvanceClockRequest { target: Some(Target::By(clock::duration(Duration::from_secs(seconds)))) };
-        caller::cluster(caller::channel(&endpoint).unwrap()).advance_clock(request).await.unwrap();
-    }
-}
-
 /// Fails if the restored cluster sends without querying the provider, queries only the first round, or generates
 /// different links and codes.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_gift_arrives_once_and_its_link_opens() {
     let mut site = Site::start(&[("clock.behind", "\"1h\""), ("gift.prepare_from", PREPARE_FROM)]).await;
-    let addresses = site.cluster.nodes().iter().map(|node| node.client).collect();
-    // On a slow machine, a read can wait for many seconds behind the burst.
-    let options = Options { executors: 1, concurrency: 12, call_timeout: PATIENCE, ..Options::default() };
-    let world = World::around(addresses, &options).await.unwrap();
+    let world = site.world().await;
     let provider = async |mode| world.fakes().switches().set(Switch::new(solapi::NAME, mode)).await.unwrap();
     let link = |number: usize| world.links(&format!("010-7000-{number:04}")).remove(0);
     let start = Timestamp::now() - SignedDuration::from_hours(1);
@@ -55,7 +41,7 @@ async fn each_gift_arrives_once_and_its_link_opens() {
 
     // At twelve gifts a second, the burst outlasts the backup on any machine.
     provider(Mode::Slow { ms: 1_000 }).await;
-    advance(&site, 20 * 60).await;
+    site.advance(20 * 60).await;
     site.until("the first gifts", async || midnight.all_arrived(&world) >= 30).await;
     site.exits(0, "bosingak cluster backup backup").await;
     provider(Mode::Ok).await;
@@ -63,11 +49,11 @@ async fn each_gift_arrives_once_and_its_link_opens() {
     site.until("the whole burst", async || midnight.on_their_way(&world).await.unwrap() == 3).await;
 
     provider(Mode::Refuse).await;
-    advance(&site, 3 * 60).await;
+    site.advance(3 * 60).await;
     let events = async || midnight.gift(&world, RETRIED).await.unwrap().events;
     site.until("the outage", async || events().await.iter().any(|event| event.what.contains("provider is down"))).await;
     provider(Mode::Ok).await;
-    advance(&site, 30).await;
+    site.advance(30).await;
     site.until("the second round", async || state(RETRIED).await == GiftState::Sent).await;
     let code = world.accept(&link(RETRIED)).await.unwrap();
     site.exits(0, &format!("bosingak gift cancel midnight-{CANCELLED:04}")).await;

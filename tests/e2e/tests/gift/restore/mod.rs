@@ -1,6 +1,7 @@
 //! Backup and restore of a lost cluster.
 
 mod burst;
+mod links;
 mod majority;
 mod sealed;
 mod under_load;
@@ -11,7 +12,8 @@ use std::time::Duration;
 
 use client::Client;
 use harness::cluster::Options;
-use harness::{Cluster, wait};
+use harness::{Cluster, caller, clock, wait};
+use proto::admin::v1::{AdvanceClockRequest, advance_clock_request::Target};
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -61,6 +63,34 @@ impl Site {
 
     async fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.exits(0, line).await).expect(line)
+    }
+
+    /// Starts an executor and the fake providers.
+    async fn world(&self) -> gifts::World {
+        let addresses = self.cluster.nodes().iter().map(|node| node.client).collect();
+        // On a slow machine, a read can wait for many seconds behind a burst.
+        let options = gifts::Options { executors: 1, concurrency: 12, call_timeout: PATIENCE, ..Default::default() };
+        gifts::World::around(addresses, &options).await.unwrap()
+    }
+
+    /// Advances clocks that run behind.
+    async fn advance(&self, seconds: u64) {
+        for endpoint in self.cluster.endpoints() {
+            let target = Some(Target::By(clock::duration(Duration::from_secs(seconds))));
+            let mut node = caller::cluster(caller::channel(&endpoint).unwrap());
+            node.advance_clock(AdvanceClockRequest { target }).await.unwrap();
+        }
+    }
+
+    /// Runs a script in `bash`, which must succeed.
+    async fn shell(&self, script: &str) {
+        let programs = harness::binary::find("bosingak").unwrap();
+        let path = format!("{}:{}", programs.parent().unwrap().display(), std::env::var("PATH").unwrap());
+        let mut bash = Command::new("bash");
+        bash.args(["-eo", "pipefail", "-c", script]).envs([("PATH", path.as_str()), ("CI", "1"), ("USER", "lee")]);
+        bash.env("BOSINGAK_ADDRESS", self.cluster.endpoints().join(",")).stdin(Stdio::null()).kill_on_drop(true);
+        let output = tokio::time::timeout(PATIENCE, bash.output()).await.expect(script).unwrap();
+        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
     /// Kills all nodes and deletes their data, then starts node 1 on a restored directory. Returns the report of the

@@ -1,0 +1,301 @@
+//! An erased person is in no row, the scheduler's included. These tests search the raw bytes.
+
+use domain::gift::{
+    self, Accept, Attempt, BeginSend, Cancel, Cleanup, Edit, Party, Person, Privacy, PrivacyCommand, PrivacyKind,
+    Redeem, Reserve, State, Support, SupportCommand, SupportKind, Transfer,
+};
+use domain::notification::{Channel, Fate, KEPT_MAX, News};
+use domain::payment::{Outcome, RefundOutcome, ResolveRefund, SettleRefund};
+use domain::triggers::Purpose;
+use domain::{Kind, Own};
+use scheduler::command::{CompleteRun, Fail, Kind as Asked};
+use scheduler::lane::{Class, Generation, LaneId, Position};
+use scheduler::run_codec::{self, Success};
+use scheduler::time::Timestamp;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+
+use crate::world::*;
+
+const MESSAGE: &str = "생일 축하해";
+
+fn person(name: &str, number: u8) -> Party {
+    Party {
+        name: format!("{name}님"),
+        phone: format!("+8210555500{number:02}"),
+        email: format!("{name}@{name}.example"),
+        push_token: format!("push-{name}"),
+        ..friend()
+    }
+}
+
+fn ann() -> Party {
+    Party { id: "u1".into(), ..person("ann", 11) }
+}
+
+fn bob() -> Party {
+    person("bob", 22)
+}
+
+fn eve() -> Party {
+    person("eve", 33)
+}
+
+fn is_stored(world: &World, text: &str) -> bool {
+    let has_text = |bytes: &[u8]| bytes.windows(text.len()).any(|window| window == text.as_bytes());
+    world.store.rows().iter().any(|(key, value)| has_text(key) || has_text(value))
+}
+
+/// Returns the names and addresses of a person that some row has, whole or masked.
+fn traces(world: &World, person: &Party) -> Vec<String> {
+    let Party { name, phone, email, push_token, .. } = person.clone();
+    let masks = [format!("{}***", &name[..1]), format!("***{}", &phone[phone.len() - 2..])];
+    [name, phone, email, push_token].into_iter().chain(masks).filter(|text| is_stored(world, text)).collect()
+}
+
+#[track_caller]
+fn assert_gone(world: &World, person: &Party) {
+    assert_eq!(traces(world, person), [""; 0]);
+}
+
+/// Erases a person as a leader does, and returns the gifts that it found.
+fn erase(world: &mut World, person: &Person) -> Vec<String> {
+    let (gifts, next) = person.gifts(&world.store, SHOP, "").expect("read");
+    assert_eq!(next, None);
+    for recipient in [true, false] {
+        let erase = person.erasure(&world.store, SHOP, &gifts, recipient).expect("read");
+        let command = Own::of::<Privacy>(&PrivacyCommand { kind: Some(PrivacyKind::Erase(erase)) });
+        assert!(world.ask(Kind::Own(command)).expect("applied").own::<Privacy>().expect("an answer").answer);
+    }
+    gifts.into_iter().map(|gift| gift.id).collect()
+}
+
+fn pay(world: &mut World, id: &str, sender: Party, recipient: Party) {
+    let command = Reserve { sender: Some(sender), recipient: Some(recipient), ..world.reserve(id) };
+    world.ask(Kind::Reserve(command)).expect("reserved");
+    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+}
+
+/// Sends g1, after KakaoTalk has rejected it with an error that quotes the number.
+fn send(world: &mut World) {
+    let work = world.wait_for(Purpose::Send);
+    world.begin("g1", 1);
+    let error = format!("no account for {}", world.gift("g1").recipient().phone);
+    let rejected = vec![Attempt { channel: Channel::Kakao.into(), error, ..Attempt::default() }];
+    let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
+    let turn = world.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn");
+    world.done(&work, Some(sent("g1", 1, turn.channel)));
+}
+
+fn resend(world: &mut World) -> Work {
+    let command = SupportCommand { gift: "g1".into(), kind: Some(SupportKind::Resend(())), ..Default::default() };
+    world.ask(Kind::Own(Own::of::<Support>(&command))).expect("resent");
+    let newest = world.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify);
+    newest.max_by_key(|work| work.generation).expect("a notification")
+}
+
+/// Makes a notification a dead letter whose error quotes its addressee.
+fn bounce(world: &mut World, work: &Work) {
+    let error = format!("550 {}", work.notice().to.expect("an addressee").email);
+    world.entry(vec![Asked::Fail(Fail { report: World::reported(work), error })]);
+}
+
+/// Returns a world in which ann has sent g1 to bob. Each has a dead letter and a notification that still waits.
+fn busy(level: u32) -> World {
+    let mut world = World::at_level(level);
+    pay(&mut world, "g1", ann(), bob());
+    let reserved = world.notify();
+    bounce(&mut world, &reserved);
+    send(&mut world);
+    let resent = resend(&mut world);
+    bounce(&mut world, &resent);
+    resend(&mut world);
+    assert_eq!((traces(&world, &ann()).len(), traces(&world, &bob()).len()), (6, 6));
+    world
+}
+
+fn transfer(world: &mut World) {
+    let (link, draw) = (world.link("g1"), Some(world.draw()));
+    world.ask(Kind::Transfer(Transfer { link, to: Some(eve()), draw, ..Transfer::default() })).expect("transferred");
+}
+
+fn redeem(world: &mut World) {
+    world.ask(Kind::Accept(Accept { link: world.link("g1"), ..Accept::default() })).expect("accepted");
+    world.ask(Kind::Redeem(Redeem { code: world.code("g1"), ..Redeem::default() })).expect("used");
+}
+
+#[test]
+fn a_sender_who_was_erased_before_the_gift_was_sent_goes_when_it_is_sent() {
+    let mut world = World::default();
+    pay(&mut world, "g1", ann(), bob());
+    erase(&mut world, &Person::Sender(ann().id));
+    assert_eq!(world.gift("g1").sender, Some(ann()));
+    send(&mut world);
+    assert_gone(&world, &ann());
+    assert!(!is_stored(&world, MESSAGE) && world.gift("g1").recipient == Some(bob()));
+    redeem(&mut world);
+    assert_gone(&world, &bob());
+}
+
+#[test]
+fn an_erased_sender_leaves_the_notifications_and_the_recipient_still_gets_the_link() {
+    let mut world = busy(LEVEL_FOURTH);
+    erase(&mut world, &Person::Email(ann().email));
+    assert_gone(&world, &ann());
+    let to_bob = world.news().into_iter().find(|notice| notice.to.is_some()).expect("the link");
+    assert_eq!((to_bob.to, to_bob.sender_name.as_str()), (Some(bob()), "탈퇴한 회원"));
+    let fates: Vec<_> = world.notifications("g1").iter().take(3).map(|one| one.fate()).collect();
+    assert_eq!(fates, [Fate::Moot, Fate::Moot, Fate::Dead]);
+}
+
+#[test]
+fn an_erased_recipient_goes_as_soon_as_the_gift_cannot_be_used() {
+    let mut world = busy(LEVEL_FOURTH);
+    erase(&mut world, &Person::Phone(bob().phone));
+    assert_eq!(world.gift("g1").recipient, Some(bob()));
+    world.pass_to(world.gift("g1").expires_at);
+    world.ask(Kind::Expire(gift::Expire { gift: "g1".into() })).expect("expired");
+    assert_eq!(world.state("g1"), State::Expired);
+    assert_gone(&world, &bob());
+    assert!(!is_stored(&world, MESSAGE));
+    assert!(world.news().iter().any(|notice| notice.news() == News::Sent && notice.to == Some(ann())));
+}
+
+#[test]
+fn a_replaced_recipient_is_gone_without_an_erasure() {
+    let mut world = busy(LEVEL_FOURTH);
+    transfer(&mut world);
+    assert_gone(&world, &bob());
+    assert_eq!((traces(&world, &ann()).len(), traces(&world, &eve()).len()), (6, 6));
+
+    let mut world = World::default();
+    pay(&mut world, "g1", ann(), bob());
+    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
+    assert_gone(&world, &bob());
+    assert_eq!(world.told(), [News::Reserved]);
+}
+
+#[test]
+fn an_erased_sender_is_still_asked_to_forward_the_link() {
+    for is_delivered in [true, false] {
+        let mut world = World::default();
+        pay(&mut world, "g1", ann(), Party::default());
+        erase(&mut world, &Person::Phone(ann().phone));
+        send(&mut world);
+        let work = world.notify();
+        assert_eq!((work.notice().news(), work.notice().to), (News::PassOn, Some(ann())));
+        if is_delivered {
+            world.done(&work, Some(told(&work, Channel::Email.into(), true)));
+        } else {
+            bounce(&mut world, &work);
+        }
+        assert_gone(&world, &ann());
+        assert_eq!(world.gift("g1").attention, !is_delivered);
+    }
+}
+
+#[test]
+fn an_address_is_erased_from_exactly_the_gifts_that_a_search_finds() {
+    for person in [Person::Phone(bob().phone), Person::Email(bob().email)] {
+        let mut world = World::default();
+        let as_sender = || Party { id: "u2".into(), ..bob() };
+        for (id, sender, recipient) in
+            [("both", as_sender(), bob()), ("from", as_sender(), eve()), ("none", ann(), eve()), ("to", ann(), bob())]
+        {
+            pay(&mut world, id, sender, recipient);
+            world.ask(Kind::Cancel(Cancel { gift: id.into(), ..Cancel::default() })).expect("cancelled");
+            world.refund(id, RefundOutcome::Done);
+        }
+        let search = |world: &World| -> Vec<String> {
+            let examined = gift::list_of_phone(&world.store, SHOP, &bob().phone, "", 9).expect("read");
+            examined.into_iter().filter_map(|(id, gift)| gift.and(Some(id))).collect()
+        };
+        let other = world.gift("none");
+        assert_eq!(search(&world), ["both", "from", "to"]);
+        assert_eq!(erase(&mut world, &person), ["both", "from", "to"]);
+        assert_gone(&world, &bob());
+        assert_eq!((search(&world), world.gift("none")), (Vec::new(), other));
+    }
+}
+
+#[test]
+fn the_error_and_the_note_of_a_manual_refund_go_with_the_sender() {
+    let mut world = World::default();
+    pay(&mut world, "g1", ann(), bob());
+    world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
+    let (payment, error) = ("g1".to_owned(), format!("the card of {} is closed", ann().name));
+    let refused = SettleRefund { payment, outcome: RefundOutcome::Refused.into(), error, ..SettleRefund::default() };
+    let work = world.wait_for(Purpose::Refund);
+    world.done(&work, Some(Kind::SettleRefund(refused)));
+    erase(&mut world, &Person::Sender(ann().id));
+    assert_eq!(world.gift("g1").sender, Some(ann()), "the operator must reach the sender");
+    let note = format!("paid to the account of {}", ann().name);
+    world.ask(Kind::ResolveRefund(ResolveRefund { note, ..resolve_refund("g1") })).expect("resolved");
+    assert_gone(&world, &ann());
+    assert!(world.gift("g1").events.iter().any(|event| event.what == "lee gave the money back"));
+}
+
+#[test]
+fn a_notification_that_was_completed_in_a_run_loses_its_payload() {
+    let mut world = World::default();
+    pay(&mut world, "g1", ann(), bob());
+    let work = world.notify();
+    world.entry(vec![Asked::CompleteRun(run_of(&world, &work))]);
+    assert_eq!(world.news(), []);
+    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
+    assert_gone(&world, &bob());
+    erase(&mut world, &Person::Sender(ann().id));
+    send(&mut world);
+    assert_gone(&world, &ann());
+}
+
+/// Returns the command that completes a notification that has just fired, as a leader does without a result.
+fn run_of(world: &World, work: &Work) -> CompleteRun {
+    let topics = scheduler::read::topics(&world.store).expect("read");
+    let topic = topics.into_iter().find(|topic| topic.name == work.topic).expect("a topic");
+    let position =
+        Position { due: Timestamp::from_millis(world.now), generation: Generation::from_number(work.generation) };
+    let success = Success { position, executor: "e-1".into(), counter: 1 };
+    run_codec::encode(LaneId::new(topic.id, Class::Low), 1, 1, [success].iter())
+}
+
+#[test]
+fn a_dead_letter_does_not_outlive_its_place_in_the_list_of_notifications() {
+    let mut world = World::default();
+    pay(&mut world, "g1", ann(), bob());
+    let reserved = world.notify();
+    bounce(&mut world, &reserved);
+    send(&mut world);
+    for _ in 0..KEPT_MAX {
+        world.pass(9 * HOUR);
+        resend(&mut world);
+        world.told();
+    }
+    erase(&mut world, &Person::Sender(ann().id));
+    assert_gone(&world, &ann());
+}
+
+#[test]
+fn the_cleanup_completes_what_level_3_left() {
+    type Story = fn(&mut World);
+    let stories: [(Story, Party); 3] = [
+        (|world| _ = erase(world, &Person::Sender(ann().id)), ann()),
+        (transfer, bob()),
+        (
+            |world| {
+                redeem(world);
+                erase(world, &Person::Phone(bob().phone));
+            },
+            bob(),
+        ),
+    ];
+    for (story, person) in stories {
+        let mut world = busy(LEVEL_CONTROL);
+        story(&mut world);
+        assert!(traces(&world, &person).contains(&person.phone), "level 3 keeps its rules");
+        world.level = LEVEL_FOURTH;
+        assert_eq!(gift::is_cleaned(&world.store), Ok(false));
+        world.ask(Kind::Own(Own::of::<Cleanup>(&()))).expect("applied");
+        assert_gone(&world, &person);
+        assert_eq!(gift::is_cleaned(&world.store), Ok(true));
+    }
+}

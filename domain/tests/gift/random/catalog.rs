@@ -1,0 +1,147 @@
+//! The names of all commands about gifts. The patterns have no wildcards, so a new command does not compile until it
+//! has a name here. The test then fails until the command succeeds in a run.
+
+use domain::gift::prepared::{self, Preparation};
+use domain::gift::{Backfill, Cleanup, Moves, Privacy, PrivacyKind, Support, SupportKind};
+use domain::recovery::{self, Recovery};
+use domain::users::{self, Users};
+use domain::{Business, Kind, Own, audit, calendar, debounce, sale, series, wallet};
+use prost::Message;
+
+use crate::world::*;
+
+/// Defines [`COMMANDS`], and functions that match a value and return one of those names.
+macro_rules! names {
+    ($(fn $function:ident($type:ty) { $($pattern:pat => $name:literal,)+ $(; $rest:pat => $other:expr)? })+) => {
+        pub const COMMANDS: &[&str] = &[$($($name,)+)+];
+
+        $(pub fn $function(value: &$type) -> &'static str {
+            match value {
+                $($pattern => $name,)+
+                $($rest => $other,)?
+            }
+        })+
+    };
+}
+
+names! {
+    fn name(Kind) {
+        Kind::PutProduct(_) => "PutProduct",
+        Kind::Reserve(_) => "Reserve",
+        Kind::SettlePayment(_) => "SettlePayment",
+        Kind::SettleRefund(_) => "SettleRefund",
+        Kind::Edit(_) => "Edit",
+        Kind::Cancel(_) => "Cancel",
+        Kind::BeginSend(_) => "BeginSend",
+        Kind::Sent(_) => "Sent",
+        Kind::SendLater(_) => "SendLater",
+        Kind::SendUnknown(_) => "SendUnknown",
+        Kind::ResolveSend(_) => "ResolveSend",
+        Kind::Accept(_) => "Accept",
+        Kind::Transfer(_) => "Transfer",
+        Kind::Redeem(_) => "Redeem",
+        Kind::Remind(_) => "Remind",
+        Kind::Expire(_) => "Expire",
+        Kind::Told(_) => "Told",
+        Kind::PutShop(_) => "PutShop",
+        Kind::AddTerminal(_) => "AddTerminal",
+        Kind::RevokeTerminal(_) => "RevokeTerminal",
+        Kind::Count(_) => "Count",
+        Kind::Forget(_) => "Forget",
+        Kind::Unlock(_) => "Unlock",
+        Kind::ResolvePayment(_) => "ResolvePayment",
+        Kind::ResolveRefund(_) => "ResolveRefund",
+        Kind::RetryRefund(_) => "RetryRefund",
+        ; Kind::Own(own) => of_business(own).expect("a business of gifts")
+    }
+    fn of_support(SupportKind) {
+        SupportKind::Resend(()) => "Resend",
+        SupportKind::Refund(()) => "Refund",
+        SupportKind::Correct(_) => "Correct",
+    }
+    fn of_privacy(PrivacyKind) {
+        PrivacyKind::SetRetention(_) => "SetRetention",
+        PrivacyKind::Delete(_) => "Delete",
+        PrivacyKind::Erase(_) => "Erase",
+    }
+    fn of_users(users::Kind) {
+        users::Kind::SignUp(_) => "SignUp",
+        users::Kind::LogIn(_) => "LogIn",
+        users::Kind::LogOut(_) => "LogOut",
+        users::Kind::SetPassword(_) => "SetPassword",
+        users::Kind::Block(_) => "Block",
+        users::Kind::Erase(()) => "EraseUser",
+        users::Kind::EraseGifts(_) => "EraseGifts",
+        users::Kind::EndPass(_) => "EndPass",
+    }
+    fn of_step(Step) {
+        Step::Prepare => "Prepare",
+        Step::Begin => "BeginPrepared",
+        Step::Settle => "SettlePrepared",
+        Step::Backup => "Backup",
+        Step::MarkRestored => "MarkRestored",
+        Step::Move => "Move",
+        Step::Backfill => "Backfill",
+        Step::Cleanup => "Cleanup",
+    }
+}
+
+/// The commands that are not variants of an enum.
+pub enum Step {
+    Prepare,
+    Begin,
+    Settle,
+    Backup,
+    MarkRestored,
+    Move,
+    Backfill,
+    Cleanup,
+}
+
+/// Returns `None` for a business that has nothing to do with gifts.
+fn of_business(own: &Own) -> Option<&'static str> {
+    fn command<B: Business>(own: &Own) -> B::Command {
+        B::Command::decode(own.command.clone()).expect("a command")
+    }
+    let step = match own.business {
+        Support::NUMBER => return Some(command::<Support>(own).kind.as_ref().map_or("", of_support)),
+        Privacy::NUMBER => return Some(command::<Privacy>(own).kind.as_ref().map_or("", of_privacy)),
+        Users::NUMBER => return Some(command::<Users>(own).kind.as_ref().map_or("", of_users)),
+        Preparation::NUMBER => match command::<Preparation>(own) {
+            prepared::Command { prepare, begin: _, settle: _ } if !prepare.is_empty() => Step::Prepare,
+            prepared::Command { begin, .. } if !begin.is_empty() => Step::Begin,
+            _ => Step::Settle,
+        },
+        Recovery::NUMBER => {
+            let recovery::Command { backup_at: _, gift, restored_at: _, former: _, is_key_lost: _ } =
+                command::<Recovery>(own);
+            if gift.is_empty() { Step::Backup } else { Step::MarkRestored }
+        }
+        Moves::NUMBER => Step::Move,
+        Backfill::NUMBER => Step::Backfill,
+        Cleanup::NUMBER => Step::Cleanup,
+        _ => return None,
+    };
+    Some(of_step(&step))
+}
+
+/// Fails if the state machine has a business that is neither named above nor known to leave gifts alone. Businesses
+/// are numbers, so the compiler cannot check this.
+pub fn check_businesses() {
+    let unrelated = [
+        sale::Sales::NUMBER,
+        wallet::Wallets::NUMBER,
+        audit::Audit::NUMBER,
+        debounce::Debounces::NUMBER,
+        series::Recurring::NUMBER,
+        calendar::Calendars::NUMBER,
+    ];
+    for number in (1..100).filter(|number| !unrelated.contains(number)) {
+        let own = Own { business: number, ..Own::default() };
+        if of_business(&own).is_none() {
+            let halt = World::default().try_entry(vec![business(Kind::Own(own))]).err();
+            let is_unknown = format!("{halt:?}").contains(&format!("business {number}, which this build does not"));
+            assert!(is_unknown, "the model lacks business {number}");
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! The actions of senders, recipients and shops.
+
+use bytes::Bytes;
+use domain::Kind;
+use domain::gift::{Accept, Cancel, Edit, Gift, Party, Redeem, Reserve, State, Transfer};
+use domain::product::PutProduct;
+use domain::shop::{AddTerminal, Count, Forget, PutShop, RevokeTerminal, Unlock};
+use scheduler::command::LocalTime;
+use scheduler::upgrade::LEVEL_FOURTH;
+
+use super::model::{Case, Holder};
+use super::run::Run;
+use crate::world::*;
+
+/// The most gifts of a run that have not ended. With few of them, each gets many actions.
+const OPEN_GIFTS_MAX: usize = 3;
+
+impl Run {
+    /// Returns a new person, or one who may be a sender or recipient of other gifts.
+    fn person(&mut self) -> Party {
+        let known = self.people.all.clone();
+        match self.pick(&known) {
+            Some(person) if self.one_in(4) => person,
+            _ => {
+                let addresses = self.pick(&[1, 1, 1, 3, 3, 2, 5, 15, 0]).expect("a choice");
+                self.people.add(addresses)
+            }
+        }
+    }
+
+    pub fn reserve(&mut self) {
+        if self.gifts().iter().filter(|gift| !gift.has_ended()).count() >= OPEN_GIFTS_MAX {
+            return;
+        }
+        let id = format!("g{}", self.cases.len());
+        let (sender, recipient, text) = (self.person(), self.person(), self.people.text());
+        self.world.topic = if self.one_in(2) { "" } else { "gift-events" };
+        let local = LocalTime { date_time: "2027-01-16T00:00".into(), zone: "Asia/Seoul".into(), ..Default::default() };
+        let command = Reserve {
+            sender: Some(sender.clone()),
+            recipient: Some(recipient.clone()),
+            message: text.clone(),
+            send_at: self.world.now + 11 * MINUTE + self.below(3 * HOUR),
+            local: Some(local),
+            ..self.world.reserve(&id)
+        };
+        if self.ask_with_retry(&id, Kind::Reserve(command)) {
+            // The server derives the first link and code from the gift, so every turn brings the same ones.
+            let holder = Holder { draw: draw(u64::MAX - self.cases.len() as u64), ..Holder::default() };
+            self.cases.insert(id, Case { sender, recipient, text, holder, ..Case::default() });
+        }
+    }
+
+    pub fn edit(&mut self) {
+        let Some(gift) = self.pick_gift(|gift| gift.state() == State::Reserved || gift.attention) else { return };
+        let (to, draw, is_held) = (self.person(), self.world.draw(), gift.state().is_held());
+        let text = (!is_held && self.one_in(2)).then(|| self.people.text());
+        let command = Edit {
+            gift: gift.id.clone(),
+            request: self.request(),
+            expected_version: gift.version - u64::from(self.one_in(10)),
+            recipient: Some(to.clone()),
+            message: text.clone(),
+            send_at: if !is_held && self.one_in(3) { self.world.now + 2 * HOUR } else { 0 },
+            sender: if self.one_in(2) { gift.sender().id.clone() } else { String::new() },
+            draw: Some(draw.clone()),
+            ..Edit::default()
+        };
+        if !self.ask_with_retry(&gift.id, Kind::Edit(command)) {
+            return;
+        }
+        let has_level = self.world.level >= LEVEL_FOURTH;
+        let case = self.case(&gift.id);
+        if is_held {
+            assert!(!(has_level && case.holder.must_keep_link()), "an edit took the gift from its holder: {case:?}");
+            case.hand_over(to, draw);
+            self.reached.insert("a redirect");
+        } else {
+            case.recipient = to;
+            case.text = text.unwrap_or(case.text.clone());
+        }
+    }
+
+    pub fn cancel(&mut self) {
+        let is_early = |gift: &Gift| matches!(gift.state(), State::PendingPayment | State::Reserved);
+        let Some(gift) = self.pick_gift(is_early) else { return };
+        let (request, sender) = (self.request(), gift.sender().id.clone());
+        let command = Cancel { gift: gift.id.clone(), request, expected_version: 0, sender };
+        let is_cancelled = self.ask_with_retry(&gift.id, Kind::Cancel(command));
+        assert!(!is_cancelled || self.case(&gift.id).first.is_none(), "a gift that was sent is cancelled");
+    }
+
+    /// Picks a gift whose holder has its link. Also returns the link, and whether the gift must be usable.
+    fn opened(&mut self, suits: impl Fn(&Gift) -> bool) -> Option<(Gift, Bytes, bool)> {
+        let gift = self.pick_gift(suits)?;
+        let case = &self.cases[&gift.id];
+        let is_usable = gift.state().is_held() && !case.is_over(self.world.now);
+        let link = case.holder.draw.link.clone().filter(|_| case.holder.has_link())?.hash;
+        Some((gift, link, is_usable))
+    }
+
+    pub fn accept(&mut self) {
+        let Some((gift, link, is_usable)) = self.opened(|gift| gift.state() == State::Sent) else { return };
+        let is_accepted = self.ask_with_retry(&gift.id, Kind::Accept(Accept { link, request: self.request() }));
+        if gift.state() != State::Accepted {
+            assert_eq!(is_accepted, is_usable);
+            let has_level = self.world.level >= LEVEL_FOURTH;
+            let case = self.case(&gift.id);
+            case.is_accepted |= is_accepted;
+            case.holder.has_accepted |= is_accepted;
+            case.holder.is_proven |= is_accepted && has_level;
+        }
+    }
+
+    pub fn transfer(&mut self) {
+        let Some((gift, link, is_usable)) = self.opened(|gift| gift.state().is_held()) else { return };
+        let (to, draw) = (self.person(), self.world.draw());
+        let command = Transfer { link, request: self.request(), to: Some(to.clone()), draw: Some(draw.clone()) };
+        let is_transferred = self.ask_with_retry(&gift.id, Kind::Transfer(command));
+        assert_eq!(is_transferred, is_usable && !gift.transferred && !to.gift_channels().is_empty());
+        if is_transferred {
+            self.case(&gift.id).hand_over(to, draw);
+        }
+    }
+
+    pub fn redeem(&mut self) {
+        let Some((gift, _, is_usable)) = self.opened(|gift| gift.state() == State::Accepted) else { return };
+        let case = &self.cases[&gift.id];
+        let (code, expected) = (case.holder.draw.code.clone().expect("a code").hash, is_usable && case.is_accepted);
+        let command = Redeem { code, request: self.request(), shop: "jongno".into(), terminal: String::new() };
+        assert_eq!(self.ask_with_retry(&gift.id, Kind::Redeem(command)), expected);
+        self.case(&gift.id).is_used |= expected;
+    }
+
+    /// Changes the product, a shop or a terminal, or tries a code at the terminal. No gift may notice.
+    pub fn manage_shop(&mut self) {
+        let (shop, terminal) = (String::from("jongno"), String::from("till-1"));
+        let (secret, request, before) = (Bytes::from_static(&[7; 16]), self.request(), self.gifts());
+        let named = PutShop { id: shop.clone(), name: format!("{} Jongno", self.below(2)), expected_version: 0 };
+        self.ask("", Kind::PutShop(named)).expect("a shop");
+        let command = match self.below(10) {
+            0 => Kind::PutProduct(PutProduct { product: Some(coffee()), ..PutProduct::default() }),
+            1..=3 => Kind::AddTerminal(AddTerminal { shop, terminal, secret, request }),
+            4 => Kind::RevokeTerminal(RevokeTerminal { shop, terminal }),
+            _ => {
+                let code = request.clone();
+                let count = Count { shop: shop.clone(), terminal: terminal.clone(), secret, code, request };
+                let verdict = self.ask("", Kind::Count(count)).ok().and_then(|reply| reply.verdict);
+                match verdict.filter(|_| self.one_in(2)) {
+                    Some(verdict) => Kind::Forget(Forget { shop, terminal, number: verdict.number }),
+                    None => Kind::Unlock(Unlock { shop, terminal }),
+                }
+            }
+        };
+        let _ = self.ask("", command);
+        assert_eq!(self.gifts(), before);
+    }
+}

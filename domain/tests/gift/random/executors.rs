@@ -1,0 +1,239 @@
+//! Executors and providers. They are honest, but they crash, lose responses, and fail to deliver.
+
+use domain::gift::prepared::{self, Preparation};
+use domain::gift::{Attempt, BeginSend, Found, ResolveSend, SendLater, SendUnknown, SendWork, Sent, Turn};
+use domain::notification::{Channel, News, Told};
+use domain::payment::{Outcome, RefundOutcome, RefundWork};
+use domain::triggers::{self, Purpose};
+use domain::{Command, Kind};
+use prost::Message as _;
+use scheduler::command::{Fail, Kind as Asked, Retry};
+use scheduler::upgrade::LEVEL_FOURTH;
+
+use super::model::{Message, error_about};
+use super::run::Run;
+use crate::world::*;
+
+impl Run {
+    /// Returns true once in `times`, while things may still go wrong.
+    fn goes_wrong(&mut self, times: u64) -> bool {
+        !self.is_healthy && self.one_in(times)
+    }
+
+    /// Lets an executor or the node handle one fired trigger.
+    pub fn work(&mut self) {
+        let fired = self.world.all_fired();
+        let Some(work) = self.pick(&fired) else { return self.wait() };
+        let id = triggers::parse(&work.id).expect("a trigger of a gift").subject;
+        if self.case(&id).is_deleted {
+            return self.complete(&work, None);
+        }
+        let is_link = work.purpose() == Purpose::Notify && work.notice().news().has_link();
+        if self.goes_wrong(if is_link { 3 } else { 10 }) {
+            return self.give_up(&work, &id);
+        }
+        match work.purpose() {
+            Purpose::Pay | Purpose::Query => self.pay(&work, &id),
+            Purpose::Refund => self.pay_back(&work, &id),
+            Purpose::Send => self.send(&work, &id),
+            Purpose::Find => self.find(&work, &id),
+            Purpose::Notify => self.notify(&work, &id),
+            Purpose::Remind | Purpose::Expire => {
+                self.complete(&work, Command::decode(work.payload.clone()).expect("a command").kind);
+            }
+            Purpose::Event => {
+                let before = self.rows();
+                self.complete(&work, None);
+                assert_eq!(self.rows(), before, "the outcome of an event changes no gift");
+            }
+            Purpose::End | Purpose::Tend | Purpose::Offer | Purpose::EndPlace | Purpose::Approve => {
+                unreachable!("a trigger of a sale")
+            }
+        }
+    }
+
+    /// Ends an attempt without a result: the trigger is retried, or becomes a dead letter.
+    fn give_up(&mut self, work: &Work, id: &str) {
+        let error = match work.purpose() {
+            Purpose::Notify => error_about(&work.notice().to.unwrap_or_default()),
+            // An executor learns the address with its turn.
+            Purpose::Send if self.world.gift(id).sending.is_some() => error_about(self.world.gift(id).recipient()),
+            _ => "no response".to_owned(),
+        };
+        let (report, is_final) = (World::reported(work), !self.one_in(3));
+        self.note(format!("{} fails, for good: {is_final}", work.id));
+        if !is_final {
+            self.world.entry(vec![Asked::Retry(Retry { report, error, ..Retry::default() })]);
+            return;
+        }
+        self.world.entry(vec![Asked::Fail(Fail { report, error })]);
+        self.dead.push(work.clone());
+        let is_link = work.purpose() == Purpose::Notify && work.notice().news() == News::Arrived;
+        if is_link && self.case(id).holder.is_proven {
+            self.reached.insert("a failed message after the arrival");
+        }
+    }
+
+    fn pay(&mut self, work: &Work, id: &str) {
+        let is_first = self.case(id).captured_won.is_none() && work.purpose() == Purpose::Pay;
+        if is_first && work.attempt == 1 && self.goes_wrong(15) {
+            self.complete(work, Some(settle(id, Outcome::NotReached, 0)));
+            self.case(id).is_deleted = !self.world.is_there(id);
+            return;
+        }
+        let is_wrong = self.goes_wrong(10);
+        let won = if is_wrong { self.below(2) * (PRICE + 1) } else { PRICE };
+        let won = *self.case(id).captured_won.get_or_insert(if is_first { won } else { 0 });
+        if self.goes_wrong(5) {
+            return self.complete(work, Some(settle(id, Outcome::Unknown, 0)));
+        }
+        self.complete(work, Some(settle(id, if won == 0 { Outcome::Declined } else { Outcome::Captured }, won)));
+        self.case(id).is_capture_reported = true;
+    }
+
+    fn pay_back(&mut self, work: &Work, id: &str) {
+        let asked = RefundWork::decode(work.payload.clone()).expect("work");
+        assert!(!self.case(id).is_refund_reported, "{id} is refunded twice");
+        if self.case(id).refunded_won == 0 && self.goes_wrong(3) {
+            return self.complete(work, Some(settle_refund(id, RefundOutcome::Refused)));
+        }
+        // The provider recognizes a repeated refund.
+        self.case(id).refunded_won = asked.amount_won;
+        if self.goes_wrong(8) {
+            return self.give_up(work, id);
+        }
+        self.complete(work, Some(settle_refund(id, RefundOutcome::Done)));
+        self.case(id).is_refund_reported = true;
+    }
+
+    /// Lets a provider accept a message with the gift's current link.
+    fn submit(&mut self, id: &str, channel: Channel, is_reminder: bool) -> Message {
+        assert_eq!(self.world.gift(id).draw.as_ref(), Some(&self.case(id).holder.draw), "{id}: an unknown link");
+        let arrives = !(matches!(channel, Channel::Kakao | Channel::Sms) && self.goes_wrong(3));
+        // The time makes the id unique across a restore.
+        let message_id = format!("m-{}-{}", self.world.log.len(), self.world.now);
+        let message = Message { id: message_id, channel, is_reminder, arrives, report: None };
+        self.note(format!("{id}: {message:?}"));
+        self.case(id).holder.messages.push(message.clone());
+        message
+    }
+
+    fn turn(&mut self, id: &str, round: u32, rejected: Vec<Attempt>, turn: u32) -> Turn {
+        if round == 1 && turn == 0 && prepared::Prepared::exists(&self.world.store, SHOP, id).expect("read") {
+            let begin = vec![crate::prepared::begin_command(&self.world, id, self.world.gift(id).version)];
+            let answer = self.own::<Preparation>(id, &prepared::Command { begin, ..Default::default() });
+            if let Some(granted) = answer.granted.first() {
+                return granted.turn();
+            }
+        }
+        let draw = Some(self.case(id).holder.draw.clone());
+        let command = BeginSend { draw, rejected, turn, ..self.world.begin_send(id, round) };
+        self.ask(id, Kind::BeginSend(command)).expect("a turn").turn.expect("a turn")
+    }
+
+    pub fn send(&mut self, work: &Work, id: &str) {
+        let (gift, round) = (id.to_owned(), work.round());
+        let mut turn = self.turn(id, round, Vec::new(), 0);
+        let sent = |Message { id: provider_id, channel, .. }| {
+            Kind::Sent(Sent { gift: id.into(), round, channel: channel.into(), provider_id })
+        };
+        let result = loop {
+            let stored = self.world.gift(id);
+            let error = error_about(stored.recipient());
+            // An executor searches at the provider only if the turn tells it to.
+            let found = self.case(id).first.clone().filter(|_| turn.resumed || stored.restored_at != 0);
+            if turn.over {
+                return self.complete(work, None);
+            } else if let Some(message) = found {
+                break sent(message);
+            } else if turn.later || self.goes_wrong(8) {
+                let outage = self.one_in(2);
+                break Kind::SendLater(SendLater { gift, round, error, outage, after_ms: 0, turn: turn.number });
+            } else if turn.channel() == Channel::Unspecified {
+                break crate::world::sent(id, round, turn.channel);
+            } else if self.goes_wrong(6) {
+                let rejected = Attempt { channel: turn.channel, error, account: self.one_in(4), ..Attempt::default() };
+                turn = self.turn(id, round, vec![rejected], turn.number);
+                continue;
+            }
+            let is_cut_off = self.goes_wrong(4);
+            if !is_cut_off || self.one_in(2) {
+                let message = self.submit(id, turn.channel(), false);
+                assert!(self.case(id).first.replace(message.clone()).is_none(), "{id} is sent twice");
+                if !is_cut_off {
+                    break sent(message);
+                }
+            }
+            if self.one_in(2) {
+                return self.give_up(work, id);
+            }
+            break Kind::SendUnknown(SendUnknown { gift, round, error, turn: turn.number });
+        };
+        self.complete(work, Some(result));
+    }
+
+    /// Asks the provider whether the gift was sent, or whether a message was delivered.
+    fn find(&mut self, work: &Work, id: &str) {
+        let asked = SendWork::decode(work.payload.clone()).expect("work").provider_id;
+        let is_unknown = self.goes_wrong(4);
+        let case = self.case(id);
+        let message = match asked.as_str() {
+            "" => case.first.as_ref(),
+            asked => case.holder.messages.iter().find(|message| message.id == asked),
+        };
+        let (found, provider_id) = match message {
+            _ if is_unknown => (Found::Nothing, asked.clone()),
+            Some(message) => (if message.arrives { Found::Sent } else { Found::NotSent }, message.id.clone()),
+            // The gift was not sent, or the message had an earlier link.
+            None => (if asked.is_empty() || self.one_in(2) { Found::NotSent } else { Found::Sent }, asked.clone()),
+        };
+        let report = self.report(id, found, provider_id, !asked.is_empty());
+        self.complete(work, Some(report));
+    }
+
+    /// Repeats a delivery report, or contradicts one that confirmed a delivery.
+    pub fn repeat_report(&mut self) {
+        let Some(gift) = self.pick_gift(|gift| gift.state().is_held()) else { return };
+        let holder = &self.cases[&gift.id].holder;
+        let is_reported = |message: &&Message| message.report == Some(Found::NotSent) || holder.is_proven;
+        let reported: Vec<Message> = holder.messages.iter().filter(is_reported).cloned().collect();
+        if let Some(message) = self.pick(&reported) {
+            let report = self.report(&gift.id, Found::NotSent, message.id, false);
+            self.ask(&gift.id, report).expect("applied");
+        }
+    }
+
+    /// Records a provider's report in the model, and returns its command. `is_check` is true for a delivery check.
+    fn report(&mut self, id: &str, found: Found, provider_id: String, is_check: bool) -> Kind {
+        let can_prove = is_check && self.world.level >= LEVEL_FOURTH && self.world.state(id).is_held();
+        let holder = &mut self.case(id).holder;
+        let message = holder.messages.iter_mut().find(|message| message.id == provider_id);
+        // The first report of a failure stands.
+        if let Some(message) = message.filter(|message| message.report != Some(Found::NotSent)) {
+            message.report = Some(found);
+            holder.repeats += usize::from(found == Found::NotSent);
+            holder.is_proven |= found == Found::Sent && can_prove;
+        }
+        Kind::ResolveSend(ResolveSend { gift: id.into(), found: found.into(), provider_id, by: "provider".into() })
+    }
+
+    fn notify(&mut self, work: &Work, id: &str) {
+        let (notice, gift) = (work.notice(), self.world.gift(id));
+        let news = notice.news();
+        if news.has_link() && !(gift.state().is_held() && gift.holder == notice.holder) {
+            return self.complete(work, Some(told(work, 0, false)));
+        }
+        let channel = self.pick(&notice.channels().collect::<Vec<_>>()).expect("a channel");
+        let mut provider_id = String::new();
+        if news.has_link() {
+            let case = self.case(id);
+            let reader = if news == News::PassOn { &case.sender } else { &case.recipient };
+            assert_eq!(notice.to.as_ref().map(|to| &to.phone), Some(&reader.phone), "{id}: its link goes astray");
+            provider_id = self.submit(id, channel, news == News::ExpiresSoon).id;
+        }
+        *self.case(id).notified.entry((news, notice.holder)).or_default() += 1;
+        let number = triggers::parse(&work.id).expect("a trigger of a gift").number;
+        let told = Told { gift: id.into(), number, channel: channel.into(), provider_id, moot: false };
+        self.complete(work, Some(Kind::Told(told)));
+    }
+}

@@ -1,0 +1,107 @@
+//! Commands that no honest caller sends. The model cannot predict them, so they go to a copy of the partition, where
+//! they must not halt the replica or break an invariant.
+
+use bytes::Bytes;
+use domain::gift::prepared::{self, Prepare};
+use domain::gift::{
+    Accept, Attempt, BeginSend, Cancel, Correction, Draw, Edit, Expire, Party, Redeem, Remind, Reserve, ResolveSend,
+    Secret, SendLater, SendUnknown, Sent, SupportCommand, SupportKind, Transfer,
+};
+use domain::notification::Told;
+use domain::payment::{Resolve, ResolveRefund, RetryRefund, Settle, SettleRefund};
+use domain::recovery::{self, Recovery};
+use domain::{Kind, Own};
+use scheduler::reply::{Refusal as Refused, Reply as Answer};
+
+use super::run::Run;
+use crate::world::*;
+
+impl Run {
+    pub fn noise(&mut self) {
+        let mut world = self.world.fork();
+        for _ in 0..40 {
+            // The commands of one entry see each other's writes.
+            let count = if self.one_in(4) { 3 } else { 1 };
+            let commands: Vec<Kind> = (0..count).map(|_| self.stray(&mut world)).collect();
+            self.note(format!("noise: {:.300}", format!("{commands:?}")));
+            for answer in world.entry(commands.into_iter().map(business).collect()) {
+                assert!(matches!(answer, Answer::Business(_) | Answer::Refused(Refused::Business(_))), "{answer:?}");
+            }
+        }
+    }
+
+    /// Returns a command about one of the gifts, in which each field is plausible or extreme.
+    fn stray(&mut self, world: &mut World) -> Kind {
+        let found = self.pick_gift(|gift| !gift.has_ended()).unwrap_or_default();
+        let text = self.pick(&["", "provider", "+821000000000", "안녕\u{0}👨‍👩‍👧"]).expect("a text").to_owned();
+        let long = text.repeat(self.below(99) as usize);
+        let number = self.pick(&[0, 1, PRICE, world.now, world.now + DAY, u64::MAX]).expect("a number");
+        let short = self.pick(&[0, 1, 1, 2, u32::MAX]).expect("a number");
+        let choice = self.below(7) as i32 - 1;
+        let bytes = Bytes::from(vec![7; self.pick(&[0, 0, 3, 16, 70]).expect("a length")]);
+        let secret = Some(Secret { hash: bytes.clone(), sealed: bytes.clone() });
+        let (fresh, taken) = (world.draw(), found.draw.unwrap_or_default());
+        let draw = self.pick(&[fresh.clone(), fresh, taken.clone(), Draw { link: secret.clone(), code: secret }]);
+        let [link, code] = [taken.link, taken.code].map(|secret| secret.map_or(bytes.clone(), |secret| secret.hash));
+        let party = Some(Party { id: text.clone(), name: long.clone(), phone: text.clone(), ..Party::default() });
+        let (gift, request, flag) = (found.id, bytes, self.one_in(2));
+        let support = |gift, request, kind| {
+            crate::support::kind(&SupportCommand { gift, request, kind: Some(kind), ..SupportCommand::default() })
+        };
+        match self.below(25) {
+            0 => Kind::Reserve(Reserve { recipient: party, send_at: number, ..world.reserve(&text) }),
+            1 => {
+                let (payment, method, error) = (gift, long.clone(), long);
+                let (captured_won, refundable_until) = (number, u64::from(short));
+                let settle = Settle { payment, captured_won, method, error, refundable_until, ..Default::default() };
+                Kind::SettlePayment(Settle { outcome: choice, ..settle })
+            }
+            2 => Kind::SettleRefund(SettleRefund { payment: gift, outcome: choice, error: long, part: short }),
+            3 => {
+                let message = flag.then_some(long);
+                Kind::Edit(Edit { gift, request, recipient: party, message, send_at: number, draw, ..Edit::default() })
+            }
+            4 => Kind::Cancel(Cancel { gift, request, expected_version: number, sender: text }),
+            5 | 6 => {
+                let rejected =
+                    Attempt { channel: choice, at: number, error: long, account: flag, ..Default::default() };
+                let (rejected, without_provider) = (vec![rejected; 3], vec![choice]);
+                let remind_at = vec![world.now; self.below(10) as usize];
+                let begin = BeginSend { gift, round: short, rejected, draw, without_provider, ..Default::default() };
+                Kind::BeginSend(BeginSend { expires_at: number, remind_at, turn: short, nonce: number, ..begin })
+            }
+            7 => Kind::Sent(Sent { gift, round: short, channel: choice, provider_id: long }),
+            8 => {
+                let (outage, after_ms) = (flag, number);
+                Kind::SendLater(SendLater { gift, round: short, error: long, outage, after_ms, turn: short })
+            }
+            9 => Kind::SendUnknown(SendUnknown { gift, round: short, error: long, turn: short }),
+            10 => Kind::ResolveSend(ResolveSend { gift, found: choice, provider_id: long, by: text }),
+            11 => Kind::Accept(Accept { link, request }),
+            12 => Kind::Transfer(Transfer { link, request, to: party, draw }),
+            13 => Kind::Redeem(Redeem { code, request, shop: long, terminal: text }),
+            14 => Kind::Remind(Remind { gift, number: short }),
+            15 => Kind::Expire(Expire { gift }),
+            16 => {
+                let number = self.pick(&world.notifications(&gift)).map_or(number, |one| one.number);
+                let provider_id = if flag { String::new() } else { long };
+                Kind::Told(Told { gift, number, channel: choice, provider_id, moot: flag })
+            }
+            17 => Kind::ResolvePayment(Resolve { request, by: long, ..resolve(&gift, flag, number) }),
+            18 => Kind::ResolveRefund(ResolveRefund { payment: gift, note: long, by: text, request }),
+            19 => Kind::RetryRefund(RetryRefund { payment: gift, by: long, request }),
+            20 => support(gift, request, SupportKind::Resend(())),
+            21 => support(gift, request, SupportKind::Refund(())),
+            22 => support(gift, request, SupportKind::Correct(Correction { phone: text, draw, checksum: short })),
+            23 => {
+                let command =
+                    recovery::Command { gift, restored_at: world.now, is_key_lost: flag, ..Default::default() };
+                Kind::Own(Own::of::<Recovery>(&command))
+            }
+            _ => {
+                let prepare = vec![Prepare { gift: gift.clone(), draw }];
+                crate::prepared::kind(prepared::Command { prepare, begin: Vec::new(), settle: vec![gift] })
+            }
+        }
+    }
+}

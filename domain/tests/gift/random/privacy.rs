@@ -1,0 +1,110 @@
+//! Users, erasure and retention, as a leader carries them out.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use domain::gift::{self, Backfill, Cleanup, Delete, OldGift, Party, Person, Privacy, PrivacyCommand, PrivacyKind};
+use domain::users::{self, Block, LogIn, Password, Session, SignUp, Users};
+use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
+
+use super::run::Run;
+use crate::world::*;
+
+const KEEP_DAYS: u32 = 7;
+
+impl Run {
+    fn privacy(&mut self, about: &str, kind: PrivacyKind) {
+        assert!(self.own::<Privacy>(about, &PrivacyCommand { kind: Some(kind) }), "incomplete");
+    }
+
+    /// Puts feature level 4 into force, and brings the older rows up to date.
+    pub fn upgrade(&mut self) {
+        self.world.level = LEVEL_FOURTH;
+        while !self.own::<Backfill>("", &()) {}
+        while !self.own::<Cleanup>("", &()) {}
+    }
+
+    /// Erases the sender or the recipient of a gift, by one of the ways to name them.
+    pub fn erase(&mut self) {
+        let Some(gift) = self.pick_gift(|_| true) else { return };
+        let is_sender = self.one_in(2);
+        let case = &self.cases[&gift.id];
+        let Party { id, phone, email, kakao, .. } = if is_sender { &case.sender } else { &case.recipient }.clone();
+        let (person, name, field): (_, _, fn(&Party) -> &String) = match self.below(4) {
+            0 if !email.is_empty() => (Person::Email(email.clone()), email, |party| &party.email),
+            1 if !kakao.is_empty() => (Person::Kakao(kakao.clone(), None), kakao, |party| &party.kakao),
+            2 if is_sender => (Person::Sender(id.clone()), id, |party| &party.id),
+            _ if !phone.is_empty() => (Person::Phone(phone.clone()), phone, |party| &party.phone),
+            _ => return,
+        };
+        let (gifts, next) = person.gifts(&self.world.store, SHOP, "").expect("read");
+        assert_eq!(next, None);
+        for recipient in [true, false] {
+            let erase = person.erasure(&self.world.store, SHOP, &gifts, recipient).expect("read");
+            self.privacy(&format!("{name}: {erase:?}"), PrivacyKind::Erase(erase));
+        }
+        for case in self.cases.values_mut() {
+            case.is_sender_erased |= *field(&case.sender) == name;
+            case.is_recipient_erased |= *field(&case.recipient) == name && !matches!(person, Person::Sender(_));
+        }
+    }
+
+    /// Signs a sender up, or changes or erases their account.
+    pub fn manage_user(&mut self) {
+        let accounts: Vec<String> = self.people.accounts.keys().cloned().collect();
+        let session = Session { hash: self.request(), ..Session::default() };
+        let Some(user) = self.pick(&accounts) else {
+            let Some(gift) = self.pick_gift(|_| true) else { return };
+            let (user, [login, reason]) = (gift.sender().id.clone(), [(); 2].map(|()| self.people.text()));
+            let sign_up = SignUp { login: Bytes::from(login.clone()), password: None, session };
+            self.user(&user, users::Kind::SignUp(sign_up));
+            self.people.accounts.insert(user, [login, reason]);
+            return;
+        };
+        let is_blocked = users::get(&self.world.store, SHOP, &user).expect("read").expect("a user").blocked;
+        let kind = match self.below(6) {
+            0 if !is_blocked => users::Kind::LogIn(LogIn { session, verified: None }),
+            1 => users::Kind::LogOut(session.hash),
+            2 => users::Kind::SetPassword(Password { hash: session.hash, ..Password::default() }),
+            0 | 3 => users::Kind::Block(Block { blocked: !is_blocked, reason: self.people.accounts[&user][1].clone() }),
+            _ => return self.erase_user(&user),
+        };
+        self.user(&user, kind);
+    }
+
+    fn user(&mut self, user: &str, kind: users::Kind) -> users::Answer {
+        self.own::<Users>(user, &users::Command { user: user.into(), kind: Some(kind) })
+    }
+
+    /// Erases a user, and runs every pass over the gifts that is due.
+    fn erase_user(&mut self, user: &str) {
+        self.user(user, users::Kind::Erase(()));
+        self.people.accounts.remove(user);
+        let now = Timestamp::from_millis(self.world.now);
+        while let Some(pass) = users::due_erasure(&self.world.store, now).expect("read") {
+            let mut next = self.user(&pass.user, users::Kind::EraseGifts(0)).next;
+            while next != 0 {
+                next = self.user(&pass.user, users::Kind::EraseGifts(next)).next;
+            }
+            self.user(&pass.user, users::Kind::EndPass(pass.due));
+            self.cases.values_mut().for_each(|case| case.is_sender_erased |= case.sender.id == pass.user);
+        }
+    }
+
+    /// Offers every gift to the retention, which must delete only those that ended long ago.
+    pub fn delete_old(&mut self) {
+        self.privacy("", PrivacyKind::SetRetention(KEEP_DAYS));
+        for gift in self.gifts() {
+            let ids = BTreeSet::from([gift.id.clone()]);
+            let (mut links, _) = gift::first_links(&self.world.store, SHOP, &ids, &[], usize::MAX).expect("read");
+            let old = links.pop().unwrap_or(OldGift { id: gift.id.clone(), first_link: Bytes::new() });
+            self.privacy(&gift.id, PrivacyKind::Delete(Delete { keep_days: KEEP_DAYS, gifts: vec![old] }));
+            if !self.world.is_there(&gift.id) {
+                let changed_at = gift.events.last().expect("an event").at;
+                assert!(gift.has_ended() && changed_at + 7 * DAY <= self.world.now, "deleted too early: {gift:?}");
+                self.case(&gift.id).is_deleted = true;
+            }
+        }
+    }
+}

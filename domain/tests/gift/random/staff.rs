@@ -1,0 +1,155 @@
+//! The actions of support, of operators, and of the leader's background tasks.
+
+use domain::gift::prepared::{self, Preparation, Prepare};
+use domain::gift::{Correction, Found, Gift, Move, Moves, Party, ResolveSend, State, SupportCommand, SupportKind};
+use domain::notification::News;
+use domain::payment::{RefundState, Resolve, ResolveRefund, RetryRefund};
+use domain::recovery::{self, Recovery};
+use domain::triggers::{self, Purpose};
+use domain::{Kind, Own};
+use scheduler::command::{Kind as Asked, Requeue};
+use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
+
+use super::run::Run;
+use crate::world::*;
+
+impl Run {
+    fn support(&mut self, gift: &Gift, kind: SupportKind) -> bool {
+        let (request, kind) = (self.request(), Some(kind));
+        let command = SupportCommand { gift: gift.id.clone(), request, kind, ..SupportCommand::default() };
+        self.ask_with_retry(&gift.id, crate::support::kind(&command))
+    }
+
+    pub fn resend(&mut self) {
+        let Some(gift) = self.pick_gift(|gift| gift.state().is_held()) else { return };
+        self.case(&gift.id).holder.repeats += usize::from(self.support(&gift, SupportKind::Resend(())));
+    }
+
+    pub fn correct(&mut self) {
+        let gift = self.pick_gift(|gift| matches!(gift.state(), State::Reserved | State::Sent));
+        let Some(gift) = gift.filter(|_| self.world.level >= LEVEL_FOURTH) else { return };
+        let (phone, draw) = (self.people.add(1).phone, self.world.draw());
+        let correction = Correction { phone: phone.clone(), draw: Some(draw.clone()), checksum: 0 };
+        if !self.support(&gift, SupportKind::Correct(correction)) {
+            return;
+        }
+        self.check_withdrawal(&gift);
+        let case = self.case(&gift.id);
+        assert!(!case.is_accepted, "an accepted gift was corrected");
+        let to = Party { phone, name: case.recipient.name.clone(), ..Party::default() };
+        if gift.state() == State::Sent {
+            case.hand_over(to, draw);
+        } else {
+            assert!(case.first.is_none(), "the stranger keeps a link that works");
+            case.recipient = to;
+        }
+    }
+
+    pub fn refund(&mut self) {
+        let Some(gift) = self.pick_gift(|gift| gift.state().is_held()) else { return };
+        if self.support(&gift, SupportKind::Refund(())) {
+            self.check_withdrawal(&gift);
+            self.case(&gift.id).is_withdrawn = true;
+        }
+    }
+
+    /// Checks that the holder of `gift`, whose link has just stopped working, is notified if and only if that is due.
+    fn check_withdrawal(&mut self, gift: &Gift) {
+        let mut news = self.world.news();
+        news.retain(|one| one.news() == News::Withdrawn && one.gift == gift.id && one.holder == gift.holder);
+        let case = &self.cases[&gift.id];
+        let to = &case.recipient;
+        let has_address = [&to.phone, &to.email, &to.push_token].iter().any(|address| !address.is_empty());
+        if case.is_recipient_erased || case.holder.messages.is_empty() || self.world.level < LEVEL_FOURTH {
+            assert_eq!(news, []);
+        } else if case.holder.must_keep_link() && has_address {
+            let numbers: Vec<_> = news.iter().filter_map(|one| Some(&one.to.as_ref()?.phone)).collect();
+            assert_eq!(numbers, [&to.phone], "{}: its holder is not notified", gift.id);
+            self.reached.insert("a withdrawal");
+        }
+    }
+
+    /// Requeues dead letters, and resolves the gifts on the review list by the providers' records.
+    pub fn review(&mut self) {
+        for work in std::mem::take(&mut self.dead) {
+            let is_wanted = triggers::check_drop(&work.id).is_err() || self.one_in(3);
+            if is_wanted && triggers::check_requeue(&work.id).is_ok() {
+                self.note(format!("{} is requeued", work.id));
+                let requeue = Requeue { namespace: SHOP.into(), id: work.id, ..Requeue::default() };
+                self.world.entry(vec![Asked::Requeue(requeue)]);
+            }
+        }
+        for Gift { id, state, .. } in self.gifts().into_iter().filter(|gift| gift.attention) {
+            let request = self.request();
+            if state == State::SendUnknown as i32 {
+                let found = if self.case(&id).first.is_some() { Found::Sent } else { Found::NotSent }.into();
+                let command = ResolveSend { gift: id.clone(), found, provider_id: String::new(), by: "lee".into() };
+                self.ask(&id, Kind::ResolveSend(command)).expect("resolved");
+            } else if state == State::PendingPayment as i32 {
+                let won = *self.case(&id).captured_won.get_or_insert(0);
+                let command = Resolve { request, ..resolve(&id, won > 0, won) };
+                assert!(self.ask_with_retry(&id, Kind::ResolvePayment(command)));
+                self.case(&id).is_capture_reported = true;
+            } else if self.world.payment(&id).refund() != RefundState::Failed {
+                continue;
+            } else if self.case(&id).refunded_won > 0 || self.one_in(2) {
+                assert!(self.ask_with_retry(&id, Kind::RetryRefund(RetryRefund { request, ..retry_refund(&id) })));
+            } else {
+                let note = format!("transferred to {}", self.world.gift(&id).sender().name);
+                let command = ResolveRefund { request, note, ..resolve_refund(&id) };
+                assert!(self.ask_with_retry(&id, Kind::ResolveRefund(command)));
+                let case = self.case(&id);
+                (case.refunded_won, case.is_refund_reported) = (case.captured_won.expect("captured"), true);
+            }
+        }
+    }
+
+    pub fn prepare(&mut self) {
+        let Some(Gift { id, .. }) = self.pick_gift(|gift| gift.state() == State::Reserved) else { return };
+        let prepare = vec![Prepare { gift: id.clone(), draw: Some(self.case(&id).holder.draw.clone()) }];
+        self.own::<Preparation>(&id, &prepared::Command { prepare, ..Default::default() });
+    }
+
+    pub fn settle(&mut self) {
+        let waiting = prepared::unsettled(&self.world.store, 0, 100).expect("read");
+        let settle: Vec<String> = waiting.into_iter().map(|(_, one)| one.gift).collect();
+        if !settle.is_empty() {
+            self.own::<Preparation>("", &prepared::Command { settle, ..Default::default() });
+        }
+    }
+
+    pub fn move_zone(&mut self) {
+        let Some(gift) = self.pick_gift(|gift| gift.state() == State::Reserved) else { return };
+        let command = Move { gift: gift.id.clone(), from: gift.send_at, to: gift.send_at + HOUR, local: gift.local };
+        self.own::<Moves>(&gift.id, &command);
+    }
+
+    /// Makes a backup, sends the gifts that become due, and then loses the cluster and restores the backup.
+    pub fn restore(&mut self) {
+        let backup = recovery::Command { backup_at: self.world.now, ..Default::default() };
+        self.own::<Recovery>("", &backup);
+        let mut restored = self.world.fork();
+        let waiting = self.gifts().into_iter().filter(|gift| gift.state() == State::Reserved);
+        self.world.pass_to(waiting.map(|gift| gift.send_at).min().unwrap_or(0).max(self.world.now));
+        for work in self.world.fired().iter().filter(|work| work.purpose() == Purpose::Send) {
+            let id = triggers::parse(&work.id).expect("a trigger of a gift").subject;
+            if self.case(&id).is_deleted {
+                continue;
+            }
+            let was_sent = self.case(&id).first.is_some();
+            self.send(work, &id);
+            if !was_sent && self.case(&id).first.is_some() {
+                self.case(&id).is_restored = true;
+                self.reached.insert("a message that a restore lost");
+            }
+        }
+        restored.pass_to(self.world.now);
+        self.world = restored;
+        let restored_at = self.world.now;
+        for (_, gift) in recovery::unsent_gifts(&self.world.store, Timestamp::from_millis(restored_at)).expect("read") {
+            let command = recovery::Command { gift: gift.clone(), restored_at, ..Default::default() };
+            self.ask(&gift, Kind::Own(Own::of::<Recovery>(&command))).expect("marked");
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The marks of a restore: a second link, cancelling a gift in doubt, and a lost gift key.
+
+use bytes::Bytes;
+use domain::gift::{self, Accept, Cancel, Draw, Edit, Found, Party, ResolveSend, SendUnknown, State, Transfer};
+use domain::payment::RefundOutcome;
+use domain::recovery::{self, Recovery};
+use domain::triggers::Purpose;
+use domain::{Kind, Own, Reason};
+
+use crate::support;
+use crate::world::*;
+
+fn mark(world: &mut World, former: Option<Draw>, is_key_lost: bool) {
+    let command = recovery::Command { gift: "g1".into(), restored_at: world.now, former, is_key_lost, backup_at: 0 };
+    world.ask(Kind::Own(Own::of::<Recovery>(&command))).expect("marked");
+}
+
+/// Returns a partition in which `g1` is due, and has come as far as this state.
+fn due(state: State) -> World {
+    let mut world = World::default();
+    world.paid("g1");
+    let work = world.wait_for(Purpose::Send);
+    if state != State::Reserved {
+        let turn = world.begin("g1", 1);
+        if state == State::SendUnknown {
+            let unknown = SendUnknown { gift: "g1".into(), round: 1, ..SendUnknown::default() };
+            world.done(&work, Some(Kind::SendUnknown(unknown)));
+        } else if state.is_held() {
+            world.done(&work, Some(sent("g1", 1, turn.channel)));
+        }
+    }
+    if state == State::Accepted {
+        world.ask(Kind::Accept(Accept { link: world.link("g1"), request: Bytes::new() })).expect("accepted");
+    }
+    world.told();
+    assert_eq!(world.state("g1"), state);
+    world
+}
+
+fn send(world: &mut World) {
+    let (work, turn) = (world.work(Purpose::Send), world.begin("g1", 1));
+    assert!(!turn.resumed);
+    world.done(&work, Some(sent("g1", 1, turn.channel)));
+}
+
+fn has_code(world: &World, code: &[u8]) -> bool {
+    gift::by_code(&world.store, SHOP, code).expect("read").is_some()
+}
+
+fn is_listed(world: &World) -> bool {
+    !gift::list_attention(&world.store, SHOP, "", 1).expect("read").is_empty()
+}
+
+fn resend(world: &mut World, number: u8) {
+    let command = gift::SupportCommand { draw: Some(world.draw()), ..support::resend(number) };
+    world.ask(support::kind(&command)).expect("resent");
+}
+
+fn stranger() -> Party {
+    Party { phone: "+821055556666".into(), ..friend() }
+}
+
+#[test]
+fn a_former_link_and_code_work_until_the_gift_has_another_holder() {
+    let mut world = due(State::Reserved);
+    let former = world.draw();
+    let (link, code) = (former.link.clone().unwrap().hash, former.code.clone().unwrap().hash);
+    mark(&mut world, Some(former), false);
+    assert!(!has_code(&world, &code), "it is not known to be sent");
+    // A second restore keeps them.
+    mark(&mut world, None, false);
+    send(&mut world);
+    let accept = || Kind::Accept(Accept { link: link.clone(), request: Bytes::new() });
+    world.ask(accept()).expect("accepted");
+    assert!(has_code(&world, &code) && has_code(&world, &world.code("g1")));
+
+    let (to, draw) = (Some(stranger()), Some(world.draw()));
+    world.ask(Kind::Transfer(Transfer { link: link.clone(), request: Bytes::new(), to, draw })).expect("transferred");
+    assert!(!has_code(&world, &code));
+    assert!(world.ask(accept()).is_err());
+}
+
+#[test]
+fn only_the_seller_cancels_a_gift_in_doubt_after_its_time() {
+    for state in [State::Reserved, State::Sending, State::SendUnknown] {
+        let mut world = due(state);
+        let cancel = |by: &str| Kind::Cancel(Cancel { gift: "g1".into(), sender: by.into(), ..Cancel::default() });
+        assert!(world.ask(cancel("")).is_err(), "{state:?}");
+        mark(&mut world, None, false);
+        assert!(world.ask(cancel(&sender().id)).is_err(), "{state:?}");
+        world.ask(cancel("")).expect("cancelled");
+        assert!(world.fired().iter().all(|work| work.purpose() != Purpose::Send), "{state:?}");
+        world.refund("g1", RefundOutcome::Done);
+        assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, PRICE as i64]));
+    }
+}
+
+#[test]
+fn a_gift_that_was_being_sent_with_a_lost_key_is_sent_with_a_new_link() {
+    let mut world = due(State::Sending);
+    let old = world.link("g1");
+    mark(&mut world, None, true);
+    send(&mut world);
+    assert_ne!(world.link("g1"), old);
+    assert!(world.state("g1") == State::Sent && !is_listed(&world));
+}
+
+#[test]
+fn a_lost_link_is_listed_until_a_resend_replaces_it() {
+    for state in [State::SendUnknown, State::Sent, State::Accepted] {
+        let mut world = due(state);
+        let old = world.code("g1");
+        mark(&mut world, None, true);
+        if state == State::SendUnknown {
+            let (found, by) = (Found::Sent.into(), "lee".into());
+            let resolve = ResolveSend { gift: "g1".into(), found, by, ..ResolveSend::default() };
+            world.ask(Kind::ResolveSend(resolve)).expect("resolved");
+        }
+        assert!(is_listed(&world), "{state:?}");
+        let reminder = world.wait_for(Purpose::Remind);
+        world.run_internal(&reminder);
+        world.told();
+        assert!(is_listed(&world), "{state:?}, after a reminder");
+
+        resend(&mut world, 1);
+        assert!(!is_listed(&world) && !has_code(&world, &old), "{state:?}");
+        world.failed(&world.notify());
+        assert!(is_listed(&world), "{state:?}, after the new link reached nobody");
+        let (recipient, draw) = (Some(stranger()), Some(world.draw()));
+        let redirect = Edit { gift: "g1".into(), sender: sender().id, recipient, draw, ..Edit::default() };
+        assert_eq!(world.ask(Kind::Edit(redirect)).unwrap_err().reason(), Reason::WrongState);
+
+        resend(&mut world, 2);
+        let link = world.link("g1");
+        resend(&mut world, 3);
+        assert!(!is_listed(&world) && world.link("g1") == link, "{state:?}");
+    }
+}
