@@ -6,6 +6,7 @@ mod executor;
 mod failures;
 mod fake;
 mod operations;
+mod restore_advice;
 mod scheduling;
 
 use std::io::Write;

@@ -7,12 +7,12 @@ use std::time::SystemTime;
 use clap::Args;
 use client::{Client, Reason};
 use futures::{StreamExt, TryStreamExt};
-use proto::payment::v1::{GetPaymentRequest, Payment, PaymentState, RefundState};
+use proto::payment::v1::{GetPaymentRequest, Payment, PaymentState};
 use proto::sale::v1::GetSaleRequest;
 use serde_json::json;
 
 use super::statement::{self, Amounts, Listed, Statement};
-use super::toss;
+use super::{repair, toss};
 use crate::common::context::Context;
 use crate::common::failure::{Failure, PARTIAL};
 use crate::common::output::{remark, warn};
@@ -28,7 +28,8 @@ type Difference = (&'static str, &'static str);
 const CAPTURE_MISSING: Difference = ("CAPTURE_MISSING", "refund it at the provider");
 const SALE_MISSING: Difference = ("SALE_MISSING", "refund it, unless the sale is in another namespace");
 const FOREIGN_ORDER_ID: Difference = ("FOREIGN_ORDER_ID", "find out what it paid for; do not refund a wallet charge");
-const REFUND_MISSING: Difference = ("REFUND_MISSING", "cancel the gift or the order");
+/// Its advice depends on the gift or order, and comes from [`repair`].
+const REFUND_MISSING: Difference = ("REFUND_MISSING", "");
 const AMOUNTS_DIFFER: Difference = ("AMOUNTS_DIFFER", "look it up at the provider");
 const CAPTURE_NOT_LISTED: Difference = ("CAPTURE_NOT_LISTED", "use a list that starts earlier, or --since");
 
@@ -72,25 +73,29 @@ pub async fn run(context: &mut Context, options: &Options) -> Result<u8, Failure
         let ours = booked.try_next().await?.flatten();
         let if_missing = if ours.is_some() { CAPTURE_MISSING } else { owners.unknown_capture(id) };
         let ours = ours.unwrap_or_default();
-        if let Some((theirs, difference)) = compare(*theirs, &ours, if_missing) {
-            found.push(Finding { id, difference, theirs, ours });
-        }
+        let Some((theirs, difference)) = compare(*theirs, &ours, if_missing) else { continue };
+        let to_do = match difference {
+            REFUND_MISSING => repair::advice(&client, &context.namespace, &ours, theirs.refunded).await?,
+            (_, to_do) => Some(to_do.to_owned()),
+        };
+        found.extend(to_do.map(|to_do| Finding { id, name: difference.0, to_do, theirs, ours }));
     }
-    found.sort_by_key(|one| one.difference == FOREIGN_ORDER_ID);
+    found.sort_by_key(|one| one.name == FOREIGN_ORDER_ID.0);
     print(context, &found, listed.len())?;
     Ok(if found.is_empty() { 0 } else { PARTIAL })
 }
 
 struct Finding<'a> {
     id: &'a str,
-    difference: Difference,
+    name: &'static str,
+    to_do: String,
     theirs: Amounts,
     ours: Payment,
 }
 
 fn print(context: &mut Context, found: &[Finding<'_>], all: usize) -> Result<(), Failure> {
     if context.out.is_json() {
-        let object = |Finding { id, difference: (name, to_do), theirs, ours }: &Finding<'_>| {
+        let object = |Finding { id, name, to_do, theirs, ours }: &Finding<'_>| {
             json!({
                 "orderId": id,
                 "difference": name,
@@ -102,7 +107,7 @@ fn print(context: &mut Context, found: &[Finding<'_>], all: usize) -> Result<(),
         return context.out.list("differences", found.iter().map(object).collect(), None);
     }
     let mut table = Table::new(&["ORDER", "DIFFERENCE", "CAPTURED", "IN BOOKS", "REFUNDED", "IN BOOKS", "TO DO"]);
-    for Finding { id, difference: (name, to_do), theirs, ours } in found {
+    for Finding { id, name, to_do, theirs, ours } in found {
         let won = client::amount::grouped;
         table.row([
             clean(id),
@@ -111,13 +116,13 @@ fn print(context: &mut Context, found: &[Finding<'_>], all: usize) -> Result<(),
             won(ours.captured_won),
             won(theirs.refunded),
             won(ours.refunded_won),
-            (*to_do).into(),
+            to_do.clone(),
         ]);
     }
     if !found.is_empty() {
         context.out.table(&table)?;
     }
-    let foreign = match found.iter().filter(|one| one.difference == FOREIGN_ORDER_ID).count() {
+    let foreign = match found.iter().filter(|one| one.name == FOREIGN_ORDER_ID.0).count() {
         0 => String::new(),
         count => format!(", {count} of them with a foreign order id"),
     };
@@ -228,8 +233,7 @@ fn compare(theirs: Listed, ours: &Payment, if_missing: Difference) -> Option<(Am
     difference(theirs, ours).map(|found| (theirs, if found == CAPTURE_MISSING { if_missing } else { found }))
 }
 
-/// A capture or refund that the cluster is still working on is no difference: executors learn its result from the
-/// provider.
+/// A capture that the cluster is still working on is no difference: executors learn its result from the provider.
 fn difference(theirs: Amounts, ours: &Payment) -> Option<Difference> {
     if matches!(ours.state(), PaymentState::InProgress | PaymentState::Unknown) {
         (theirs.refunded > 0).then_some(REFUND_MISSING)
@@ -238,12 +242,14 @@ fn difference(theirs: Amounts, ours: &Payment) -> Option<Difference> {
     } else if theirs.captured != ours.captured_won || theirs.refunded < ours.refunded_won {
         Some(AMOUNTS_DIFFER)
     } else {
-        (theirs.refunded > ours.refunded_won && ours.refund() != RefundState::Requested).then_some(REFUND_MISSING)
+        (theirs.refunded > ours.refunded_won).then_some(REFUND_MISSING)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use proto::payment::v1::RefundState;
+
     use super::*;
 
     #[test]
@@ -287,7 +293,6 @@ mod tests {
         let absent = Payment::default();
         let open = Payment { state: PaymentState::InProgress.into(), ..absent.clone() };
         let paid = Payment { state: PaymentState::Done.into(), captured_won: 9, ..absent.clone() };
-        let refunding = Payment { refund: RefundState::Requested.into(), ..paid.clone() };
         let refunded = Payment { refund: RefundState::Done.into(), refunded_won: 9, ..paid.clone() };
         for (captured, back, ours, expected) in [
             (9, 0, &absent, Some(CAPTURE_MISSING)),
@@ -297,7 +302,6 @@ mod tests {
             (9, 0, &paid, None),
             (9, 4, &paid, Some(REFUND_MISSING)),
             (8, 0, &paid, Some(AMOUNTS_DIFFER)),
-            (9, 9, &refunding, None),
             (9, 9, &refunded, None),
             (9, 0, &refunded, Some(AMOUNTS_DIFFER)),
         ] {

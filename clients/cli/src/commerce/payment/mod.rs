@@ -2,6 +2,7 @@
 
 mod compare;
 mod list;
+mod repair;
 mod statement;
 mod toss;
 mod transactions;

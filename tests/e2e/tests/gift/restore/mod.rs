@@ -1,5 +1,6 @@
 //! Backup and restore of a lost cluster.
 
+mod advice;
 mod burst;
 mod links;
 mod majority;

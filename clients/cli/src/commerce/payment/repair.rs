@@ -1,0 +1,200 @@
+//! Chooses the command that records a refund which the provider has made and the ledger lacks.
+//!
+//! The command must work in the state of the gift or order, and must owe exactly the missing amount. An executor then
+//! finds the provider's balance already reduced, and completes the refund without a second one.
+
+use client::Client;
+use proto::gift::v1::{GetGiftRequest, GiftState};
+use proto::payment::v1::{Payment, PaymentState, RefundState};
+use proto::sale::v1::{GetOrderRequest, Order, QuoteCancelRequest};
+
+use crate::common::failure::Failure;
+
+const LOOK_UP: &str = "look it up at the provider: it was refunded there manually";
+const FINISH_PAYMENT: &str = "resume payment.confirm and payment.query, and compare again";
+/// The shell inserts the operator's name.
+const OPERATOR: &str = "--operator \"$USER\"";
+
+/// Returns what to do about a payment of which the provider has refunded `refunded_won`, or `None` if executors will
+/// record that by themselves.
+pub async fn advice(
+    client: &Client,
+    namespace: &str,
+    payment: &Payment,
+    refunded_won: u64,
+) -> Result<Option<String>, Failure> {
+    let case = Case { namespace, payment, refunded_won };
+    let failure = |error| Failure::from(error).about(&payment.id);
+    let Some((sale, order)) = payment.id.split_once('=') else {
+        let request = GetGiftRequest { gift_id: payment.id.clone(), ..Default::default() };
+        return Ok(case.gift(client.get_gift(request).await.map_err(failure)?.state()));
+    };
+    let request = GetOrderRequest { sale_id: sale.into(), order_id: order.into(), ..Default::default() };
+    let order = client.send(request).await.map_err(failure)?.order.unwrap_or_default();
+    let cancellation = match case.missing_won(&order) {
+        0 => None,
+        won => cancellation(client, &order, won).await.map_err(failure)?,
+    };
+    Ok(case.order(&order, cancellation))
+}
+
+/// Returns the options of an `order cancel` that would refund exactly this amount now.
+async fn cancellation(client: &Client, order: &Order, won: u64) -> Result<Option<String>, client::Error> {
+    for in_full in [false, true] {
+        // 0 selects all units that are left.
+        for units in 0..order.units - order.cancelled_units {
+            let (sale_id, order_id) = (order.sale_id.clone(), order.id.clone());
+            match client.send(QuoteCancelRequest { sale_id, order_id, units, in_full, ..Default::default() }).await {
+                Ok(quote) if quote.refund_won == won => {
+                    let units = if units == 0 { String::new() } else { format!("--units {units} ") };
+                    return Ok(Some(format!("{units}{}--expect {won}", if in_full { "--in-full " } else { "" })));
+                }
+                Err(error) if error.is_retryable() || error.reason().is_none() => return Err(error),
+                _ => {}
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// A payment of which the provider has refunded more than the ledger shows.
+struct Case<'a> {
+    namespace: &'a str,
+    payment: &'a Payment,
+    refunded_won: u64,
+}
+
+impl Case<'_> {
+    fn gift(&self, state: GiftState) -> Option<String> {
+        let id = [self.payment.id.as_str()];
+        match state {
+            _ if self.is_refunding() => self.open_refund(self.payment.captured_won),
+            // The cluster never refunds a part of a gift.
+            _ if self.refunded_won < self.payment.amount_won => Some(LOOK_UP.to_owned()),
+            GiftState::Sent | GiftState::Accepted => Some(self.command("gift refund", "--reason restore", &id)),
+            GiftState::PendingPayment | GiftState::Reserved | GiftState::Sending | GiftState::SendUnknown => {
+                Some(self.command("gift cancel", "--reason restore", &id))
+            }
+            _ => Some(LOOK_UP.to_owned()),
+        }
+    }
+
+    /// `cancellation` holds the options of one that refunds the missing amount.
+    fn order(&self, order: &Order, cancellation: Option<String>) -> Option<String> {
+        if matches!(self.payment.state(), PaymentState::InProgress | PaymentState::Unknown) {
+            return Some(FINISH_PAYMENT.to_owned());
+        }
+        let won = self.missing_won(order);
+        if won == 0 {
+            return self.open_refund(self.owed_won(order));
+        }
+        // With this id, a second run of the command changes nothing.
+        let (id, ids) = (format!("restore-{}", self.refunded_won), [order.sale_id.as_str(), &order.id]);
+        if let Some(options) = cancellation {
+            return Some(self.command("order cancel", &format!("{options} --request-id {id} --reason restore"), &ids));
+        }
+        let has_cards = order.units > 1 && order.vouchers.iter().any(|voucher| voucher.value_won > 0);
+        let card = if has_cards { " --voucher NUMBER" } else { "" };
+        let options = format!("--amount {won}{card} --id {id} --reason restore {OPERATOR}");
+        let refund = self.command("order refund", &options, &ids);
+        Some(match order.cancelled_units < order.units {
+            true => format!("repeat its cancellation and compare again; if it had none: {refund}"),
+            false => refund,
+        })
+    }
+
+    /// Returns the sum of an order's refunds, including those that are not complete.
+    fn owed_won(&self, order: &Order) -> u64 {
+        // A capture that came too late, or with the wrong amount, is refunded without the order.
+        if order.vouchers.is_empty() { self.payment.captured_won } else { order.refund_won }
+    }
+
+    fn missing_won(&self, order: &Order) -> u64 {
+        self.refunded_won.saturating_sub(self.owed_won(order))
+    }
+
+    fn is_refunding(&self) -> bool {
+        matches!(self.payment.refund(), RefundState::Requested | RefundState::Failed)
+    }
+
+    /// Returns the advice for a payment whose refunds the ledger already owes.
+    fn open_refund(&self, owed_won: u64) -> Option<String> {
+        let id = [self.payment.id.as_str()];
+        (self.payment.refund() == RefundState::Failed).then(|| match self.refunded_won >= owed_won {
+            true => self.command("payment resolve-refund", &format!("--note restore {OPERATOR}"), &id),
+            false => self.command("payment retry-refund", OPERATOR, &id),
+        })
+    }
+
+    /// Formats a command line. Ids need no quotes, but one may look like an option.
+    fn command(&self, name: &str, options: &str, ids: &[&str]) -> String {
+        let namespace = match self.namespace {
+            "" | "default" => String::new(),
+            namespace => format!(" --namespace={namespace}"),
+        };
+        match ids.iter().any(|id| id.starts_with('-')) {
+            true => format!("bosingak {name} {options}{namespace} -- {}", ids.join(" ")),
+            false => format!("bosingak {name} {} {options}{namespace}", ids.join(" ")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::sale::v1::Voucher;
+
+    use super::*;
+
+    fn payment(id: &str, refund: RefundState) -> Payment {
+        let state = PaymentState::Done.into();
+        Payment { id: id.into(), state, amount_won: 9, captured_won: 9, refund: refund.into(), ..Payment::default() }
+    }
+
+    #[track_caller]
+    fn assert_begins(advice: Option<String>, expected: Option<&str>) {
+        let fits = advice.as_ref().zip(expected).is_some_and(|(advice, expected)| advice.starts_with(expected));
+        assert!(fits || advice.is_none() && expected.is_none(), "{advice:?}, expected {expected:?}");
+    }
+
+    #[test]
+    fn a_gift_gets_the_command_that_its_state_accepts() {
+        for (state, refund, refunded_won, expected) in [
+            (GiftState::Reserved, RefundState::Unspecified, 9, Some("bosingak gift cancel g ")),
+            (GiftState::SendUnknown, RefundState::Unspecified, 9, Some("bosingak gift cancel g ")),
+            (GiftState::Accepted, RefundState::Unspecified, 9, Some("bosingak gift refund g ")),
+            (GiftState::Accepted, RefundState::Unspecified, 4, Some(LOOK_UP)),
+            (GiftState::Used, RefundState::Unspecified, 9, Some(LOOK_UP)),
+            (GiftState::Expired, RefundState::Requested, 9, None),
+            (GiftState::Expired, RefundState::Failed, 9, Some("bosingak payment resolve-refund g ")),
+            (GiftState::Expired, RefundState::Failed, 4, Some("bosingak payment retry-refund g ")),
+        ] {
+            let case = Case { namespace: "default", payment: &payment("g", refund), refunded_won };
+            assert_begins(case.gift(state), expected);
+        }
+    }
+
+    #[test]
+    fn an_order_is_advised_to_owe_only_the_missing_amount() {
+        let vouchers = vec![Voucher::default()];
+        let order = Order { sale_id: "s".into(), id: "o".into(), units: 1, vouchers, ..Order::default() };
+        let cancelled = Order { cancelled_units: 1, refund_won: 4, ..order.clone() };
+        let unpaid = Order { vouchers: Vec::new(), ..order.clone() };
+        for (order, refund, refunded_won, expected) in [
+            (&order, RefundState::Unspecified, 4, Some("repeat its cancellation and compare again; if it had none: ")),
+            (&cancelled, RefundState::Requested, 4, None),
+            (&cancelled, RefundState::Requested, 6, Some("bosingak order refund s o --amount 2 --id restore-6 ")),
+            (&cancelled, RefundState::Failed, 4, Some("bosingak payment resolve-refund s=o ")),
+            (&cancelled, RefundState::Failed, 3, Some("bosingak payment retry-refund s=o ")),
+            (&unpaid, RefundState::Requested, 9, None),
+        ] {
+            let case = Case { namespace: "default", payment: &payment("s=o", refund), refunded_won };
+            assert_begins(case.order(order, None), expected);
+        }
+    }
+
+    #[test]
+    fn a_command_names_its_namespace_and_protects_an_id_with_a_hyphen() {
+        let case = Case { namespace: "shop", payment: &payment("-g", RefundState::Unspecified), refunded_won: 9 };
+        assert_eq!(case.gift(GiftState::Sent).unwrap(), "bosingak gift refund --reason restore --namespace=shop -- -g");
+    }
+}
