@@ -1,0 +1,74 @@
+//! Backups and restores. The rows and the model go back to the backup, and the provider does not.
+
+use std::collections::BTreeMap;
+
+use domain::recovery::{self, Recovery};
+use domain::{Domains, Kind as Asked, Own};
+use scheduler::command::TopicSettings;
+use scheduler::machine::Machine;
+use scheduler::memory::MemoryStore;
+use scheduler::split::{Children, Owner};
+use scheduler::store::{Change, StoreError};
+
+use super::commands::LOST_WORK;
+use super::model::Model;
+use super::provider::Charge;
+use super::run::Run;
+use super::users;
+
+pub struct Backup {
+    store: MemoryStore,
+    model: Model,
+    charges: BTreeMap<String, Charge>,
+}
+
+/// A new partition that serves every record. The rows reach it by the rules that divide a partition.
+#[derive(Default)]
+struct Heir(MemoryStore);
+
+impl Children for Heir {
+    fn count(&self) -> usize {
+        1
+    }
+
+    fn child_of(&self, _: Owner<'_>) -> Option<usize> {
+        Some(0)
+    }
+
+    fn share(&self, _: usize, settings: &TopicSettings) -> TopicSettings {
+        settings.clone()
+    }
+
+    fn write(&mut self, _: usize, change: Change<'_>) -> Result<(), StoreError> {
+        self.0.write(vec![change.into()]);
+        Ok(())
+    }
+}
+
+pub fn back_up_or_restore(run: &mut Run) {
+    match run.backup.take() {
+        Some(backup) if run.dice.chance(40) => restore(run, backup),
+        _ => {
+            let command = recovery::Command { backup_at: run.world.now, ..recovery::Command::default() };
+            assert!(run.send(Asked::Own(Own::of::<Recovery>(&command))));
+            let (store, model, charges) = (run.world.store.clone(), run.model.clone(), run.provider.charges.clone());
+            run.backup = Some(Backup { store, model, charges });
+        }
+    }
+}
+
+fn restore(run: &mut Run, backup: Backup) {
+    run.print(|| "restores the backup".into());
+    let mut heir = Heir::default();
+    domain::split::partition(&backup.store, &mut heir).expect("divided");
+    run.world.machine = Machine::open(Domains, &heir.0).expect("opened");
+    (run.world.store, run.model) = (heir.0, backup.model);
+    for (id, charge) in run.provider.charges.iter().filter(|(id, charge)| backup.charges.get(*id) != Some(charge)) {
+        run.provider.lost.insert(id.clone(), charge.refunded_won);
+        run.reached.insert(LOST_WORK);
+    }
+    // The runbook tells operators to repeat the erasures.
+    for user in run.erased.clone() {
+        users::erase(run, user);
+    }
+}

@@ -1,0 +1,136 @@
+//! The seller's steps, and the counts that a leader proposes.
+
+use domain::sale::{
+    self, CancelOrder, CancelTerms, CardTerms, CloseSale, Item, Kind, LineTerms, OpenSale, PutSale, RefundStep,
+    Refused, Rejection, Sale, State, Tally, TallyOfItem,
+};
+
+use super::commands::of_sales;
+use super::run::{Run, SALE};
+use crate::paid::product;
+use crate::seats::block;
+use crate::world::*;
+
+fn steps() -> Vec<RefundStep> {
+    [(5, 100), (2, 70), (0, 30)].map(|(days_before, percent)| RefundStep { days_before, percent }).into()
+}
+
+fn line(run: &mut Run) -> Option<LineTerms> {
+    let (active_max, rejoin_max) = (run.dice.of(&[1, 3]), run.dice.of(&[0, 1]));
+    Some(LineTerms { active_max, rejoin_max, active_for: 60_000, waiting_max: 10, ..LineTerms::default() })
+}
+
+/// Opens a sale of gift cards, coupons and two kinds of ticket.
+pub fn begin(run: &mut Run) {
+    let shares_seats = run.dice.chance(50);
+    let item = |id: &str| Item { id: id.into(), user_limit: 4, valid_days: 3, topic: "orders".into(), ..product(8) };
+    let ticket = |id, section, price_won| {
+        let seats = vec![block(section, 1, 1, 8)];
+        let show = if shares_seats { "night".into() } else { String::new() };
+        Item { seats, show, price_won, ..item(id) }
+    };
+    let card = Some(CardTerms { full_within_days: 2, spent_percent: 60, expired_percent: 90 });
+    let mut items = vec![
+        Item { card, price_won: 10_000, ..item("card") },
+        item("coupon"),
+        ticket("regular", if shares_seats { "A" } else { "B" }, 5_000),
+        ticket("vip", "A", 9_000),
+    ];
+    if run.dice.chance(70) {
+        items[2..].iter_mut().for_each(|item| (item.starts_at, item.refund_steps) = (OPENS + 6 * DAY, steps()));
+    }
+    let line = if run.dice.chance(30) { line(run) } else { None };
+    let sale = Some(Sale { line, keep_days: 30, rejection_topic: "rejections".into(), ..spring() });
+    assert!(run.send(of_sales(Kind::Put(PutSale { sale, items: items.clone(), ..PutSale::default() }))));
+    (run.model.items, run.model.shares_seats, run.world.now) = (items, shares_seats, OPENS);
+}
+
+/// Changes one setting. No buyer may be worse off for it.
+pub fn edit(run: &mut Run) {
+    let (mut sale, mut items) = (run.sale(), run.model.items.clone());
+    change(run, &mut sale, &mut items);
+    let (stocked, before) = (run.world.stocked(), quotes(run));
+    if !run.send(of_sales(Kind::Put(PutSale { sale: Some(sale), items: items.clone(), ..PutSale::default() }))) {
+        return;
+    }
+    let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
+    for ((old, new), stocked) in run.model.items.iter().zip(&items).zip(stocked) {
+        if old.is_ticket() && dates(old) != dates(new) && stocked.counts.expect("counted").taken() > 0 {
+            run.announced.push((String::new(), "item.dates_changed"));
+        }
+    }
+    // A show that has lost its date has no fees for a while. With a new one, the terms of the purchase apply again.
+    let gets_date = run.model.items[2].starts_at == 0 && items[2].starts_at != 0;
+    for ((id, before), (_, after)) in before.into_iter().zip(quotes(run)) {
+        assert!(after >= before || (gets_date && run.model.orders[&id].had_start), "{id}: {before:?} to {after:?}");
+    }
+    for bought in run.model.orders.values_mut().filter(|bought| bought.item.is_ticket()) {
+        bought.had_start |= items[2].starts_at != 0;
+    }
+    run.model.items = items;
+}
+
+/// Returns the refund for each voucher of each order, unless it cannot be cancelled.
+fn quotes(run: &Run) -> Vec<(String, Option<u64>)> {
+    let mut quotes = Vec::new();
+    for order in run.orders() {
+        for number in 1..=order.units {
+            let cancel = CancelOrder { vouchers: vec![number], ..CancelOrder::default() };
+            let quote = sale::quote(&order, &cancel, run.now(), run.world.level);
+            quotes.push((order.id.clone(), quote.ok().map(|quote| quote.refund_won())));
+        }
+    }
+    quotes
+}
+
+fn change(run: &mut Run, sale: &mut Sale, items: &mut [Item]) {
+    let (any, now) = (run.dice.below(4) as usize, run.world.now);
+    let number = run.dice.below(10);
+    match run.dice.below(14) {
+        0 => items[any].on_sale = number > 1,
+        1 => items[any % 2].stock = 2 * number as u32,
+        2 => items.iter_mut().for_each(|item| item.user_limit = 1 + number as u32),
+        3 if any == 1 && number < 7 => items[1] = Item { price_won: 0, pay_within: 0, ..items[1].clone() },
+        3 => (items[any].price_won, items[any].pay_within) = (1_000 + 999 * number, 300_000),
+        4 => items[any].approval_topic = if number < 6 { "approvals".into() } else { String::new() },
+        5 if number < 7 => (items[any].valid_days, items[any].valid_until) = (1 + number as u32, 0),
+        5 => (items[any].valid_days, items[any].valid_until) = (0, sale.closes_at + number * DAY),
+        6..=8 if number == 0 => {
+            items[2..].iter_mut().for_each(|item| (item.starts_at, item.refund_steps) = (0, Vec::new()))
+        }
+        6..=8 => items[2..].iter_mut().for_each(|item| item.starts_at = now + number * DAY - DAY * 3 / 4),
+        9 => {
+            let (free_days, not_cancellable) = ((number < 5).then_some(0), number.is_multiple_of(4));
+            items[any.max(1)].cancel = Some(CancelTerms { free_days, fee_won: 100 * number, not_cancellable });
+        }
+        10 => items[any.max(2)].refund_steps = if number < 5 { steps() } else { Vec::new() },
+        11 if number < 5 => items[2..].iter_mut().for_each(|item| item.show = "night".into()),
+        11 => items[2..].iter_mut().for_each(|item| {
+            item.stock += 1;
+            item.seats[0].seats_per_row += 1;
+        }),
+        12 => sale.line = if number < 4 { line(run) } else { None },
+        _ => sale.close_when_sold_out ^= true,
+    }
+    for item in items {
+        item.approve_within = if item.approval_topic.is_empty() || item.price_won > 0 { 0 } else { 60_000 };
+    }
+}
+
+pub fn open_or_close(run: &mut Run) {
+    let kind = match run.sale().state(run.now()) {
+        State::Open if run.dice.chance(20) => Kind::Close(CloseSale { sale: SALE.into() }),
+        _ => Kind::Open(OpenSale { sale: SALE.into(), closes_at: run.world.now + 5 * DAY, closes_local: None }),
+    };
+    run.send(of_sales(kind));
+}
+
+pub fn tally(run: &mut Run) {
+    let refused = vec![Refused { reason: "SOLD_OUT".into(), count: 3 }];
+    let items = vec![TallyOfItem { item: "coupon".into(), repeated: 1, refused }];
+    let (item, reason) = ("coupon".into(), "SOLD_OUT".into());
+    let rejections = vec![Rejection { item, reason, units: 1, at: run.world.now, ..Rejection::default() }];
+    let tally = Tally { sale: SALE.into(), term: 1, number: run.serial(), items, rejections };
+    assert!(run.send_once(of_sales(Kind::Tally(tally))));
+    run.announced.push((String::new(), "sale.orders_rejected"));
+}

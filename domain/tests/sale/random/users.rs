@@ -1,0 +1,75 @@
+//! The steps that change a user's wallet or account, and erasure.
+
+use bytes::Bytes;
+use domain::users::{self, Block, Kind, LogIn, Password, Session, SignUp, Users};
+use domain::wallet::{self, Wallets};
+use domain::{Kind as Asked, Own};
+
+use super::model::USERS;
+use super::run::Run;
+
+/// The first byte of every [`marker`].
+pub const MARK: u8 = b'~';
+
+/// Returns the text that all personal data of a user contains.
+pub fn marker(user: &str) -> String {
+    format!("~private to {user}")
+}
+
+pub fn begin(run: &mut Run) {
+    for user in &USERS[..3] {
+        change_balance(run, user, wallet::Kind::Charge, 30_000);
+    }
+}
+
+pub fn move_money(run: &mut Run) {
+    let kind = run.dice.of(&[wallet::Kind::Charge, wallet::Kind::Correction, wallet::Kind::Payout]);
+    let (user, won) = (run.dice.of(&USERS), 1 + run.dice.below(20_000));
+    change_balance(run, user, kind, won);
+}
+
+fn change_balance(run: &mut Run, user: &str, kind: wallet::Kind, won: u64) {
+    let (id, before) = (format!("case-{}", run.serial()), run.model.balances.get(user).copied().unwrap_or_default());
+    let command = wallet::Command { kind: kind.into(), user: user.into(), reference: id.clone(), id, part: 0, won };
+    let after = if kind == wallet::Kind::Charge { Some(before + won) } else { before.checked_sub(won) };
+    assert_eq!(run.send_once(Asked::Own(Own::of::<Wallets>(&command))), after.is_some(), "{before} won in the wallet");
+    let Some(after) = after else { return };
+    run.model.balances.insert(user.into(), after);
+    match kind {
+        wallet::Kind::Charge => run.model.charged_won += won,
+        wallet::Kind::Correction => run.model.charged_won -= won,
+        _ => run.model.paid_out_won += won,
+    }
+}
+
+fn send(run: &mut Run, user: &str, kind: Kind) -> bool {
+    run.send(Asked::Own(Own::of::<Users>(&users::Command { user: user.into(), kind: Some(kind) })))
+}
+
+pub fn change_account(run: &mut Run) {
+    if let Some(erasure) = users::due_erasure(&run.world.store, run.now()).expect("read") {
+        assert!(send(run, &erasure.user, Kind::EraseGifts(0)) && send(run, &erasure.user, Kind::EndPass(erasure.due)));
+    }
+    let user = run.dice.of(&USERS);
+    let private = Bytes::from(marker(user));
+    let session = Session { hash: private.clone(), ..Session::default() };
+    let password = Password { hash: private.clone(), ..Password::default() };
+    if !run.erased.contains(user) && run.model.accounts.insert(user) {
+        assert!(send(run, user, Kind::SignUp(SignUp { login: private, password: Some(password), session })));
+        return;
+    }
+    let kind = match run.dice.below(6) {
+        0 => Kind::LogIn(LogIn { session, verified: None }),
+        1 => Kind::LogOut(private),
+        2 => Kind::SetPassword(password),
+        3 => Kind::Block(Block { blocked: run.dice.chance(70), reason: marker(user) }),
+        _ => return erase(run, user),
+    };
+    send(run, user, kind);
+}
+
+/// Erases an account. Its orders, vouchers and wallet stay, because they hold only the user's id.
+pub fn erase(run: &mut Run, user: &'static str) {
+    assert_eq!(send(run, user, Kind::Erase(())), run.model.accounts.remove(user));
+    run.erased.insert(user);
+}

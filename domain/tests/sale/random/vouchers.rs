@@ -1,0 +1,100 @@
+//! The steps of shops and of support. The model predicts whether each takes effect.
+
+use bytes::Bytes;
+use domain::sale::{ExtendVoucher, Kind, ReissueVoucher, ReturnVoucher, ShopKey, UseVoucher};
+
+use super::commands::of_sales;
+use super::model::{Bought, Held, USERS};
+use super::run::{Run, SALE};
+use crate::world::*;
+
+/// The id of a service key. The other keys are shop keys.
+const SERVICE: &str = "app";
+const KEYS: [&str; 3] = [SERVICE, "till-a", "till-b"];
+
+/// Returns the id of an order, and one of its vouchers with its index.
+fn pick(run: &mut Run, fits: impl Fn(&Bought) -> bool) -> Option<(String, usize, Held)> {
+    let bought = run.pick_order(fits)?;
+    let (unit, held) = run.dice.pick(bought.held.into_iter().enumerate())?;
+    Some((bought.id, unit, held))
+}
+
+fn shop_key(key: &str) -> Option<ShopKey> {
+    (key != SERVICE).then(|| ShopKey { id: key.into(), shop: String::new() })
+}
+
+pub fn spend(run: &mut Run) {
+    let Some((id, unit, held)) = pick(run, Bought::is_live) else { return };
+    let (request, key) = (run.dice.below(6) as u8, run.dice.of(&KEYS));
+    let balance_won = held.balance_won();
+    let amount_won = if held.value_won == 0 { 0 } else { run.dice.of(&[1, 700, balance_won, balance_won + 1]) };
+    let is_new = !held.uses.contains_key(&request) && !held.returned.contains(&request);
+    let is_covered = held.value_won == 0 || (1..=balance_won).contains(&amount_won);
+    let expected = is_new && is_covered && held.is_usable(run.now());
+    let command = UseVoucher {
+        code: held.code.clone(),
+        request: Bytes::from(vec![request; 16]),
+        amount_won,
+        key_id: key.into(),
+        shop_key: shop_key(key),
+        ..UseVoucher::default()
+    };
+    assert_eq!(run.send_once(of_sales(Kind::UseVoucher(command))), expected, "{id}: {held:?}");
+    if expected {
+        run.bought(&id).held[unit].uses.insert(request, (amount_won, key));
+        run.announced.push((id, "voucher.used"));
+    }
+}
+
+pub fn undo(run: &mut Run) {
+    let Some((id, unit, held)) = pick(run, |bought| bought.held.iter().any(|held| !held.uses.is_empty())) else {
+        return;
+    };
+    let (any, key) = (run.dice.below(6) as u8, run.dice.of(&KEYS));
+    let request = run.dice.pick(held.uses.keys().copied().chain([any])).expect("one");
+    let expected = match held.uses.get(&request) {
+        Some((_, used_by)) => !held.is_revoked && (key == SERVICE || key == *used_by),
+        None => !held.returned.contains(&request),
+    };
+    let (code, shop_key) = (held.code.clone(), shop_key(key));
+    let command = ReturnVoucher { code, request: Bytes::from(vec![request; 16]), shop_key, number: 0 };
+    assert_eq!(run.send_once(of_sales(Kind::ReturnVoucher(command))), expected, "{id}: {held:?}");
+    if expected {
+        let held = &mut run.bought(&id).held[unit];
+        held.returned.insert(request);
+        if held.uses.remove(&request).is_some() {
+            run.announced.push((id, "voucher.returned"));
+        }
+    }
+}
+
+pub fn reissue(run: &mut Run) {
+    let Some((id, unit, held)) = pick(run, Bought::is_live) else { return };
+    let (user, code) = (if run.dice.chance(60) { run.dice.of(&USERS) } else { "" }, run.world.draw());
+    let command = ReissueVoucher {
+        sale: SALE.into(),
+        order: id.clone(),
+        voucher: unit as u32 + 1,
+        user: user.into(),
+        code: Some(code.clone()),
+        request: run.request(),
+    };
+    assert_eq!(run.send_once(of_sales(Kind::ReissueVoucher(command))), held.is_open(), "{id}: {held:?}");
+    if held.is_open() {
+        run.model.replaced.push(held.code.clone());
+        let holder = if user.is_empty() { held.holder.clone() } else { user.into() };
+        run.bought(&id).held[unit] = Held { code: code.hash, holder, ..held };
+        run.announced.push((id, "voucher.reissued"));
+    }
+}
+
+pub fn extend(run: &mut Run) {
+    let Some((id, unit, held)) = pick(run, Bought::is_live) else { return };
+    let until = run.world.now + 1 + run.dice.below(12 * DAY);
+    let expected = held.is_open() && until > held.valid_until;
+    let command = ExtendVoucher { sale: SALE.into(), order: id.clone(), vouchers: vec![unit as u32 + 1], until };
+    assert_eq!(run.send(of_sales(Kind::ExtendVoucher(command))), expected, "{id}: {held:?}");
+    if expected {
+        run.bought(&id).held[unit].valid_until = until;
+    }
+}
