@@ -3,15 +3,26 @@
 use clap::{Args, Subcommand, ValueEnum};
 use proto::product::v1::{CodeForm, GetProductRequest, ListProductsRequest, Product, PutProductRequest};
 
+use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::{Failure, UPGRADE};
+use crate::common::omissions::{self, Omission, Rules};
+use crate::common::output::warn;
 use crate::common::plural::plural;
 use crate::common::table::{Table, clean, cut};
 use crate::common::{money, paging};
 
+const RULES: Rules = Rules {
+    ignored: &["version"],
+    defaults: &[("validDays", "30"), ("codeForm", r#""CODE_FORM_BASE32""#), ("onSale", "true"), ("remindHour", "10")],
+    groups: &[],
+};
+
 #[derive(Subcommand)]
 pub enum Verb {
     /// Creates or replaces a product. Gifts that are already reserved keep the previous version.
+    ///
+    /// An omitted setting is reset to its default. On a terminal, the command asks first.
     Put(Box<PutOptions>),
     /// Shows a product.
     Get {
@@ -64,6 +75,8 @@ pub struct PutOptions {
     /// Fails if the stored version differs from this one.
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
     expected: u64,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 /// The format of gift codes.
@@ -78,8 +91,19 @@ pub enum Form {
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::Put(options) => {
-            let topic = options.topic.clone();
-            let product = context.client.put_product(request(*options)).await?;
+            let (topic, confirm) = (options.topic.clone(), options.confirm);
+            let get = GetProductRequest { id: options.id.clone(), ..Default::default() };
+            let request = request(*options);
+            let omitted = match omissions::stored(context.client.get_product(get).await)?.zip(request.product.as_ref())
+            {
+                Some((stored, product)) => omitted(stored, product)?,
+                None => Vec::new(),
+            };
+            omissions::ask(confirm, &omitted)?;
+            let product = context.client.put_product(request).await?;
+            if let Some(warning) = omissions::warning(&omitted) {
+                warn(context.out.format, &warning);
+            }
             if product.topic != topic {
                 return Err(
                     Failure::error("the server ignored --topic, and stored the product without it").or_hint(UPGRADE)
@@ -101,6 +125,17 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
     }
     Ok(0)
+}
+
+/// Returns the settings of `stored` that `request` resets.
+fn omitted(mut stored: Product, request: &Product) -> Result<Vec<Omission>, Failure> {
+    // An empty list means no reminders in a response, and the default in a request.
+    if [3, 1].iter().filter(|days| **days < stored.valid_days).eq(&stored.remind_days) {
+        stored.remind_days.clear();
+    } else if stored.remind_days.is_empty() {
+        stored.remind_days.push(proto::NONE);
+    }
+    omissions::find(&stored, request, &RULES)
 }
 
 /// One value of `--remind-days`.
@@ -176,6 +211,18 @@ fn detail(product: &Product) -> Vec<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_put_reports_the_settings_that_return_to_their_defaults() {
+        let request = Product { on_sale: true, code_form: CodeForm::Base32.into(), ..Product::default() };
+        let plain =
+            Product { version: 2, valid_days: 30, remind_days: vec![3, 1], remind_hour: Some(10), ..request.clone() };
+        let lost = |stored| omissions::list(&omitted(stored, &request).expect("compared"));
+        assert_eq!(lost(plain.clone()), "");
+        let (code_form, remind_days) = (CodeForm::Digits.into(), Vec::new());
+        let own = Product { on_sale: false, code_form, remind_days, remind_hour: Some(0), topic: "t".into(), ..plain };
+        assert_eq!(lost(own), r#"codeForm="CODE_FORM_DIGITS", onSale=false, remindDays, remindHour=0, topic="t""#);
+    }
 
     #[test]
     fn prices_are_won_and_wide_letters_line_up() {

@@ -13,6 +13,10 @@ pub struct Confirm {
 }
 
 impl Confirm {
+    pub fn new(yes: bool) -> Self {
+        Confirm { yes }
+    }
+
     /// Returns whether [`ask`](Self::ask) would wait for an answer.
     pub fn is_interactive(self) -> bool {
         !self.is_given() && std::io::stdin().is_terminal()

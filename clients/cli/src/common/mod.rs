@@ -9,6 +9,7 @@ pub mod format;
 pub mod global;
 pub mod json;
 pub mod money;
+pub mod omissions;
 pub mod operation_id;
 pub mod options;
 pub mod output;

@@ -6,6 +6,7 @@ mod executor;
 mod failures;
 mod fake;
 mod operations;
+mod replacing;
 mod restore_advice;
 mod scheduling;
 

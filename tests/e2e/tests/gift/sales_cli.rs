@@ -71,6 +71,9 @@ async fn a_sale_keeps_the_settings_that_a_command_leaves_out() {
     t.exits(0, "line enter s --user kim").await;
     t.buy("order-1", "--item a").await;
 
+    // Neither the server's defaults nor its counters are settings that a put leaves out.
+    let repeated = t.exits(0, &format!("{bare} {terms}")).await;
+    assert!(!repeated.contains("left out"), "{repeated}");
     t.prints(2, &bare, &["--price", "--line", "--fee", "--yes", "sale update"]).await;
     let sale = t.json("sale update s --stock 200").await;
     assert_eq!((&sale["items"][0]["stock"], &sale["line"]["activeMax"]), (&200.into(), &10.into()), "{sale}");

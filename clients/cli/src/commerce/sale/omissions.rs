@@ -1,7 +1,79 @@
-//! Finds the settings that a put removes or resets only because it leaves them out.
+//! Finds the settings of a sale that a put removes or resets only because it leaves them out.
 
-use proto::sale::v1::{GiftCardTerms, Item, Line, Sale};
+use std::fmt;
+
+use clap::{Args, Command};
+use proto::sale::v1::Sale;
 use serde_json::Value;
+
+use super::settings::{ItemOptions, SaleOptions};
+use crate::common::failure::Failure;
+use crate::common::omissions::{self, Omission, Rules};
+
+const RULES: Rules = Rules {
+    ignored: &[
+        "state",
+        "version",
+        "availability",
+        "warnings",
+        "unknownPayments",
+        "unknownSince",
+        "free",
+        "held",
+        "sold",
+        "used",
+        "spentWon",
+        "results",
+        "waiting",
+        "offered",
+        "active",
+        "entered",
+    ],
+    defaults: &[
+        ("keepDays", "1827"),
+        ("activeMax", "6000"),
+        ("activeFor", r#""300s""#),
+        ("waitingMax", "110000"),
+        ("userLimit", "1"),
+        ("onSale", "true"),
+        ("payWithin", r#""300s""#),
+        ("approveWithin", r#""60s""#),
+        ("fullWithinDays", "7"),
+        ("spentPercent", "60"),
+        ("expiredPercent", "90"),
+    ],
+    groups: &["cancelTerms"],
+};
+
+/// The settings whose option has another name than their field.
+const OPTIONS: &[(&str, &str)] = &[
+    ("line.activeMax", "--line"),
+    ("line.rejoinMax", "--line-rejoin"),
+    ("priceWon", "--price"),
+    ("onSale", "--off-sale"),
+    ("startsAt", "--starts"),
+    ("refundSteps", "--refund"),
+    ("cancelTerms.freeDays", "--free-days"),
+    ("cancelTerms.feeWon", "--fee"),
+    ("cancelTerms.notCancellable", "--not-cancellable"),
+];
+
+/// The fields of an item that protect money or stock, as the sale's line does. The list cannot grow, because a put that
+/// has worked would then fail.
+const SAFEGUARDS: &[&str] = &[
+    "priceWon",
+    "providers",
+    "giftCard",
+    "topic",
+    "approvalTopic",
+    "show",
+    "startsAt",
+    "refundSteps",
+    "cancelTerms",
+    "validDays",
+    "validUntil",
+    "onSale",
+];
 
 /// The settings that a put names.
 pub(super) enum Given {
@@ -9,115 +81,99 @@ pub(super) enum Given {
     File(Value),
 }
 
-/// A setting: its description, its option if it has one, its field in JSON, and a test.
-type Setting<Test> = (&'static str, &'static str, &'static str, Test);
-/// A setting that protects money or stock. The test returns whether it is set.
-type Safeguard<T> = Setting<fn(&T) -> bool>;
-/// Any other setting. The test returns whether it has changed.
-type Detail<T> = Setting<fn(&T, &T) -> bool>;
-
-const SALE_SAFEGUARDS: &[Safeguard<Sale>] = &[("the waiting line", "--line", "line", |sale| sale.line.is_some())];
-
-const ITEM_SAFEGUARDS: &[Safeguard<Item>] = &[
-    ("the price", "--price", "priceWon", |item| item.price_won > 0),
-    ("the providers", "--providers", "providers", |item| !item.providers.is_empty()),
-    ("the gift card", "--gift-card", "giftCard", |item| item.gift_card.is_some()),
-    ("the gift card terms", "", "giftCard", |item| item.gift_card.as_ref().is_some_and(has_own_terms)),
-    ("the topic", "--topic", "topic", |item| !item.topic.is_empty()),
-    ("the approval topic", "--approval-topic", "approvalTopic", |item| !item.approval_topic.is_empty()),
-    ("the show", "--show", "show", |item| !item.show.is_empty()),
-    ("the start", "--starts", "startsAt", |item| item.starts_at.is_some() || item.starts_at_local.is_some()),
-    ("the refund steps", "--refund", "refundSteps", |item| !item.refund_steps.is_empty()),
-    ("the free days", "--free-days", "cancelTerms", |item| item.cancel_terms.is_some_and(|it| it.free_days.is_some())),
-    ("the cancellation fee", "--fee", "cancelTerms", |item| item.cancel_terms.is_some_and(|it| it.fee_won > 0)),
-    ("the ban on cancelling", "--not-cancellable", "cancelTerms", |item| {
-        item.cancel_terms.is_some_and(|it| it.not_cancellable)
-    }),
-    ("the validity", "--valid-days", "validDays", has_own_validity),
-    ("the off-sale state", "--off-sale", "onSale", |item| item.on_sale == Some(false)),
-];
-
-const SALE_DETAILS: &[Detail<Sale>] = &[
-    ("the title", "--title", "title", |old, new| old.title != new.title),
-    ("the retention of orders", "", "keepDays", |old, new| old.keep_days != new.keep_days),
-    ("the other settings of the line", "", "line", |old, new| {
-        let others = |line: &Line| (line.opens_at, line.active_for, line.waiting_max);
-        old.line.as_ref().zip(new.line.as_ref()).is_some_and(|(old, new)| others(old) != others(new))
-    }),
-];
-
-const ITEM_DETAILS: &[Detail<Item>] = &[
-    ("the name", "--name", "name", |old, new| old.name != new.name),
-    ("the user limit", "--user-limit", "userLimit", |old, new| old.user_limit != new.user_limit),
-    ("the time to pay", "--pay-within", "payWithin", |old, new| {
-        old.pay_within.zip(new.pay_within).is_some_and(|(old, new)| old != new)
-    }),
-    ("the time to approve", "--approve-within", "approveWithin", |old, new| {
-        old.approve_within.zip(new.approve_within).is_some_and(|(old, new)| old != new)
-    }),
-];
-
-/// Describes the safeguards that `before` has and `request` leaves out.
-pub(super) fn safeguards(before: &Sale, request: &Sale, given: &Given) -> Vec<String> {
-    let mut lost = given.omitted(None, SALE_SAFEGUARDS, |is_set| is_set(before) && !is_set(request));
-    for (old, new) in before.items.iter().filter_map(|old| Some((old, item(request, &old.id)?))) {
-        lost.extend(given.omitted(Some(&old.id), ITEM_SAFEGUARDS, |is_set| is_set(old) && !is_set(new)));
-    }
-    lost
+/// A setting that a put leaves out.
+pub(super) struct Omitted {
+    text: String,
+    /// A sale that is in use loses this setting only after a confirmation.
+    pub(super) is_safeguard: bool,
 }
 
-/// Describes the other settings that a put has reset, and the items that it has removed.
-pub(super) fn details(before: &Sale, after: &Sale, given: &Given) -> Vec<String> {
-    let mut lost = given.omitted(None, SALE_DETAILS, |has_changed| has_changed(before, after));
-    for old in &before.items {
-        match item(after, &old.id) {
-            Some(new) => lost.extend(given.omitted(Some(&old.id), ITEM_DETAILS, |has_changed| has_changed(old, new))),
-            None => lost.push(format!("the item {:?}", old.id)),
+/// Returns the settings that `stored` has and `request` leaves out.
+pub(super) fn find(stored: &Sale, request: &Sale, given: &Given) -> Result<Vec<Omitted>, Failure> {
+    let found = omissions::find(&without_derived(stored.clone(), request), request, &RULES)?;
+    Ok(found.iter().filter_map(|omission| given.omitted(omission)).collect())
+}
+
+/// Clears the values that follow from other settings, and those that the request gives in another way.
+fn without_derived(mut stored: Sale, request: &Sale) -> Sale {
+    for old in &mut stored.items {
+        let Some(new) = request.items.iter().find(|new| new.id == old.id) else { continue };
+        let default_days = if old.gift_card.is_some() { 365 } else { 30 };
+        if old.valid_days == default_days || new.valid_until.is_some() || new.valid_until_local.is_some() {
+            old.valid_days = 0;
+        }
+        if new.valid_days != 0 {
+            old.valid_until = None;
+        }
+        if !new.seats.is_empty() {
+            old.stock = 0;
         }
     }
-    lost
+    stored
 }
 
 impl Given {
-    /// Describes the lost settings of the sale, or of one item, that the put does not name.
-    fn omitted<T>(&self, item: Option<&str>, settings: &[Setting<T>], is_lost: impl Fn(&T) -> bool) -> Vec<String> {
-        let of = item.map(|id| format!(" of {id:?}")).unwrap_or_default();
-        let describe = |(what, option, field, _): &Setting<T>| {
-            let (is_named, name) = match self {
-                Given::Options(options) => (options.contains(option), option),
-                Given::File(file) => (has_field(file, item, field), field),
-            };
-            let name = if name.is_empty() { field } else { name };
-            (!is_named).then(|| format!("{what}{of} ({name})"))
-        };
-        settings.iter().filter(|setting| is_lost(&setting.3)).filter_map(describe).collect()
+    /// Describes an omission, unless the put sets the default on purpose.
+    fn omitted(&self, omission: &Omission) -> Option<Omitted> {
+        let (item, path) = (omission.item.as_deref(), omission.path.as_str());
+        let field = path.split('.').next().unwrap_or(path);
+        let is_safeguard = path == "line" || SAFEGUARDS.contains(&field);
+        if self.names(item, path) || (path == "validUntil" && self.names(item, "validDays")) {
+            return None;
+        }
+        Some(match self {
+            Given::Options(_) => {
+                let option = option(path).map(|option| format!(" ({option})")).unwrap_or_default();
+                Omitted { text: format!("{omission}{option}"), is_safeguard }
+            }
+            Given::File(_) => {
+                Omitted { text: omission.to_string(), is_safeguard: is_safeguard && !self.names(item, field) }
+            }
+        })
+    }
+
+    fn names(&self, item: Option<&str>, path: &str) -> bool {
+        match self {
+            // These two are compared only if their options were given.
+            Given::Options(_) if matches!(path, "stock" | "line.activeMax") => true,
+            Given::Options(options) => option(path).is_some_and(|option| options.contains(&option.as_str())),
+            Given::File(file) => has_path(file, item, path),
+        }
     }
 }
 
-/// Returns whether the sale in a file, or one of its items, has a field, even if its value is `null`.
-fn has_field(file: &Value, item: Option<&str>, field: &str) -> bool {
+/// Returns the option of a setting, if it has one.
+fn option(path: &str) -> Option<String> {
+    if let Some((_, option)) = OPTIONS.iter().find(|(other, _)| *other == path) {
+        return Some((*option).to_owned());
+    }
+    let command = ItemOptions::augment_args(SaleOptions::augment_args(Command::new("put")));
+    let mut names = command.get_arguments().filter_map(|argument| argument.get_long());
+    names
+        .find(|name| name.replace('-', "").eq_ignore_ascii_case(&path.replace('.', "")))
+        .map(|name| format!("--{name}"))
+}
+
+/// Returns whether the sale in a file, or one of its items, has a field. A `null` counts for all fields within it.
+fn has_path(file: &Value, item: Option<&str>, path: &str) -> bool {
     let object = match item {
         Some(id) => file["items"].as_array().and_then(|items| items.iter().find(|item| item["id"] == id)),
         None => Some(file),
     };
-    let mut keys = object.and_then(Value::as_object).into_iter().flat_map(|object| object.keys());
-    keys.any(|key| key.replace('_', "").eq_ignore_ascii_case(field))
+    let value = path.split('.').fold(object, |object, field| match object? {
+        Value::Null => object,
+        object => {
+            let mut members = object.as_object()?.iter();
+            members.find(|(key, _)| key.replace('_', "").eq_ignore_ascii_case(field)).map(|(_, value)| value)
+        }
+    });
+    value.is_some()
 }
 
-fn item<'a>(sale: &'a Sale, id: &str) -> Option<&'a Item> {
-    sale.items.iter().find(|item| item.id == id)
-}
-
-// The server fills in defaults, which sale.proto states. Leaving out a default loses nothing.
-
-fn has_own_validity(item: &Item) -> bool {
-    let default_days = if item.gift_card.is_some() { 365 } else { 30 };
-    item.valid_until.is_some() || item.valid_until_local.is_some() || ![0, default_days].contains(&item.valid_days)
-}
-
-fn has_own_terms(card: &GiftCardTerms) -> bool {
-    let defaults = [(card.full_within_days, 7), (card.spent_percent, 60), (card.expired_percent, 90)];
-    defaults.into_iter().any(|(value, default)| value.is_some_and(|value| value != default))
+impl fmt::Display for Omitted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
 }
 
 #[cfg(test)]
@@ -126,30 +182,40 @@ mod tests {
 
     use super::*;
 
-    fn sale(value: &Value) -> Sale {
-        crate::common::json::message(value.clone()).expect("a sale")
+    /// Returns the omissions of a file. Safeguards are marked with `!`.
+    fn omitted(stored: &Value, file: &Value) -> Vec<String> {
+        let sale = |value: &Value| crate::common::json::message::<Sale>(value.clone()).expect("a sale");
+        let found = find(&sale(stored), &sale(file), &Given::File(file.clone())).expect("compared");
+        found.iter().map(|one| format!("{}{one}", if one.is_safeguard { "!" } else { "" })).collect()
     }
 
     #[test]
-    fn a_file_removes_a_safeguard_only_by_naming_it() {
-        let before = sale(&json!({ "line": {}, "items": [{ "id": "a" }, { "id": "b", "priceWon": 5 }] }));
+    fn a_file_removes_a_setting_only_by_naming_it() {
+        let stored = json!({
+            "line": { "activeMax": 6000, "waitingMax": 9, "waiting": 3 },
+            "items": [{ "id": "a", "userLimit": 1 }, { "id": "b", "priceWon": 5, "cancelTerms": { "freeDays": 0 } }],
+        });
+        let free_days = "cancelTerms.freeDays=0 of \"b\"";
         for (file, expected) in [
-            (json!({ "items": [{ "id": "b" }] }), &["the waiting line (line)", "the price of \"b\" (priceWon)"][..]),
             (
-                json!({ "line": {}, "items": [{ "id": "a", "priceWon": 0 }, { "id": "b" }] }),
-                &["the price of \"b\" (priceWon)"],
+                json!({ "items": [{ "id": "b", "cancelTerms": null }] }),
+                &["the item \"a\"", "!priceWon=\"5\" of \"b\"", "!line"][..],
             ),
-            (json!({ "line": null, "items": [{ "id": "b", "price_won": 0 }] }), &[]),
+            (
+                json!({ "line": {}, "items": [{ "id": "a" }, { "id": "b", "price_won": 0, "cancelTerms": {} }] }),
+                &[free_days, "line.waitingMax=9"],
+            ),
+            (json!({ "line": null, "items": stored["items"] }), &[]),
         ] {
-            assert_eq!(safeguards(&before, &sale(&file), &Given::File(file.clone())), expected, "{file}");
+            assert_eq!(omitted(&stored, &file), expected, "{file}");
         }
     }
 
     #[test]
-    fn other_settings_that_were_reset_are_reported() {
-        let before = json!({ "title": "t", "items": [{ "id": "a", "name": "n", "userLimit": 4 }, { "id": "b" }] });
-        let after = json!({ "items": [{ "id": "a", "userLimit": 1 }] });
-        let lost = details(&sale(&before), &sale(&after), &Given::Options(vec!["--name"]));
-        assert_eq!(lost, ["the title (--title)", "the user limit of \"a\" (--user-limit)", "the item \"b\""]);
+    fn a_setting_that_is_given_in_another_form_is_not_omitted() {
+        let (at, local) = ("2028-01-01T00:00:00Z", "2028-01-01T09:00 Asia/Seoul");
+        let stored = json!({ "items": [{ "id": "a", "stock": 3, "startsAt": at, "validUntil": at }] });
+        let item = json!({ "id": "a", "seats": [{ "seatsPerRow": 3 }], "startsAt": local, "validDays": 9 });
+        assert_eq!(omitted(&stored, &json!({ "items": [item] })), [""; 0]);
     }
 }

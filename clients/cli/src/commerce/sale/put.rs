@@ -7,13 +7,14 @@ use client::Reason;
 use proto::sale::v1::{Item, PutSaleRequest, Sale};
 
 use super::compatibility;
-use super::omissions::{self, Given};
+use super::omissions::{Given, find};
 use super::settings::{ItemOptions, SaleOptions};
-use super::update::warn_if_reopened;
+use super::update::{check_stored, warn_if_reopened};
+use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::output::{Format, warn};
-use crate::common::text_file;
+use crate::common::{omissions, text_file};
 
 #[derive(Args)]
 #[command(
@@ -40,22 +41,26 @@ pub struct PutOptions {
     /// Fails if the sale exists with other settings.
     #[arg(long, conflicts_with = "expected")]
     create_only: bool,
-    /// Removes a price, a line or other terms that are left out, even if the sale has orders.
+    /// Removes the settings that are left out without asking, even if the sale has orders.
     // Not `Confirm`, which a CI environment answers: a deployment script must not give tickets away.
     #[arg(short, long)]
     yes: bool,
 }
 
 pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, Failure> {
-    let PutOptions { expected: expected_version, create_only, yes, .. } = options;
+    let PutOptions { expected: mut expected_version, create_only, yes, .. } = options;
     let (sale, given) = sale(options, context.out.format)?;
     let before = match super::get(&context.client, &sale.id).await {
         Err(error) if error.reason() == Some(&Reason::NotFound) => Sale::default(),
         found => found?,
     };
-    let mut lost = omissions::safeguards(&before, &sale, &given);
-    if !lost.is_empty() && is_in_use(&before) && !yes && !create_only {
-        let message = format!("the sale is in use, and this put leaves out {}; nothing was changed", lost.join(", "));
+    let omitted = if create_only { Vec::new() } else { find(&before, &sale, &given)? };
+    if omissions::ask(Confirm::new(yes), &omitted)? {
+        // The answer holds only for the settings that the question listed.
+        expected_version = if expected_version == 0 { before.version } else { expected_version };
+    } else if !yes && is_in_use(&before) && omitted.iter().any(|one| one.is_safeguard) {
+        let lost = omissions::list(&omitted);
+        let message = format!("the sale is in use, and this put leaves out {lost}; nothing was changed");
         let hint = "`bosingak sale update`, which changes only what it names, or the same with --yes to remove them";
         return Err(Failure::usage("--yes", message, hint));
     }
@@ -64,13 +69,11 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     } else {
         compatibility::require_for_settings(&context.client, &before, &sale).await?;
     }
-    let request = PutSaleRequest { sale: Some(sale), expected_version, create_only, ..Default::default() };
+    let request = PutSaleRequest { sale: Some(sale.clone()), expected_version, create_only, ..Default::default() };
     let after = context.client.send(request).await?.sale.unwrap_or_default();
-    if before.version != 0 {
-        lost.extend(omissions::details(&before, &after, &given));
-    }
-    if !lost.is_empty() {
-        warn(context.out.format, &format!("left out, and so removed or reset: {}", lost.join(", ")));
+    check_stored(&sale, &after)?;
+    if let Some(warning) = omissions::warning(&omitted) {
+        warn(context.out.format, &format!("left out, and so {warning}"));
     }
     warn_if_reopened(context, &before, &after);
     Ok(after)
@@ -128,12 +131,12 @@ mod tests {
     #[test]
     fn a_safeguard_is_lost_only_if_its_option_is_left_out() {
         for (old, new, expected) in [
-            ("--price 5 --line 2", "", &["--line", "--price"][..]),
+            ("--price 5 --line 2", "", &["--price", "--line"][..]),
             ("--price 5 --line 2", "--price 6 --line 3", &[]),
             ("--price 5", "--price 0", &[]),
             ("--price 5 --gift-card", "--price 5", &["--gift-card"]),
-            ("--providers wallet --topic t --approval-topic a", "", &["--providers", "--topic", "--approval-topic"]),
-            ("--show s --starts 2028-01-01T00:00:00Z --refund 7=90", "", &["--show", "--starts", "--refund"]),
+            ("--providers wallet --topic t --approval-topic a", "", &["--topic", "--providers", "--approval-topic"]),
+            ("--show s --starts 2028-01-01T00:00:00Z --refund 7=90", "", &["--starts", "--refund", "--show"]),
             ("--free-days 0 --fee 1 --not-cancellable", "--fee 0", &["--free-days", "--not-cancellable"]),
             ("--fee 1", "--not-cancellable", &["--fee"]),
             ("--valid-days 90", "", &["--valid-days"]),
@@ -144,10 +147,33 @@ mod tests {
             ("--name n --title t --user-limit 4", "", &[]),
         ] {
             let (after, given) = parsed(new);
-            let lost = omissions::safeguards(&parsed(old).0, &after, &given);
+            let omitted = find(&parsed(old).0, &after, &given).expect("compared");
+            let lost: Vec<_> = omitted.iter().filter(|one| one.is_safeguard).map(ToString::to_string).collect();
             let is_expected = lost.iter().zip(expected).all(|(text, option)| text.contains(option));
             assert!(is_expected && lost.len() == expected.len(), "{old} -> {new}: {lost:?}");
         }
+    }
+
+    #[test]
+    fn any_other_setting_is_reported_with_its_option_unless_that_is_given() {
+        for (option, value) in [
+            ("--title", "t"),
+            ("--name", "n"),
+            ("--user-limit", "4"),
+            ("--description", "d"),
+            ("--duration", "2h"),
+            ("--close-when-sold-out", ""),
+            ("--rejection-topic", "t"),
+            ("--line-rejoin", "2"),
+            ("--line-restrict-reads", ""),
+        ] {
+            let ((stored, same), (bare, given)) = (parsed(&format!("--line 9 {option} {value}")), parsed("--line 9"));
+            let lost = omissions::list(&find(&stored, &bare, &given).expect("compared"));
+            assert!(lost.ends_with(&format!("({option})")) && !lost.contains(", "), "{option}: {lost}");
+            assert!(find(&stored, &stored, &same).expect("compared").is_empty(), "{option}");
+        }
+        let (explicit, given) = parsed("--user-limit 1 --line 6000");
+        assert!(find(&parsed("--user-limit 4 --line 9").0, &explicit, &given).expect("compared").is_empty());
     }
 
     #[test]

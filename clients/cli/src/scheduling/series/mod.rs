@@ -1,5 +1,6 @@
 //! `bosingak series`: manages recurring work.
 
+mod omitted;
 mod options;
 mod show;
 
@@ -12,15 +13,18 @@ use proto::series::v1::{
 
 use crate::common::context::Context;
 use crate::common::failure::{CONFLICT, Failure, UPGRADE};
-use crate::common::paging;
+use crate::common::output::warn;
 use crate::common::plural::plural;
 use crate::common::table::clean;
+use crate::common::{omissions, paging};
 
 #[derive(Subcommand)]
 pub enum Verb {
     /// Lists the next occurrences of a rule or of a stored series. Stores nothing.
     Preview(Box<options::Preview>),
     /// Creates or replaces a series. Repeating the command changes nothing, and a paused series stays paused.
+    ///
+    /// An omitted setting is reset to its default. On a terminal, the command asks first.
     Put(Box<options::Put>),
     /// Shows a series, and its latest occurrences that did not run.
     Get {
@@ -103,10 +107,16 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             show::preview(&mut context.out, &client.send(request).await?)?;
         }
         Verb::Put(options) => {
+            let confirm = options.confirm;
             let request = options.request()?;
             check_support(&client, request.series.as_ref()).await?;
             let wants_days_off = request.series.as_ref().is_some_and(has_days_off);
+            let omitted = omitted::read(&client, request.series.clone().unwrap_or_default()).await?;
+            omissions::ask(confirm, &omitted)?;
             let answer = client.send(request).await?;
+            if let Some(warning) = omissions::warning(&omitted) {
+                warn(context.out.format, &warning);
+            }
             check_days_off_stored(wants_days_off, answer.series.as_ref())?;
             let status = answer.series.as_ref().and_then(|series| series.status.clone()).unwrap_or_default();
             print_state(context, answer.series, answer.replayed)?;

@@ -7,6 +7,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use proto::series::v1::{self, PreviewSeriesRequest, PutSeriesRequest, Series, Template, series};
 use proto::v1::{LocalTimePolicy, Priority, RetryPolicy};
 
+use crate::common::confirm::Confirm;
 use crate::common::duration;
 use crate::common::failure::Failure;
 use crate::scheduling::trigger::list::{label, label_map};
@@ -166,6 +167,8 @@ pub struct Put {
     /// Fails if the stored version differs from this one.
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
     expected: u64,
+    #[command(flatten)]
+    pub confirm: Confirm,
 }
 
 impl Rule {

@@ -1,0 +1,148 @@
+//! Finds the settings that a `put` would remove or reset. It walks the fields of the message, so a new setting needs no
+//! code here.
+
+use std::fmt;
+
+use prost::Name;
+use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage};
+use serde_json::Value;
+
+use crate::common::confirm::Confirm;
+use crate::common::failure::Failure;
+use crate::common::table::{clean, cut};
+
+/// The facts about a record that its message does not declare. Fields have their JSON names.
+pub struct Rules {
+    /// The fields that only responses have.
+    pub ignored: &'static [&'static str],
+    /// The values that an omitted field gets, in JSON, unless they are zero or empty.
+    pub defaults: &'static [(&'static str, &'static str)],
+    /// The messages that only group settings, so that an empty one means the same as none.
+    pub groups: &'static [&'static str],
+}
+
+/// A setting that differs from its default in the stored record, but not in the request.
+pub struct Omission {
+    /// The id of the list item that has the setting.
+    pub item: Option<String>,
+    /// The path in the record or the item, such as `line.activeFor`. Empty if the whole item is omitted.
+    pub path: String,
+    /// The stored value, if it can be shown in a few characters.
+    value: Option<String>,
+}
+
+/// Returns the settings of `stored` that `request` leaves out.
+pub fn find<M: Name>(stored: &M, request: &M, rules: &Rules) -> Result<Vec<Omission>, Failure> {
+    let dynamic = |message: &M| {
+        let descriptor = protojson::describe(&M::full_name()).map_err(failure)?;
+        DynamicMessage::decode(descriptor, message.encode_to_vec().as_slice()).map_err(failure)
+    };
+    rules.compare(&dynamic(stored)?, &dynamic(request)?, None, "")
+}
+
+/// Returns the record that a put replaces. A rejected read is no error, because the put may still be accepted.
+pub fn stored<M>(read: Result<M, client::Error>) -> Result<Option<M>, Failure> {
+    match read {
+        Err(client::Error::Refused(_)) => Ok(None),
+        read => Ok(Some(read?)),
+    }
+}
+
+/// Asks before a put drops these settings, if there is a terminal. Returns whether the user has confirmed it.
+pub fn ask(confirm: Confirm, omitted: &[impl ToString]) -> Result<bool, Failure> {
+    let must_ask = !omitted.is_empty() && confirm.is_interactive();
+    if must_ask {
+        confirm.ask(&format!("removing or resetting {}", list(omitted)))?;
+    }
+    Ok(must_ask)
+}
+
+/// Returns the warning for a put that has dropped these settings, if there are any.
+pub fn warning(omitted: &[impl ToString]) -> Option<String> {
+    (!omitted.is_empty()).then(|| format!("removed or reset: {}", list(omitted)))
+}
+
+pub fn list(omitted: &[impl ToString]) -> String {
+    omitted.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+impl Rules {
+    fn compare(
+        &self,
+        old: &DynamicMessage,
+        new: &DynamicMessage,
+        item: Option<&str>,
+        prefix: &str,
+    ) -> Result<Vec<Omission>, Failure> {
+        let (old_json, new_json) =
+            (protojson::written(old).map_err(failure)?, protojson::written(new).map_err(failure)?);
+        let mut found = Vec::new();
+        let descriptor = old.descriptor();
+        for field in descriptor.fields() {
+            let (name, path) = (field.json_name(), format!("{prefix}{}", field.json_name()));
+            // A local time is another form of the field before it.
+            if self.ignored.contains(&name) || name.ends_with("Local") || self.is_default(old, &old_json, &field) {
+                continue;
+            }
+            let (old_value, new_value) = (old.get_field(&field), new.get_field(&field));
+            let has_parts = matches!(field.kind(), Kind::Message(it) if it.package_name() != "google.protobuf");
+            let compares_parts = has_parts && (new.has_field(&field) || self.groups.contains(&name));
+            if let Some((old, new)) = old_value.as_message().zip(new_value.as_message()).filter(|_| compares_parts) {
+                found.extend(self.compare(old, new, item, &format!("{path}."))?);
+            } else if !items(old, &field).is_empty() {
+                let requested = items(new, &field);
+                for (id, old) in items(old, &field) {
+                    match requested.iter().find(|(other, _)| *other == id) {
+                        Some((_, new)) => found.extend(self.compare(&old, new, Some(&id), "")?),
+                        None => found.push(Omission { item: Some(id), path: String::new(), value: None }),
+                    }
+                }
+            } else if self.is_default(new, &new_json, &field) && !has_alternative(new, &field) {
+                let value = &old_json[name];
+                let is_short = !value.is_array() && !value.is_object() && field.kind() != Kind::Bytes;
+                let value = is_short.then(|| cut(&clean(&value.to_string()), 40));
+                found.push(Omission { item: item.map(str::to_owned), path, value });
+            }
+        }
+        Ok(found)
+    }
+
+    fn is_default(&self, message: &DynamicMessage, json: &Value, field: &FieldDescriptor) -> bool {
+        let value = &json[field.json_name()];
+        match self.defaults.iter().find(|(name, _)| *name == field.json_name()) {
+            Some((_, default)) if serde_json::from_str::<Value>(default).is_ok_and(|it| it == *value) => true,
+            // The default is true, and the message cannot tell false from an omitted field.
+            Some(_) if value.is_boolean() && !field.supports_presence() => false,
+            _ => !message.has_field(field),
+        }
+    }
+}
+
+/// Returns the elements of a list with their ids, if they have ids.
+fn items(message: &DynamicMessage, field: &FieldDescriptor) -> Vec<(String, DynamicMessage)> {
+    let value = message.get_field(field);
+    let elements = value.as_list().unwrap_or_default().iter().filter_map(|element| element.as_message());
+    elements.filter_map(|one| Some((one.get_field_by_name("id")?.as_str()?.to_owned(), one.clone()))).collect()
+}
+
+/// Returns whether the message has the local form of this field, or another field of its `oneof`.
+fn has_alternative(message: &DynamicMessage, field: &FieldDescriptor) -> bool {
+    let is_other = |other: FieldDescriptor| other != *field && message.has_field(&other);
+    message.has_field_by_name(&format!("{}_local", field.name()))
+        || field.containing_oneof().is_some_and(|oneof| oneof.fields().any(is_other))
+}
+
+fn failure(error: impl fmt::Display) -> Failure {
+    Failure::error(format!("comparing with the stored settings: {error}"))
+}
+
+impl fmt::Display for Omission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let value = self.value.as_ref().map(|value| format!("={value}")).unwrap_or_default();
+        match &self.item {
+            Some(id) if self.path.is_empty() => write!(f, "the item {id:?}"),
+            Some(id) => write!(f, "{}{value} of {id:?}", self.path),
+            None => write!(f, "{}{value}", self.path),
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Finds the settings that `series put` would remove or reset.
+
+use client::Client;
+use proto::series::v1::{DayOff, GetSeriesRequest, Series};
+
+use crate::common::failure::Failure;
+use crate::common::omissions::{self, Omission, Rules};
+
+const RULES: Rules = Rules {
+    ignored: &["status", "unreadable"],
+    defaults: &[
+        ("clockChange", r#""LOCAL_TIME_POLICY_COMPATIBLE""#),
+        ("missed", r#""MISSED_LATEST""#),
+        ("overlap", r#""OVERLAP_SKIP""#),
+        ("priority", r#""PRIORITY_NORMAL""#),
+        ("dayOff", r#""DAY_OFF_SKIP""#),
+    ],
+    groups: &["retry"],
+};
+
+/// Returns the settings of the stored series that `request` leaves out.
+pub(super) async fn read(client: &Client, request: Series) -> Result<Vec<Omission>, Failure> {
+    let read = client.send(GetSeriesRequest { id: request.id.clone(), ..Default::default() }).await;
+    match omissions::stored(read)?.and_then(|answer| answer.series) {
+        Some(stored) => compare(stored, &request),
+        None => Ok(Vec::new()),
+    }
+}
+
+fn compare(mut stored: Series, request: &Series) -> Result<Vec<Omission>, Failure> {
+    let default_weekend = if stored.day_off() == DayOff::Skip { "NONE" } else { "SAT,SUN" };
+    if stored.weekend == default_weekend {
+        stored.weekend.clear();
+    }
+    omissions::find(&stored, request, &RULES)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn another_rule_is_no_omission_and_a_payload_is_not_shown() {
+        let series = |value| crate::common::json::message::<Series>(value).expect("a series");
+        let stored = series(json!({
+            "cron": "0 9 * * *", "missed": "MISSED_ALL", "overlap": "OVERLAP_SKIP",
+            "calendars": ["office"], "dayOff": "DAY_OFF_SKIP", "weekend": "NONE",
+            "trigger": { "topic": "t", "payload": "YQ==", "retry": { "maxAttempts": 3 } },
+        }));
+        let request = series(json!({ "every": "60s", "missed": "MISSED_LATEST", "trigger": { "topic": "t" } }));
+        let lost = omissions::list(&compare(stored, &request).expect("compared"));
+        assert_eq!(lost, r#"missed="MISSED_ALL", trigger.payload, trigger.retry.maxAttempts=3, calendars"#);
+    }
+}
