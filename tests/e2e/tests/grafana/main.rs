@@ -2,6 +2,7 @@
 //!
 //! - Checks of the files: `dashboards`, `layout`, `rules`, `runbooks`.
 //! - Checks with a cluster and a real Prometheus: `healthy`, `faults`, `tonight`.
+//! - A check of the runbooks on a sample shop: `runbook_commands`.
 //! - Support: `prometheus`, `selectors`, `tools`.
 
 mod dashboards;
@@ -10,6 +11,7 @@ mod healthy;
 mod layout;
 mod prometheus;
 mod rules;
+mod runbook_commands;
 mod runbooks;
 mod selectors;
 mod tonight;
