@@ -46,7 +46,7 @@ impl SendAlert {
             Err(error) => return Outcome::fail(format!("payload: expected JSON with a text: {error}")),
         };
         let text = input::text::cut(&input::text::line(&alert.text), TEXT_CHARS_MAX).to_owned();
-        post(&self.0, &delivery, "Bosingak alert", text).await
+        post(&self.0, &delivery, "the operators' channel", text).await
     }
 }
 
@@ -61,8 +61,8 @@ impl SendToChannel {
         if !(1..=TEXT_CHARS_MAX).contains(&length) {
             return Outcome::fail(format!("payload.text: expected 1 to {TEXT_CHARS_MAX} characters, not {length}"));
         }
-        let channels = self.0.named();
-        let Some(messenger) = channels.get(input::text::line(&channel).trim_start_matches('#')) else {
+        let (channels, given) = (self.0.named(), input::text::line(&channel).to_lowercase());
+        let Some((name, messenger)) = channels.get_key_value(given.trim_start_matches('#')) else {
             // Another executor may have the channel, or this one after a reload. The name is not repeated, because a
             // caller may have put a webhook's URL there.
             let names = channels.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
@@ -70,14 +70,15 @@ impl SendToChannel {
                 "payload.channel: expected a name in the executor's slack.channels: {names}"
             ));
         };
-        post(messenger, &delivery, "Bosingak message", text).await
+        post(messenger, &delivery, &format!("the channel {name}"), text).await
     }
 }
 
-async fn post(messenger: &Messenger, delivery: &Delivery, title: &str, body: String) -> Outcome {
+async fn post(messenger: &Messenger, delivery: &Delivery, channel: &str, body: String) -> Outcome {
     let message = Message {
         to: Address::operators(),
-        title: title.to_owned(),
+        // The messages of services are posted without it.
+        title: "Bosingak alert".to_owned(),
         body,
         link: None,
         template: None,
@@ -88,7 +89,10 @@ async fn post(messenger: &Messenger, delivery: &Delivery, title: &str, body: Str
         SendOutcome::Accepted { .. } => Outcome::Success,
         SendOutcome::Later { after, error } => report::wait(delivery, after, error),
         SendOutcome::Unknown { error } => Outcome::retry(error),
-        SendOutcome::Rejected { code, message } => Outcome::fail(format!("{code}: {message}")),
+        SendOutcome::Rejected { code, message } => {
+            let detail = if message == code { String::new() } else { format!(": {message}") };
+            Outcome::fail(format!("{code}{detail} (from Slack, for {channel})"))
+        }
         SendOutcome::Unregistered => Outcome::fail("the operators' channel does not exist"),
     }
 }

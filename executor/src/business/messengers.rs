@@ -12,6 +12,7 @@ use crate::metrics;
 use crate::pace::Pace;
 use crate::providers::address::Address;
 use crate::providers::message::{self, FindOutcome, Idempotency, Message, MessageProvider, Search, SendOutcome};
+use crate::providers::slack::Slack;
 
 /// A provider counts as working for this long after it has processed a message.
 const WORKED_WITHIN: Duration = Duration::from_secs(60);
@@ -47,6 +48,8 @@ pub(super) struct Messenger {
     worked: Arc<Mutex<Option<Instant>>>,
     /// Set if other channels use the same handlers.
     waiting: Option<Arc<WaitingList>>,
+    /// The provider for messages that this one rejects because of its account.
+    fallback: Option<Arc<Messenger>>,
 }
 
 impl Messengers {
@@ -82,20 +85,29 @@ impl Messengers {
     /// Sets the named channels for operators. `routes` names the channel for some of [`ROUTED`]. The other kinds go to
     /// the operators' channel, which must have been added.
     ///
-    /// A trigger has only one channel, so that its retry cannot repeat a message in another.
+    /// A trigger reaches only one channel, so that its retry cannot repeat a message in another.
     pub(super) fn with_named(
         self,
-        providers: Vec<(String, impl MessageProvider)>,
+        webhooks: &BTreeMap<String, Slack>,
         routes: &BTreeMap<String, String>,
         rate_per_s: u32,
     ) -> Self {
         let list = || Some(Arc::new(WaitingList::new(Duration::from_secs(1) / rate_per_s)));
-        let messenger = |provider| Messenger { waiting: list(), ..Messenger::new(provider, Some(rate_per_s), true) };
-        let named: BTreeMap<_, _> = providers.into_iter().map(|(name, one)| (name, messenger(one))).collect();
+        let messenger =
+            |slack: &Slack| Messenger { waiting: list(), ..Messenger::new(slack.plain(), Some(rate_per_s), true) };
+        let named: BTreeMap<_, _> = webhooks.iter().map(|(name, slack)| (name.clone(), messenger(slack))).collect();
         let route = |kind: &'static str| {
-            let messenger = routes.get(kind).and_then(|name| named.get(name)).or(self.on(Channel::Operator))?;
+            let operators = self.on(Channel::Operator)?.clone();
+            let messenger = match routes.get(kind) {
+                Some(name) => Messenger {
+                    provider: Arc::new(webhooks.get(name)?.clone()),
+                    fallback: Some(Arc::new(operators)),
+                    ..named.get(name)?.clone()
+                },
+                None => operators,
+            };
             // No kind waits behind the backlog of another. Alerts have their handlers to themselves.
-            Some((kind, Messenger { waiting: if kind == ALERT { None } else { list() }, ..messenger.clone() }))
+            Some((kind, Messenger { waiting: if kind == ALERT { None } else { list() }, ..messenger }))
         };
         let routes = Arc::new(ROUTED.into_iter().filter_map(route).collect());
         Messengers { named: Arc::new(named), routes, ..self }
@@ -137,7 +149,7 @@ impl Messenger {
         let paced = rate_per_s.filter(|rate| *rate > 0).map(|rate| (rate as usize * 2).max(CONCURRENCY_MIN));
         let concurrency = provider.concurrency().min(paced.unwrap_or(usize::MAX)).max(1);
         let (provider, pace) = (Arc::new(provider), Pace::new(rate_per_s));
-        Messenger { provider, can_send, concurrency, pace, worked: Arc::default(), waiting: None }
+        Messenger { provider, can_send, concurrency, pace, worked: Arc::default(), waiting: None, fallback: None }
     }
 
     pub(super) fn name(&self) -> &'static str {
@@ -162,7 +174,14 @@ impl Messenger {
             Err(after) => return SendOutcome::throttled(Some(after), "earlier messages wait for this channel"),
         };
         self.wait_for_rate_limit().await;
-        self.send_now(message).await
+        match (self.send_now(message).await, &self.fallback) {
+            (SendOutcome::Rejected { code, .. }, Some(fallback)) if self.is_about_account(&code) => {
+                tracing::warn!(code, "a channel of slack.routes rejects its messages; using slack.webhook_file");
+                fallback.wait_for_rate_limit().await;
+                fallback.send_now(message).await
+            }
+            (outcome, _) => outcome,
+        }
     }
 
     /// Waits until `rate_per_s` allows one more message.

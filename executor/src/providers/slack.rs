@@ -10,8 +10,6 @@
 //!   `channel_not_found`, 410 `channel_is_archived`.
 //! - Slack accepts about one message per second, and then responds with 429 and `Retry-After`. That wait applies to
 //!   the whole webhook, so the adapter holds back its other messages too.
-//! - Slack parses mentions, links and formatting in `text`, but not in the text elements of a `rich_text` block. With
-//!   blocks, `text` appears only in notifications.
 //! - There is no idempotency key and no way to look up a message. After a timeout an alert may appear twice, which is
 //!   better than losing it.
 
@@ -56,7 +54,10 @@ impl Config {
 /// A provider that posts to one Slack channel. It accepts only messages to [`Address::operators`]. It is cheap to
 /// clone.
 #[derive(Clone)]
-pub struct Slack(Arc<Webhook>);
+pub struct Slack {
+    webhook: Arc<Webhook>,
+    is_plain: bool,
+}
 
 struct Webhook {
     endpoint: Endpoint,
@@ -79,15 +80,24 @@ impl Slack {
             }
             _ => error,
         })?;
-        Ok(Slack(Arc::new(Webhook { endpoint, address, pace: Pace::every(Duration::ZERO) })))
+        Ok(Slack {
+            webhook: Arc::new(Webhook { endpoint, address, pace: Pace::every(Duration::ZERO) }),
+            is_plain: false,
+        })
+    }
+
+    /// Returns a provider for the same channel that posts only the body of a message, without markup.
+    pub(crate) fn plain(&self) -> Self {
+        Slack { is_plain: true, ..self.clone() }
     }
 
     async fn send_once(&self, message: &Message) -> SendOutcome {
         let body = match prepare(message) {
+            Ok(_) if self.is_plain => json!({ "text": escape(&message.body), "mrkdwn": false }).to_string(),
             Ok(body) => body.to_string(),
             Err(invalid) => return invalid.into(),
         };
-        let Webhook { endpoint, address, pace } = &*self.0;
+        let Webhook { endpoint, address, pace } = &*self.webhook;
         pace.turn().await;
         let hidden = |error: String| error.replace(address.expose(), "(webhook)");
         let request = endpoint.post(&[]).header("content-type", "application/json");
@@ -133,8 +143,7 @@ impl MessageProvider for Slack {
 
     /// Treats every error that is not about the text as one about the webhook: it was revoked, or its channel is gone.
     fn is_about_account(&self, code: &str) -> bool {
-        let about_text = ["invalid_message", "invalid_payload", "invalid_blocks", "no_text", "too_many_attachments"];
-        !about_text.contains(&code) && code != "HTTP 400"
+        !matches!(code, "invalid_message" | "invalid_payload" | "no_text" | "too_many_attachments" | "HTTP 400")
     }
 }
 
@@ -145,17 +154,10 @@ fn prepare(message: &Message) -> Result<Value, InvalidMessage> {
         return Err(InvalidMessage::new("to", expected));
     }
     let mut text = format!("*{}*\n{}", escape(&message.title), escape(&message.body));
-    let mut elements = vec![
-        json!({ "type": "text", "text": message.title, "style": { "bold": true } }),
-        json!({ "type": "text", "text": format!("\n{}", message.body) }),
-    ];
     if let Some(link) = &message.link {
-        elements.push(json!({ "type": "text", "text": "\n" }));
-        elements.push(json!({ "type": "link", "url": link.url, "text": link.label }));
         text.push_str(&format!("\n<{}|{}>", escape(&link.url).replace('|', "%7C"), escape(&link.label)));
     }
-    let block = json!({ "type": "rich_text", "elements": [{ "type": "rich_text_section", "elements": elements }] });
-    Ok(json!({ "text": text, "blocks": [block], "unfurl_links": false, "unfurl_media": false }))
+    Ok(json!({ "text": text }))
 }
 
 /// Escapes the three characters that Slack interprets.
@@ -201,7 +203,7 @@ mod tests {
     #[test]
     fn nothing_in_a_text_is_a_command() {
         let text = "*gifts &lt;late&gt;*\na &amp; b\n<https://ops.example/?a=1&amp;b=2%7C3|runbook>";
-        assert_eq!(prepare(&message()).expect("a body")["text"], text);
+        assert_eq!(prepare(&message()), Ok(json!({ "text": text })));
         let person = Message { to: Address::email("kim@example.com").expect("an address"), ..message() };
         assert_eq!(prepare(&person).expect_err("a person").field, "to");
     }

@@ -40,6 +40,10 @@ fn notice(news: News) -> executor::Delivery {
     delivery("notify.operator", &Notice { gift: "g".into(), news: news.into(), channels, ..Notice::default() }, 1)
 }
 
+fn revoked() -> Switch {
+    Switch::new(slack::NAME, Mode::Fail(Failure::new(404, "no_service"))).reach(Reach::Next(1))
+}
+
 /// Returns the numbers of messages in the operators' channel, and in the two named ones.
 fn counts(world: &World) -> [usize; 3] {
     [OPERATORS, "#review", "#marketing"].map(|channel| world.inbox(channel).len())
@@ -115,6 +119,11 @@ async fn each_kind_of_notification_goes_to_its_one_channel_also_after_a_failure(
     let alert = executor::Delivery::from_proto(Delivery { id: "alert-1".into(), payload, ..Default::default() });
     let alerts = SendAlert::new(&world.services.messengers).expect("a handler");
     assert_eq!((alerts.handle(alert).await, counts(&world)), (Outcome::Success, [1, 2, 0]));
+    assert_eq!(world.inbox("#review")[1].title.as_deref(), Some("Bosingak alert"));
+
+    world.switch(revoked()).await;
+    handler.handle(notice(News::Attention)).await;
+    assert_eq!(counts(&world), [2, 2, 0], "the operators' channel replaces one that is gone");
     world.close().await;
 }
 
@@ -122,11 +131,15 @@ async fn each_kind_of_notification_goes_to_its_one_channel_also_after_a_failure(
 async fn a_message_reaches_the_named_channel_as_text_and_a_bad_one_names_its_field() {
     let world = world().await;
     let mut executor = Running::start(&world).await;
-    let text = "<!channel> @here *50 %* & more\n<https://a.example|click> https://b.example";
+    let text = "*50 %*\n<!channel> @here & more <https://a.example|click> https://b.example";
     let report = executor.send(&json!({ "channel": "#마케팅", "text": text })).await;
     assert!(matches!(report, Report::Success(_)), "{report:?}");
     let [received] = world.inbox("#marketing").try_into().expect("one message");
-    assert_eq!((received.body.as_str(), received.links.len()), (text, 0));
+    assert_eq!((received.title, received.body.as_str(), received.links.len()), (None, text, 0));
+
+    world.switch(revoked()).await;
+    let report = format!("{:?}", executor.send(&json!({ "channel": "Review", "text": "a" })).await);
+    assert!(report.contains("no_service (from Slack, for the channel review)"), "{report}");
 
     for (payload, is_retried, expected) in [
         (json!({ "channel": "reviews", "text": "a" }), true, "payload.channel: expected a name"),

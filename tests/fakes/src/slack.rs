@@ -58,14 +58,12 @@ async fn take(State((inbox, rates)): State<(Inbox, Rates)>, channel: Option<Path
     let Some(text) = payload["text"].as_str().filter(|text| !text.trim().is_empty()) else {
         return (StatusCode::BAD_REQUEST, "no_text").into_response();
     };
-    let (body, links) = match payload.get("blocks").map(read_blocks) {
-        None => read(text),
-        Some(Some(shown)) => shown,
-        Some(None) => return (StatusCode::BAD_REQUEST, "invalid_blocks").into_response(),
-    };
+    let (body, links) = read(text);
     // A bold first line is the headline, as in Slack's own layouts.
     let (title, body) = match body.strip_prefix('*').and_then(|rest| rest.split_once("*\n")) {
-        Some((title, rest)) if !title.contains('\n') => (Some(title.to_owned()), rest.to_owned()),
+        Some((title, rest)) if !title.contains('\n') && payload["mrkdwn"] != false => {
+            (Some(title.to_owned()), rest.to_owned())
+        }
         _ => (None, body),
     };
     inbox.deliver(Message {
@@ -83,26 +81,7 @@ async fn take(State((inbox, rates)): State<(Inbox, Rates)>, channel: Option<Path
     "ok".into_response()
 }
 
-/// Returns the text and the links of one `rich_text` section, or `None` for other blocks. Bold text gets asterisks.
-fn read_blocks(blocks: &Value) -> Option<(String, Vec<Link>)> {
-    let section = &blocks[0]["elements"][0];
-    if blocks[0]["type"] != "rich_text" || section["type"] != "rich_text_section" {
-        return None;
-    }
-    let (mut shown, mut links) = (String::new(), Vec::new());
-    for element in section["elements"].as_array()? {
-        let text = element["text"].as_str().filter(|text| !text.is_empty())?;
-        match element["type"].as_str()? {
-            "text" if element["style"]["bold"] == true => shown.push_str(&format!("*{text}*")),
-            "text" => shown.push_str(text),
-            "link" => links.push(Link { label: text.to_owned(), url: element["url"].as_str()?.to_owned() }),
-            _ => return None,
-        }
-    }
-    Some((shown.trim().to_owned(), links))
-}
-
-/// Returns the text as Slack displays it, and its links: those of the form `<address|label>`, and bare URLs.
+/// Returns the text as Slack displays it, and its links of the form `<address|label>`.
 fn read(text: &str) -> (String, Vec<Link>) {
     let plain = |text: &str| text.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&");
     let (mut shown, mut links, mut rest) = (String::new(), Vec::new(), text);
@@ -114,8 +93,6 @@ fn read(text: &str) -> (String, Vec<Link>) {
         rest = after;
     }
     shown.push_str(&plain(rest));
-    let urls = shown.split_whitespace().filter(|word| word.starts_with("https://") || word.starts_with("http://"));
-    links.extend(urls.map(|url| Link { label: url.to_owned(), url: url.to_owned() }));
     (shown.trim().to_owned(), links)
 }
 

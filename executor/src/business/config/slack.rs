@@ -33,11 +33,11 @@ impl SlackSection {
         self.check_names()?;
         let rate = rate("slack", self.rate_per_s)?.unwrap_or(slack::MESSAGES_PER_S);
         let messengers = messengers.with(self.webhook("webhook_file", &self.webhook_file, directory)?, Some(rate));
-        let mut named = Vec::new();
+        let mut named = BTreeMap::new();
         for (name, file) in &self.channels {
-            named.push((name.clone(), self.webhook(&format!("channels.{name}"), file, directory)?));
+            named.insert(name.clone(), self.webhook(&format!("channels.{name}"), file, directory)?);
         }
-        Ok(if named.is_empty() { messengers } else { messengers.with_named(named, &self.routes, rate) })
+        Ok(if named.is_empty() { messengers } else { messengers.with_named(&named, &self.routes, rate) })
     }
 
     fn check_names(&self) -> Result<(), Error> {
@@ -48,10 +48,11 @@ impl SlackSection {
         let is_name = |name: &str| {
             (1..=NAME_CHARS_MAX).contains(&name.chars().count())
                 && name.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '_'))
-                && input::text::line(name) == name
+                && input::text::line(name).to_lowercase() == name
         };
         if let Some(name) = self.channels.keys().find(|name| !is_name(name)) {
-            let message = format!("expected names of 1 to {NAME_CHARS_MAX} letters, digits, - and _, not {name:?}");
+            let message =
+                format!("expected names of 1 to {NAME_CHARS_MAX} lower-case letters, digits, - and _, not {name:?}");
             return Err(Error::new("slack.channels", message));
         }
         for (kind, name) in &self.routes {

@@ -122,6 +122,7 @@ async fn errors_about_slack_channels_name_the_key_and_show_no_webhook() {
         ("channels.a = 'solapi.secret'", "slack.channels.a: "),
         ("channels.a = 'http://127.0.0.1:9/SECRET'", "slack.channels.a: expected the name of a file"),
         ("channels.'#a' = 'slack.url'", "slack.channels: expected names of 1 to 80"),
+        ("channels.A = 'slack.url'", "slack.channels: expected names of 1 to 80 lower-case"),
         (too_many.as_str(), "slack.channels: expected at most 30 channels, not 31"),
         ("routes.alert = 'a'", "slack.routes.alert: expected the name of a channel"),
         ("channels.a = 'slack.url'\nroutes.alerts = 'a'", "slack.routes.alerts: expected one of the keys alert, "),
