@@ -117,6 +117,7 @@ pub const PREPARED: u8 = 0xbc;
 /// (version), for all namespaces → a prepared gift that was sent and waits to be settled.
 pub const UNSETTLED: u8 = 0xbd;
 /// (namespace, digest of a phone number, gift) → nothing: gifts by sender and recipient. From feature level 3 on.
+/// From level 4 on, the digest may also be that of a recipient's id.
 pub const GIFT_OF_PHONE: u8 = 0xc2;
 
 fn table(tag: u8, namespace: &str) -> Vec<u8> {

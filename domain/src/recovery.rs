@@ -17,7 +17,7 @@ use crate::{keys, stored};
 #[derive(Clone, Copy, Debug)]
 pub struct Recovery;
 
-/// Records a backup or marks a restored gift. An empty command changes nothing: a backup proposes it to advance a
+/// Records a backup or repairs a restored gift. An empty command changes nothing: a backup proposes it to advance a
 /// partition's time.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
@@ -37,6 +37,19 @@ pub struct Command {
     /// With a gift: true if the gift key is lost. Ignored below feature level 4.
     #[prost(bool, tag = "5")]
     pub is_key_lost: bool,
+    /// With a gift: its redemption after the backup. Ignored below feature level 4.
+    #[prost(message, optional, tag = "6")]
+    pub lost_use: Option<LostUse>,
+}
+
+/// A redemption that an operator knows of, and the restored cluster does not.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct LostUse {
+    #[prost(string, tag = "1")]
+    pub shop: String,
+    /// The operator's name.
+    #[prost(string, tag = "2")]
+    pub by: String,
 }
 
 /// The newest complete backup.
@@ -58,7 +71,9 @@ impl Business for Recovery {
         if at > last_backup(cx)?.map_or(0, Timestamp::as_millis) {
             cx.put(&[keys::LAST_BACKUP], &LastBackup { at })?;
         }
-        if command.is_key_lost && cx.level() >= LEVEL_FOURTH {
+        if let Some(LostUse { shop, by }) = command.lost_use.filter(|_| cx.level() >= LEVEL_FOURTH) {
+            gift::record_use(cx, &command.gift, shop, by)?;
+        } else if command.is_key_lost && cx.level() >= LEVEL_FOURTH {
             gift::mark_key_lost(cx, &command.gift, command.restored_at)?;
         } else if !command.gift.is_empty() {
             gift::mark_restored(cx, &command.gift, command.restored_at, command.former)?;
@@ -143,6 +158,8 @@ mod tests {
         assert_eq!(command.encode_to_vec(), [8, 1, 18, 1, b'g', 24, 2]);
         let command = Command { former: Some(Draw::default()), is_key_lost: true, ..Command::default() };
         assert_eq!(command.encode_to_vec(), [34, 0, 40, 1]);
+        let command = Command { lost_use: Some(LostUse { shop: "s".into(), by: "b".into() }), ..Command::default() };
+        assert_eq!(command.encode_to_vec(), [50, 6, 10, 1, b's', 18, 1, b'b']);
         let (former_link, former_code) = ("l".into(), "c".into());
         let marks = gift::Restored { former_link, former_code, is_link_lost: true, sent_anew_at: 2, renewed_holder: 3 };
         assert_eq!(

@@ -33,6 +33,8 @@ pub(crate) struct Progress {
     pub(crate) installing: AtomicBool,
     /// The index up to which a [scrub](crate::scrub) waits for the log to be purged.
     pub(crate) scrubbing: AtomicU64,
+    /// The same for a scrub that cannot wait for a follower that is down.
+    pub(crate) scrubbing_urgently: AtomicU64,
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -25,6 +25,9 @@ const COPY_LOG_BYTES_MAX: u64 = 16 << 30;
 /// How long the log is kept for the receiver of a copy that has stopped responding.
 const COPY_PATIENCE: Duration = Duration::from_secs(30);
 
+/// How long an urgent [scrub](crate::scrub) waits for a follower that has stopped responding.
+const SCRUB_PATIENCE: Duration = Duration::from_secs(10);
+
 /// Triggers checkpoints and purges until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut led: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
@@ -144,8 +147,11 @@ fn floor(
     }
     if let Some(led_for) = led_for {
         for (id, _) in raft_metrics.membership_config.membership().nodes() {
-            if *id != raft_metrics.id && silence(raft_metrics, *id, led_for) < limits.follower_patience {
-                upto = upto.min(position(raft_metrics, copies, *id));
+            let silence = silence(raft_metrics, *id, led_for);
+            if *id != raft_metrics.id && silence < limits.follower_patience {
+                let urgent = progress.scrubbing_urgently.load(Ordering::Relaxed);
+                let given_up = if silence < SCRUB_PATIENCE { 0 } else { urgent };
+                upto = upto.min(position(raft_metrics, copies, *id).max(given_up));
             }
         }
     } else {
@@ -222,6 +228,17 @@ mod tests {
         assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, None, NO_COPIES), 70);
         let led_for = Some(Duration::from_secs(600));
         assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, led_for, NO_COPIES), 40);
+    }
+
+    #[test]
+    fn only_an_urgent_scrub_gives_up_on_a_follower_and_only_if_it_is_down() {
+        for (urgent, alive, expected) in [(0, false, 40), (70, true, 40), (70, false, 70)] {
+            let progress = progress();
+            progress.scrubbing.store(70, Ordering::Relaxed);
+            progress.scrubbing_urgently.store(urgent, Ordering::Relaxed);
+            let led_for = Some(PATIENCE / 2);
+            assert_eq!(floor(&raft_metrics(alive), &progress, &limits(), 0, led_for, NO_COPIES), expected);
+        }
     }
 
     #[test]

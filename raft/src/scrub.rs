@@ -5,7 +5,7 @@
 //!    replaces the files of the log, and stores the index in the file `SCRUBBED`.
 //!
 //! Each index is stored after its work, so an interrupted stage is repeated. A leader never purges entries for a scrub
-//! that it would keep for a follower. Errors are texts for an operator, and a later attempt may succeed.
+//! that a responding follower needs. Errors are texts for an operator, and a later attempt may succeed.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -63,8 +63,10 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Runs the second stage. If it fails for one partition, it still finishes the others.
-    pub fn scrub_files(&self, partitions: Vec<u32>) -> BoxFuture<'static, Result<(), String>> {
-        scrub_files(self.inner.clone(), partitions).boxed()
+    ///
+    /// If it `is_urgent`, a leader does not keep the log for a follower that is down, which then needs a snapshot.
+    pub fn scrub_files(&self, partitions: Vec<u32>, is_urgent: bool) -> BoxFuture<'static, Result<(), String>> {
+        scrub_files(self.inner.clone(), partitions, is_urgent).boxed()
     }
 }
 
@@ -114,10 +116,10 @@ struct Waiting {
     files: Vec<PathBuf>,
 }
 
-async fn scrub_files(node: Arc<NodeInner>, partitions: Vec<u32>) -> Result<(), String> {
+async fn scrub_files(node: Arc<NodeInner>, partitions: Vec<u32>, is_urgent: bool) -> Result<(), String> {
     let (mut waiting, mut ready, mut result) = (Vec::new(), Vec::new(), Ok(()));
     for partition in partitions {
-        match blocking(&node, move |node| Waiting::begin(node, partition)).await {
+        match blocking(&node, move |node| Waiting::begin(node, partition, is_urgent)).await {
             Ok(one) => waiting.push(one),
             Err(reason) => result = Err(format!("partition {partition}: {reason}")),
         }
@@ -150,7 +152,7 @@ async fn scrub_files(node: Arc<NodeInner>, partitions: Vec<u32>) -> Result<(), S
 
 impl Waiting {
     /// Deletes an abandoned snapshot, and asks for the purge. Blocks.
-    fn begin(node: &NodeInner, partition: u32) -> Result<Waiting, String> {
+    fn begin(node: &NodeInner, partition: u32, is_urgent: bool) -> Result<Waiting, String> {
         let place = node.place(partition);
         let (current, index) = match place.read().map_err(text)? {
             Some(current) if current.replica == 0 => (current, 0),
@@ -164,6 +166,9 @@ impl Waiting {
                 }
                 let index = store.scrubbed().map_err(text)?;
                 progress.scrubbing.fetch_max(index, Ordering::Relaxed);
+                if is_urgent {
+                    progress.scrubbing_urgently.fetch_max(index, Ordering::Relaxed);
+                }
                 (current, index)
             }
         };

@@ -71,7 +71,7 @@ async fn a_partition_is_scrubbed_when_its_log_and_its_copies_are() {
     let backup = cluster.group(0, 1).checkpoint().unwrap();
 
     rewrite(node, 1);
-    let scrub = tokio::spawn(node.scrub_files(vec![1]));
+    let scrub = tokio::spawn(node.scrub_files(vec![1], false));
     until("the purge", || (cluster.group(0, 1).status().purged_index >= index).then_some(())).await;
     let scrubbed = node.scrubbed(1).unwrap();
     assert_eq!((scrubbed.rows, scrubbed.files, scrubbed.abandoned), (index, 0, None));
@@ -90,7 +90,7 @@ async fn a_moved_replica_leaves_its_old_node_and_takes_the_state_of_its_rows_alo
     let cluster = Cluster::placed(2, &[vec![1], vec![1]], checkpoints()).await;
     let index = cluster.propose(1, &format!("big {SECRET}")).await;
     rewrite(cluster.node(0), 1);
-    cluster.node(0).scrub_files(vec![1]).await.unwrap();
+    cluster.node(0).scrub_files(vec![1], false).await.unwrap();
     cluster.propose(1, &format!("big {SECRET}")).await;
     cluster.node(0).place(1, &[2]).await.unwrap();
     let (old, new) = (cluster.node(0), cluster.node(1));
@@ -100,7 +100,7 @@ async fn a_moved_replica_leaves_its_old_node_and_takes_the_state_of_its_rows_alo
     let is_vacant = || cluster.group(0, 1).status().health == Health::Vacant;
     until("the deletion", || old.scrubbed(1).ok()?.abandoned.filter(|_| is_vacant())).await;
     assert!(holders(&cluster.dir(0)).iter().any(|name| name.starts_with("segment-")));
-    old.scrub_files(vec![1]).await.unwrap();
+    old.scrub_files(vec![1], false).await.unwrap();
     assert_eq!((holders(&cluster.dir(0)), old.scrubbed(1).unwrap().abandoned), (Vec::new(), None));
     cluster.down().await;
 }

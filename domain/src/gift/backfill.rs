@@ -5,7 +5,7 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
-use super::{Gift, phone_index, save, scrub, time_index};
+use super::{Gift, phone_index, save, scrub, time_index, undelivered};
 use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::{keys, stored};
@@ -23,7 +23,8 @@ const CLEANED: &[u8] = &[keys::GIFT_BACKFILL, 1];
 pub struct Backfill;
 
 /// Removes from the partition's next gifts, in all namespaces, the erased people and former recipients that feature
-/// levels below 4 left. It answers whether all gifts are done.
+/// levels below 4 left, indexes the terms that are new at that level, and ends the review of gifts that had arrived. It
+/// answers whether all gifts are done.
 #[derive(Clone, Copy, Debug)]
 pub struct Cleanup;
 
@@ -46,7 +47,7 @@ impl Business for Backfill {
     fn apply(cx: &mut Context<'_, '_, '_, '_>, (): ()) -> Result<Answered<bool>, DomainError> {
         advance(cx, INDEXED, |cx, gift| {
             cx.put(&time_index::key(cx.namespace(), &gift), &gift.send_at)?;
-            phone_index::keys_of(cx.namespace(), &gift).iter().try_for_each(|key| cx.put_raw(key, &[]))
+            phone_index::add(cx, &gift)
         })
     }
 }
@@ -58,8 +59,12 @@ impl Business for Cleanup {
     type Answer = bool;
 
     fn apply(cx: &mut Context<'_, '_, '_, '_>, (): ()) -> Result<Answered<bool>, DomainError> {
-        // The row of a RESERVED gift does not change here, so a prepared one need not be settled.
-        advance(cx, CLEANED, |cx, mut gift| if scrub::catch_up(cx, &mut gift)? { save(cx, &mut gift) } else { Ok(()) })
+        advance(cx, CLEANED, |cx, mut gift| {
+            phone_index::add_newer_terms(cx, &gift)?;
+            // The row of a RESERVED gift does not change here, so a prepared one need not be settled.
+            let is_settled = undelivered::settle_if_arrived(cx, &mut gift)?;
+            if scrub::catch_up(cx, &mut gift)? || is_settled { save(cx, &mut gift) } else { Ok(()) }
+        })
     }
 }
 

@@ -67,7 +67,7 @@ pub(crate) use receive::{accept, redeem, transfer};
 pub use record::{Attempt, Draw, Event, Gift, Restored, Sending};
 pub use redirect::Correction;
 pub(crate) use reserve::reserve;
-pub(crate) use restored::{mark_key_lost, mark_restored};
+pub(crate) use restored::{mark_key_lost, mark_restored, record_use};
 pub use retention::{DELETE_GIFTS_MAX, Delete, FirstLinks, KEEP_DAYS, OldGift, first_links, retention, retentions};
 pub use send::rounds_within;
 pub(crate) use send::{begin_send, resolve_send, send_later, send_unknown, sent};

@@ -1,41 +1,69 @@
-//! The index of gifts by the phone numbers of their sender and their current recipient.
+//! The index of gifts by the phone numbers of their sender and their current recipient. From feature level 4 on it also
+//! has the numbers of Kakao accounts, and the recipient's id.
 //!
-//! A gift has an empty row for each number that it contains, so every change of its people must go through
+//! A gift has an empty row for each of these terms, so every change of its people must go through
 //! [`change_parties`]. Until the [backfill](super::backfill) has finished in a partition, queries read all gifts.
 //! Either way they return gifts in the order of their ids, so a page token stays valid.
 
-use std::borrow::Cow;
 use std::ops::ControlFlow;
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
+use scheduler::upgrade::LEVEL_FOURTH;
 
-use super::{Gift, Party, get, is_indexed, list, normalized_phone};
+use super::{Gift, Party, get, is_indexed, is_phone, list, normalized_phone};
 use crate::context::Context;
 use crate::keys;
 
-/// Returns the number by which searches and erasures find a sender or a recipient.
-pub(super) fn phone_of(party: &Party) -> Option<Cow<'_, str>> {
-    (!party.phone.is_empty()).then(|| normalized_phone(&party.phone))
+/// Returns the numbers by which searches and erasures find a sender or a recipient, in E.164.
+pub(super) fn phones_of(party: &Party) -> impl Iterator<Item = String> {
+    own_phone(party).into_iter().chain(kakao_phone(&party.kakao))
 }
 
-fn phones(gift: &Gift) -> impl Iterator<Item = Cow<'_, str>> {
-    [gift.sender(), gift.recipient()].into_iter().filter_map(phone_of)
+fn own_phone(party: &Party) -> Option<String> {
+    (!party.phone.is_empty()).then(|| normalized_phone(&party.phone).into_owned())
 }
 
-/// Returns the keys of a gift's rows: at most two.
-pub(super) fn keys_of(namespace: &str, gift: &Gift) -> Vec<Vec<u8>> {
-    let mut found: Vec<_> = phones(gift).map(|phone| keys::gift_of_phone(namespace, &phone, &gift.id)).collect();
-    found.dedup();
-    found
+/// Returns the number to which an executor sends a message for this address of the Kakao directory, if it is one.
+pub(super) fn kakao_phone(address: &str) -> Option<String> {
+    let compact = address.trim().replace([' ', '-', '.', '(', ')'], "");
+    let phone = match compact.strip_prefix('0') {
+        Some(national) => format!("+82{national}"),
+        None => normalized_phone(&compact).into_owned(),
+    };
+    is_phone(&phone).then_some(phone)
 }
 
-/// Like [`keys_of`], but returns none below feature level 3.
+/// Returns the term for a recipient's id. It cannot be a phone number.
+fn id_term(id: &str) -> String {
+    format!("id {id}")
+}
+
+/// Returns the terms that feature level 4 has added.
+fn newer_terms(gift: &Gift) -> impl Iterator<Item = String> {
+    let id = Some(&gift.recipient().id).filter(|id| !id.is_empty()).map(|id| id_term(id));
+    [gift.sender(), gift.recipient()].into_iter().filter_map(|party| kakao_phone(&party.kakao)).chain(id)
+}
+
+/// Returns the keys of a gift's rows at the feature level in force.
 fn maintained(cx: &Context<'_, '_, '_, '_>, gift: &Gift) -> Vec<Vec<u8>> {
-    if cx.has_control_level() { keys_of(cx.namespace(), gift) } else { Vec::new() }
+    if !cx.has_control_level() {
+        return Vec::new();
+    }
+    let mut terms: Vec<String> = [gift.sender(), gift.recipient()].into_iter().filter_map(own_phone).collect();
+    terms.dedup();
+    if cx.level() >= LEVEL_FOURTH {
+        terms.extend(newer_terms(gift));
+    }
+    terms.iter().map(|term| keys::gift_of_phone(cx.namespace(), term, &gift.id)).collect()
 }
 
-/// Indexes a new gift.
+/// Adds the rows that a gift from before feature level 4 lacks.
+pub(super) fn add_newer_terms(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift) -> Result<(), DomainError> {
+    newer_terms(gift).try_for_each(|term| cx.put_raw(&keys::gift_of_phone(cx.namespace(), &term, &gift.id), &[]))
+}
+
+/// Indexes a gift.
 pub(super) fn add(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift) -> Result<(), DomainError> {
     maintained(cx, gift).iter().try_for_each(|key| cx.put_raw(key, &[]))
 }
@@ -67,12 +95,33 @@ pub fn list_of_phone(
     after: &str,
     max: usize,
 ) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
-    let has_phone = |gift: &Gift| phones(gift).any(|own| own == phone);
+    let has_phone = |gift: &Gift| phones_of(gift.sender()).chain(phones_of(gift.recipient())).any(|own| own == phone);
+    list_of_term(rows, namespace, (phone, &has_phone), after, max)
+}
+
+/// Like [`list_of_phone`], for the gifts whose recipient has this id.
+pub(super) fn list_of_recipient(
+    rows: &dyn Read,
+    namespace: &str,
+    id: &str,
+    after: &str,
+    max: usize,
+) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
+    list_of_term(rows, namespace, (&id_term(id), &|gift| gift.recipient().id == id), after, max)
+}
+
+fn list_of_term(
+    rows: &dyn Read,
+    namespace: &str,
+    (term, has_term): (&str, &dyn Fn(&Gift) -> bool),
+    after: &str,
+    max: usize,
+) -> Result<Vec<(String, Option<Gift>)>, StoreError> {
     if !is_indexed(rows)? {
-        let row = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_phone));
+        let row = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_term));
         return Ok(list(rows, namespace, after, max)?.into_iter().map(row).collect());
     }
-    let prefix = keys::gift_of_phone(namespace, phone, "");
+    let prefix = keys::gift_of_phone(namespace, term, "");
     // No text contains the byte 0xff.
     let (from, to) = ([&prefix[..], after.as_bytes(), &[0]].concat(), [&prefix[..], &[0xff]].concat());
     let mut ids = Vec::new();
@@ -81,8 +130,8 @@ pub fn list_of_phone(
         if ids.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
     let row = |id: String| {
-        // Another number may have the same digest.
-        let gift = get(rows, namespace, &id)?.filter(has_phone);
+        // Another term may have the same digest.
+        let gift = get(rows, namespace, &id)?.filter(has_term);
         Ok((id, gift))
     };
     ids.into_iter().map(row).collect()

@@ -111,7 +111,7 @@ pub struct Restored {
     /// True while the stored link and code are those of a lost gift key.
     #[prost(bool, tag = "3")]
     pub is_link_lost: bool,
-    /// The time of a restore without the gift key that found the gift due and not sent; 0: none.
+    /// The time at which a gift in doubt was set to be sent anew, with another link; 0: it was not.
     #[prost(uint64, tag = "4")]
     pub sent_anew_at: u64,
     /// The value of [`Gift::holder`] after a lost link was replaced; 0: none was.
@@ -217,6 +217,10 @@ pub struct Gift {
     /// Whether its recipient was erased. The recipient is overwritten once the gift can no longer be used.
     #[prost(bool, tag = "42")]
     pub recipient_erased: bool,
+    /// Whether an erased recipient was replaced by another person. The message was written to the former one, so it is
+    /// overwritten once the gift can no longer be used. Stored from feature level 4 on.
+    #[prost(bool, tag = "44")]
+    pub former_recipient_erased: bool,
     /// The times at which the link was resent, oldest first. A resend drops those that no longer count for its limit.
     #[prost(uint64, repeated, tag = "43")]
     pub resent_at: Vec<u64>,
@@ -268,6 +272,11 @@ impl Gift {
     /// Returns whether the gift is final. A FAILED gift that was paid is not final until it is refunded.
     pub fn has_ended(&self) -> bool {
         matches!(self.state(), State::Used | State::Refunded) || self.state() == State::Failed && self.unpaid
+    }
+
+    /// Returns whether an erasure has marked the gift.
+    pub(super) fn has_erasure(&self) -> bool {
+        self.erased || self.recipient_erased || self.former_recipient_erased
     }
 
     /// Appends an event to the history.

@@ -47,7 +47,7 @@ pub(super) fn edit(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, command: E
     send_to(cx, gift, to, command.draw, arrival::REDIRECTED_EVENT)
 }
 
-/// Corrects the number of a RESERVED or SENT gift.
+/// Corrects the number of a gift that its holder has not accepted.
 pub(super) fn correct(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &mut Gift,
@@ -66,7 +66,7 @@ pub(super) fn correct(
         add_event(cx, gift, arrival::CORRECTED_EVENT);
         return Ok(());
     }
-    receive::in_time(cx, gift, State::Sent)?;
+    receive::in_time(cx, gift, gift.state())?;
     if gift.holder >= HOLDERS_MAX {
         let text = format!("the gift has gone to {HOLDERS_MAX} addresses, which is the limit");
         return Err(Refusal::named("LIMIT_REACHED", text, []).into());

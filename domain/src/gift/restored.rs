@@ -4,12 +4,12 @@ use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_FOURTH;
 
-use super::attention::{LINK_LOST, settle_attention};
+use super::attention::{LINK_LOST, needs_attention, settle_attention};
 use super::{Draw, Gift, Restored, State, add_event, change_state, find, save, send, start_refund};
 use crate::context::Context;
-use crate::keys;
-use crate::ledger::Account;
+use crate::ledger::{self, Account};
 use crate::refusal::Refusal;
+use crate::{keys, triggers};
 
 /// Marks a gift so that executors check with the providers before they send it. `former` is a second link and code that
 /// the lost cluster may have sent.
@@ -40,19 +40,27 @@ pub(crate) fn mark_restored(
 pub(crate) fn mark_key_lost(cx: &mut Context<'_, '_, '_, '_>, id: &str, at: u64) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     let is_unsent = matches!(gift.state(), State::PendingPayment | State::Reserved | State::Sending);
-    let restored = gift.restored.get_or_insert_default();
-    restored.is_link_lost = gift.draw.is_some();
+    gift.restored.get_or_insert_default().is_link_lost = gift.draw.is_some();
+    // The limit on resends must not delay the new link.
+    gift.resent_at.clear();
     if is_unsent {
-        (restored.sent_anew_at, gift.restored_at) = (at, 0);
-        if let Some(sending) = &mut gift.sending {
-            (sending.begun, sending.nonce) = (None, 0);
-        }
+        send_anew(cx, &mut gift, at)?;
     }
     if gift.state().is_held() {
         settle_attention(cx, &mut gift)?;
     }
     add_event(cx, &mut gift, "the cluster was restored without the gift key");
     save(cx, &mut gift)
+}
+
+/// Gives up on the messages that the lost cluster may have sent. The gift's link and its idempotency keys are derived
+/// from `at` too, so it is sent with new ones.
+pub(super) fn send_anew(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, at: u64) -> Result<(), DomainError> {
+    (gift.restored.get_or_insert_default().sent_anew_at, gift.restored_at) = (at, 0);
+    if let Some(sending) = &mut gift.sending {
+        (sending.begun, sending.nonce) = (None, 0);
+    }
+    release_former(cx, gift)
 }
 
 /// Replaces a link and a code that were lost with the gift key.
@@ -132,9 +140,57 @@ pub(super) fn cancel(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Resul
         _ => (State::Failed, Account::InTransit),
     };
     change_state(cx, gift, to, "cancelled after a restore")?;
-    cx.abort_trigger(&gift.send_trigger)?;
+    stop_sending(cx, gift)?;
     send::release(cx, gift.draw.as_ref().unwrap_or(&Draw::default()))?;
     release_former(cx, gift)?;
     settle_attention(cx, gift)?;
     start_refund(cx, gift, from, "the gift was cancelled").map(drop)
+}
+
+/// Records a redemption that the restore has lost. Its code may be unknown to this cluster, and the gift may have
+/// expired since, or look unsent.
+pub(crate) fn record_use(
+    cx: &mut Context<'_, '_, '_, '_>,
+    id: &str,
+    shop: String,
+    by: String,
+) -> Result<(), DomainError> {
+    let mut gift = find(cx, id)?;
+    if gift.state() == State::Used {
+        return Ok(());
+    }
+    if is_in_doubt(cx, &gift) {
+        stop_sending(cx, &gift)?;
+        if gift.state() == State::Reserved {
+            change_state(cx, &mut gift, State::Sending, "the lost cluster began to send it")?;
+            ledger::post(cx, id, Account::Held, Account::InTransit, gift.price())?;
+        }
+        change_state(cx, &mut gift, State::Sent, "the lost cluster sent it")?;
+        ledger::post(cx, id, Account::InTransit, Account::Delivered, gift.price())?;
+    }
+    if gift.state() == State::Sent {
+        change_state(cx, &mut gift, State::Accepted, "it was accepted before the restore")?;
+    }
+    let what = format!("{} says that it was used before the restore", cx.truncate(by, 64));
+    change_state(cx, &mut gift, State::Used, &what)?;
+    gift.shop = cx.truncate(shop, 64);
+    triggers::drop_quietly(cx, &std::mem::take(&mut gift.clock_trigger))?;
+    settle_attention(cx, &mut gift)?;
+    save(cx, &mut gift)
+}
+
+fn stop_sending(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift) -> Result<(), DomainError> {
+    cx.drop_dead_letter(&gift.send_trigger)?;
+    cx.abort_trigger(&gift.send_trigger)
+}
+
+/// Puts a gift whose send trigger has become a dead letter up for manual review, if the lost cluster may have sent it.
+/// Returns whether it did. A refund would kill a link that its recipient may have.
+pub(super) fn review_dead_letter(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift) -> Result<bool, DomainError> {
+    const WHY: &str = "it may have been sent before a restore: requeue its dead letter, or cancel it";
+    let needs_review = gift.restored_at != 0 && gift.state() != State::SendUnknown && is_in_doubt(cx, gift);
+    if needs_review {
+        needs_attention(cx, &gift.id, WHY)?;
+    }
+    Ok(needs_review)
 }

@@ -4,6 +4,7 @@
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_FOURTH;
 
+use super::phone_index::phones_of;
 use super::{Attempt, Gift, Party, Sending, State, get, phone_index};
 use crate::context::Context;
 use crate::notification::{self, Current, News, Notification};
@@ -21,8 +22,11 @@ impl Gift {
 
     /// Returns whether the recipient is to be overwritten. The erasure of a sender covers the whole gift once it ends.
     fn is_done_with_recipient(&self) -> bool {
-        let is_unusable = matches!(self.state(), State::Expired | State::Cancelled | State::Failed) || self.has_ended();
-        self.recipient_erased && is_unusable || self.erased && self.has_ended()
+        self.recipient_erased && self.is_unusable() || self.erased && self.has_ended()
+    }
+
+    fn is_unusable(&self) -> bool {
+        matches!(self.state(), State::Expired | State::Cancelled | State::Failed) || self.has_ended()
     }
 
     /// Overwrites the erased people whom the gift no longer needs.
@@ -32,6 +36,9 @@ impl Gift {
         }
         if self.is_done_with_recipient() {
             self.erase_recipient();
+        }
+        if self.former_recipient_erased && self.is_unusable() {
+            self.message.clear();
         }
         if self.erased && self.has_ended() {
             // This may be the error of the payment.
@@ -73,7 +80,7 @@ impl Gift {
             id: _, product: _, send_at: _, local: _, state: _, draw: _, expires_at: _, remind_at: _, transferred: _,
             requests: _, version: _, made: _, created: _, send_trigger: _, clock_trigger: _, holder: _, shop: _,
             reminded: _, taken_back: _, unpaid: _, untold: _, erased: _, restored_at: _, recipient_erased: _,
-            resent_at: _, arrived: _, restored: _,
+            former_recipient_erased: _, resent_at: _, arrived: _, restored: _,
         } = self;
         #[rustfmt::skip]
         let Some(Sending {
@@ -128,14 +135,29 @@ pub(super) fn replace_recipient(
     gift: &mut Gift,
     to: Party,
 ) -> Result<(), DomainError> {
-    let is_replaced = *gift.recipient() != to;
+    let (is_replaced, is_same) = (*gift.recipient() != to, may_be_same_person(gift.recipient(), &to));
     phone_index::change_parties(cx, gift, |gift| gift.recipient = Some(to))?;
     if !is_replaced || cx.level() < LEVEL_FOURTH {
         return Ok(());
     }
     gift.clear_send_errors();
     other_rows(cx, gift)?;
-    if gift.recipient_erased { cx.erased() } else { Ok(()) }
+    if !gift.recipient_erased {
+        return Ok(());
+    }
+    if !is_same {
+        (gift.recipient_erased, gift.former_recipient_erased) = (false, true);
+    }
+    cx.erased()
+}
+
+/// Returns whether an erasure that found `old` may be meant for `new` too.
+fn may_be_same_person(old: &Party, new: &Party) -> bool {
+    let is_shared = |old: &str, new: &str| !old.is_empty() && old.eq_ignore_ascii_case(new);
+    is_shared(&old.id, &new.id)
+        || is_shared(&old.email, &new.email)
+        || is_shared(&old.kakao, &new.kakao)
+        || phones_of(old).any(|phone| phones_of(new).any(|other| other == phone))
 }
 
 /// Applies the rules of feature level 4 to a gift that was written before. Returns whether the caller must save it.
@@ -157,7 +179,7 @@ pub(super) fn after_dead_letter(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> R
     if cx.level() >= LEVEL_FOURTH
         && let Some(gift) = get(cx, cx.namespace(), id)?
         && other_rows(cx, &gift)?
-        && (gift.erased || gift.recipient_erased)
+        && gift.has_erasure()
     {
         cx.erased()?;
     }

@@ -407,6 +407,9 @@ pub(crate) fn resolve_send(
 /// Handles a send trigger that became a dead letter because its executors kept crashing.
 pub(super) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
+    if super::restored::review_dead_letter(cx, &gift)? {
+        return Ok(());
+    }
     gift.trouble = "every attempt to send it was given up".to_owned();
     let begun = gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some());
     match gift.state() {

@@ -40,7 +40,7 @@ pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<
 
 /// Writes the gift, schedules the event for its change, and notifies watchers.
 pub(super) fn write(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
-    if gift.erased || gift.recipient_erased {
+    if gift.has_erasure() {
         if cx.has_control_level() {
             // The hash has no key, so trying all phone numbers against it would reveal an erased one.
             gift.fingerprint = 0;

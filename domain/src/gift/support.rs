@@ -6,7 +6,7 @@ use scheduler::time::Delay;
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
 use super::{
-    Correction, Gift, State, add_event, change_state, expect_version, find, notify, receive, redirect, save,
+    Correction, Gift, State, add_event, arrival, change_state, expect_version, find, notify, receive, redirect, save,
     settle_attention, start_refund, undelivered,
 };
 use crate::business::{Answered, Business};
@@ -121,9 +121,16 @@ fn resend(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), Domai
 
 fn correct(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, to: Correction) -> Result<(), DomainError> {
     let why = match gift.state() {
-        // The lost cluster may have sent the link that this one would send to the new number.
-        State::Reserved if gift.restored_at != 0 => "it may have been sent before a restore, so wait until it is SENT",
+        // The lost cluster may have sent the link to the old number, so the new number needs another one.
+        State::Reserved if gift.restored_at != 0 => {
+            super::restored::send_anew(cx, gift, cx.now().as_millis())?;
+            return redirect::correct(cx, gift, to);
+        }
         State::Reserved | State::Sent => return redirect::correct(cx, gift, to),
+        // The holder has inherited the state with a transfer, and the link was not delivered.
+        State::Accepted if undelivered::is_marked(gift) && !arrival::is_proven(cx, gift) => {
+            return redirect::correct(cx, gift, to);
+        }
         _ => "only the number of a RESERVED or SENT gift can be corrected",
     };
     Err(wrong_state(gift, State::Sent, why).into())

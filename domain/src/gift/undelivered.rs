@@ -65,12 +65,14 @@ pub(super) fn settle(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Resul
     Ok(waited)
 }
 
+/// Clears the mark that an earlier release put on a gift that had arrived, and returns whether it did.
+pub(super) fn settle_if_arrived(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<bool, DomainError> {
+    Ok(arrival::is_proven(cx, gift) && settle(cx, gift)?)
+}
+
 /// Clears every review reason except an undelivered link.
 pub(super) fn settle_all_else(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
-    // Earlier releases marked gifts that had arrived.
-    if arrival::is_proven(cx, gift) {
-        settle(cx, gift)?;
-    }
+    settle_if_arrived(cx, gift)?;
     if cx.is_corrected() && is_marked(gift) {
         TROUBLE.clone_into(&mut gift.trouble);
         return Ok(());

@@ -139,7 +139,7 @@ pub struct Payment {
     /// The amount that became due while a partial refund was in flight.
     #[prost(uint64, tag = "21")]
     pub next_part_won: u64,
-    /// The capture reported that only the whole amount can be refunded. Recorded from feature level 4 on.
+    /// Only the whole amount is known to be refundable. Recorded from feature level 4 on.
     #[prost(bool, tag = "22")]
     pub whole_refund_only: bool,
     /// The time from which the provider rejects refunds; 0: none is known. Recorded from feature level 4 on.

@@ -74,6 +74,8 @@ fn merge_parts(cx: &Context<'_, '_, '_, '_>, payment: &mut Payment) -> bool {
     let merges = cx.level() >= LEVEL_FOURTH && payment.can_merge_refunds();
     if merges {
         (payment.part, payment.part_won, payment.next_part_won) = (0, 0, 0);
+        payment.whole_refund_only = payment.rejects_parts();
+        payment.error.clear();
     }
     merges
 }

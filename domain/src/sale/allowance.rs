@@ -58,7 +58,7 @@ impl Allowance {
         if self.is_spent() {
             let Calls { uses, returns } = self.calls;
             let text = format!(
-                "this shop has made {uses} uses and {returns} returns with the code, and cannot use it again: \
+                "this shop has reached its limit for the code (uses: {uses}, returns: {returns}): \
                  support can give the voucher a new code"
             );
             let details = [Detail::text("uses", uses), Detail::text("returns", returns)];

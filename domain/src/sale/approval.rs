@@ -62,7 +62,7 @@ pub(super) fn decide(cx: &mut Context<'_, '_, '_, '_>, command: DecideOrder) -> 
 }
 
 fn complete(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
-    let ends = transition::item(cx, order)?.voucher_ends(cx.now());
+    let ends = transition::item(cx, order)?.best_expiry(order, cx.now());
     if ends <= cx.now().as_millis() {
         return holds::abandon(cx, order, OrderState::Failed, "approved too late to use its vouchers");
     }

@@ -18,6 +18,7 @@ pub struct Command {
 
 /// The kinds of command.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
+#[expect(clippy::large_enum_variant, reason = "a command lives only while it is encoded or applied")]
 pub enum Kind {
     /// Creates or changes a sale.
     #[prost(message, tag = "1")]

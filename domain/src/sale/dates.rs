@@ -1,4 +1,4 @@
-//! Changes of the start or the validity of tickets that are sold.
+//! Changes of the start or the validity of an item that has orders.
 //!
 //! One command cannot rewrite all orders of an item. So the item remembers its former dates, and each order takes its
 //! dates from the item when it is read. From feature level 4 on, it keeps the best that it has ever had.
@@ -51,7 +51,17 @@ impl FormerDates {
 impl Item {
     /// Returns its former dates, if this version of the sale has replaced them for tickets that were sold or held.
     pub fn dates_replaced_by(&self, version: u64) -> Option<&FormerDates> {
-        self.former_dates.last().filter(|former| former.version == version)
+        self.former_dates.last().filter(|former| self.dates_changed && former.version == version)
+    }
+
+    /// Returns the latest expiry that any of its dates since an order give a voucher that is issued at this time.
+    pub(super) fn best_expiry(&self, order: &Order, issued: Timestamp) -> u64 {
+        let former = self.former_dates_of(order).iter().map(|former| former.voucher_ends(issued));
+        former.fold(self.voucher_ends(issued), u64::max)
+    }
+
+    fn former_dates_of(&self, order: &Order) -> &[FormerDates] {
+        &self.former_dates[self.former_dates.partition_point(|former| former.last_order < order.number)..]
     }
 }
 
@@ -65,7 +75,9 @@ pub(super) fn remember(cx: &Context<'_, '_, '_, '_>, old: Option<&Stocked>, new:
     let has_tickets = counts.orders > 0 && (old.is_ticket() || new.is_ticket());
     new.dates_changed = cx.has_control_level() && (old.dates_changed || has_tickets && differ);
     new.former_dates.clone_from(&old.former_dates);
-    if cx.level() < LEVEL_FOURTH || !new.dates_changed || !differ || counts.taken() == 0 {
+    // Coupons and gift cards take their expiry from the item only once, when their hold ends.
+    let affected = if new.dates_changed { counts.taken() } else { counts.held };
+    if cx.level() < LEVEL_FOURTH || !differ || affected == 0 {
         return;
     }
     let former = &mut new.former_dates;
@@ -95,14 +107,13 @@ pub(super) fn follow(item: &Item, order: &mut Order) {
     }
     let issued = if item.dates_changed { order.placed.max(order.paying_since) } else { order.placed };
     let issued = Timestamp::from_millis(issued);
-    let former = &item.former_dates[item.former_dates.partition_point(|former| former.last_order < order.number)..];
-    let latest_start = latest_start(order, former, issued);
+    let latest_start = latest_start(order, item.former_dates_of(order), issued);
     if item.starts_at != started || latest_start > started {
         let terms = order.terms.get_or_insert_default();
         terms.starts_at = item.starts_at;
         terms.latest_start = terms.latest_start.max(latest_start);
     }
-    let ends = former.iter().map(|former| former.voucher_ends(issued)).fold(item.voucher_ends(issued), u64::max);
+    let ends = item.best_expiry(order, issued);
     // Only changes at feature level 3 could shorten the validity, unless they left the tickets without any date.
     let has_date = item.starts_at != 0 || item.valid_until != 0;
     let may_shrink = item.dates_changed && item.former_dates.is_empty() && has_date;

@@ -134,7 +134,7 @@ fn terms(sale: &Sale) -> LineTerms {
 }
 
 fn may_rejoin(sale: &Sale, place: &Place) -> bool {
-    sale.line.as_ref().is_some_and(|terms| place.rejoins < terms.rejoin_max)
+    place.ends_at < sale.ends_at() && sale.line.as_ref().is_some_and(|terms| place.rejoins < terms.rejoin_max)
 }
 
 /// Returns the rejection for a user whose place is not ACTIVE.

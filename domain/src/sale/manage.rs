@@ -29,8 +29,12 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
     let found = before.as_ref().and_then(|before| before.sale.as_ref()).map_or(0, |sale| sale.version);
     let stocked = before.as_ref().map(|before| before.items.as_slice()).unwrap_or_default();
     sale.version = found;
-    sale.timer =
-        before.as_ref().and_then(|before| before.sale.as_ref()).map(|sale| sale.timer.clone()).unwrap_or_default();
+    let old_sale = before.as_ref().and_then(|before| before.sale.clone()).unwrap_or_default();
+    sale.timer.clone_from(&old_sale.timer);
+    let stays_sold_out = sale.close_when_sold_out && sale.opens_at == old_sale.opens_at;
+    sale.sold_out_at = if stays_sold_out { old_sale.sold_out_at } else { 0 };
+    // An operator has opened it although it is sold out.
+    let is_kept_open = sold_out::is_due(cx, &old_sale)?;
     for new in &mut items {
         let old = stocked.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
         dates::remember(cx, old, new, found + 1);
@@ -71,8 +75,8 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
         cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
         dates::announce(cx, &sale.id, item, sale.version)?;
     }
-    if sold_out::is_due(cx, &sale)? {
-        sale.close(cx.now());
+    if !is_kept_open && sold_out::is_due(cx, &sale)? {
+        sale.sold_out_at = cx.now().as_millis();
     }
     housekeeping::save(cx, sale.clone())?;
     whole(cx, &sale.id)
@@ -111,7 +115,7 @@ fn has_orders(item: &str, counts: &Counts) -> Refusal {
 pub(super) fn open(cx: &mut Context<'_, '_, '_, '_>, command: OpenSale) -> Result<Answered<Answer>, DomainError> {
     let before = find(cx, &command.sale)?;
     let (now, state) = (cx.now().as_millis(), before.state(cx.now()));
-    let mut sale = before.clone();
+    let mut sale = Sale { sold_out_at: 0, ..before.clone() };
     if state != State::Open {
         (sale.opens_at, sale.opens_local) = (now, None);
     }
@@ -132,8 +136,12 @@ pub(super) fn open(cx: &mut Context<'_, '_, '_, '_>, command: OpenSale) -> Resul
 pub(super) fn close(cx: &mut Context<'_, '_, '_, '_>, command: &CloseSale) -> Result<Answered<Answer>, DomainError> {
     let before = find(cx, &command.sale)?;
     let mut sale = before.clone();
-    if before.state(cx.now()) != State::Closed {
-        sale.close(cx.now());
+    if cx.now().as_millis() < before.closes_at {
+        (sale.closes_at, sale.closes_local, sale.sold_out_at) = (cx.now().as_millis(), None, 0);
+        if sale.opens_at >= sale.closes_at {
+            // Keep the sale valid, so that a caller can read it and put it again.
+            (sale.opens_at, sale.opens_local) = (sale.closes_at.saturating_sub(1), None);
+        }
     }
     change(cx, &before, sale)
 }

@@ -2,7 +2,7 @@
 //!
 //! All rows of a sale are in one partition, which applies orders one at a time. So no unit is sold twice, and a user's
 //! limit is checked in the same command that takes the units. Whether a sale is open depends only on its times and the
-//! time of the log entry. No trigger opens or closes it, but its last order may move its closing time.
+//! time of the log entry. No trigger opens or closes it, but its last order may end it early.
 //!
 //! Start with `record` and `command`. An order then passes `order`, `holds`, `pay`, `owner` and `voucher` or `cancel`;
 //! `transition` has what these share. `line` is the waiting line.

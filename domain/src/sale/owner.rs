@@ -36,7 +36,7 @@ impl payment::Owner for Orders {
         holds::cancel_timer(cx, &order)?;
         payment_metrics::count(cx, &order, payment, Outcome::Captured)?;
         let item = transition::item(cx, &order)?;
-        let ends = item.voucher_ends(cx.now());
+        let ends = item.best_expiry(&order, cx.now());
         if ends <= cx.now().as_millis() || item.has_begun(cx.now()) {
             holds::abandon(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
             ledger::post(cx, &payment.id, Account::Held, Account::InTransit, payment.captured_won)?;

@@ -51,7 +51,7 @@ fn price(order: &Order, units: &[usize], in_full: bool, now: Timestamp, level: u
     // An operator may have refunded a part of the price already.
     let mut left_won = order.price_won - order.refund_won;
     let terms = order.terms.clone().unwrap_or_default();
-    let terms = if level >= LEVEL_FOURTH { terms.with_latest_start() } else { terms };
+    let terms = if level >= LEVEL_FOURTH { terms.with_latest_start() } else { Terms { latest_start: 0, ..terms } };
     let mut quote = Quote::default();
     for &unit in units {
         let voucher = &order.vouchers[unit];
@@ -117,10 +117,13 @@ fn refund(order: &Order, terms: &Terms, unit: usize, price_won: u64, now: Timest
             let sums = (voucher.value_won, voucher.spent_won, voucher.balance_won());
             card.refund(sums, days, state == VoucherState::Expired)
         }
-        (VoucherState::Expired, None) => {
+        // A show that was moved earlier below feature level 4 has shortened the validity, but not the refunds.
+        (VoucherState::Expired, None) if now.as_millis() >= terms.latest_start => {
             let details = [Detail::text("state", "EXPIRED"), Detail::at("expiredAt", voucher.expires_at), which];
             Err(Refusal::named("TOO_LATE", "a voucher of the order has expired", details))
         }
-        (VoucherState::Issued | VoucherState::Revoked, None) => terms.refund(price_won, days, now),
+        (VoucherState::Issued | VoucherState::Revoked | VoucherState::Expired, None) => {
+            terms.refund(price_won, days, now)
+        }
     }
 }

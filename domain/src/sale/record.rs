@@ -59,6 +59,9 @@ pub struct Sale {
     /// The topic for the events of rejected orders; empty: there are none.
     #[prost(string, tag = "12")]
     pub rejection_topic: String,
+    /// The time at which `close_when_sold_out` closed it; 0: it has not, or was reopened. Set by apply.
+    #[prost(uint64, tag = "13")]
+    pub sold_out_at: u64,
 }
 
 /// Whether a sale accepts orders.
@@ -82,22 +85,18 @@ impl Sale {
     }
 
     pub(super) fn closed(&self) -> Refusal {
-        Refusal::named("CLOSED", "the sale is closed", [Detail::at("closedAt", self.closes_at)])
+        Refusal::named("CLOSED", "the sale is closed", [Detail::at("closedAt", self.ends_at())])
     }
 
-    /// Moves the closing time to `now`.
-    pub(super) fn close(&mut self, now: Timestamp) {
-        (self.closes_at, self.closes_local) = (now.as_millis(), None);
-        if self.opens_at >= self.closes_at {
-            // Keep the sale valid, so that a caller can read it and put it again.
-            (self.opens_at, self.opens_local) = (self.closes_at.saturating_sub(1), None);
-        }
+    /// Returns the time from which orders are rejected: the planned one, unless it has sold out before.
+    pub fn ends_at(&self) -> u64 {
+        if self.sold_out_at == 0 { self.closes_at } else { self.closes_at.min(self.sold_out_at) }
     }
 
     /// Returns the state at `now`.
     pub fn state(&self, now: Timestamp) -> State {
         match now.as_millis() {
-            now if now >= self.closes_at => State::Closed,
+            now if now >= self.ends_at() => State::Closed,
             now if now >= self.opens_at => State::Open,
             _ => State::Scheduled,
         }
@@ -512,6 +511,9 @@ pub struct Voucher {
     /// The user to whom it was passed; empty: the order's user holds it. From feature level 4 on.
     #[prost(string, tag = "11")]
     pub holder: String,
+    /// The hashes of the newest codes that were replaced after a use. From feature level 4 on.
+    #[prost(bytes = "bytes", repeated, tag = "12")]
+    pub former_codes: Vec<Bytes>,
 }
 
 /// The state of a voucher.

@@ -41,10 +41,7 @@ pub(super) fn reissue(
         return Ok(first.again(answer(order)));
     }
     let place = chosen(cx, &order, command.voucher)?;
-    voucher::index(cx, &order, place as u32, &code)?;
-    if let Some(old) = order.vouchers[place].code.replace(code) {
-        cx.delete(&keys::voucher(cx.namespace(), &old.hash))?;
-    }
+    voucher::replace_code(cx, &mut order, place, code)?;
     let what = if command.user.is_empty() || command.user == order.holder(&order.vouchers[place]) {
         "got a new code"
     } else {

@@ -1,30 +1,31 @@
-//! Closes a sale with `close_when_sold_out` in the command that leaves no unit free or held.
+//! Closes a sale with `close_when_sold_out` in the command that leaves no unit free or held. Its settings and its
+//! version stay the same, so a repeated put does not reopen it.
 
 use scheduler::domain::DomainError;
 
 use super::command::Stocked;
 use super::record::{Counts, Order, Sale, State};
-use super::{housekeeping, manage, read, transition};
+use super::{manage, read, transition};
 use crate::context::Context;
 use crate::keys;
 
-/// Returns whether a sale with the stored items is to close now.
+/// Returns whether a sale with the stored items is open, and is to close now.
 ///
-/// An item that is off sale keeps the sale open while it has units, because the seller may release them later.
+/// An item that is off sale keeps the sale open while it has units, because the seller may release them later. A sale
+/// without orders may still be waiting for its stock.
 pub(super) fn is_due(cx: &Context<'_, '_, '_, '_>, sale: &Sale) -> Result<bool, DomainError> {
     if !sale.close_when_sold_out || sale.state(cx.now()) != State::Open {
         return Ok(false);
     }
-    let is_gone = |one: &Stocked| {
-        let has_begun = one.item.as_ref().is_some_and(|item| item.has_begun(cx.now()));
-        (one.free() == 0 || has_begun) && one.counts.as_ref().is_none_or(|counts| counts.held == 0)
-    };
-    Ok(read::stocked(cx, cx.namespace(), &sale.id)?.iter().all(is_gone))
+    let items = read::stocked(cx, cx.namespace(), &sale.id)?;
+    let counts = || items.iter().filter_map(|one| one.counts.as_ref());
+    let is_gone = |one: &Stocked| one.free() == 0 || one.item.as_ref().is_some_and(|item| item.has_begun(cx.now()));
+    Ok(items.iter().all(is_gone) && counts().all(|counts| counts.held == 0) && counts().any(|counts| counts.sold > 0))
 }
 
 /// Closes the sale if this complete order was its last.
 pub(super) fn after_order(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
-    let mut sale = manage::find(cx, &order.sale)?;
+    let sale = manage::find(cx, &order.sale)?;
     if !sale.close_when_sold_out {
         return Ok(());
     }
@@ -35,7 +36,5 @@ pub(super) fn after_order(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Re
     if has_more || !is_due(cx, &sale)? {
         return Ok(());
     }
-    sale.close(cx.now());
-    sale.version += 1;
-    housekeeping::save(cx, sale)
+    cx.put(&keys::sale(cx.namespace(), &order.sale), &Sale { sold_out_at: cx.now().as_millis(), ..sale })
 }

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
+use scheduler::store::{Read, StoreError};
 
 use super::allowance::Allowance;
 use super::command::{Answer, ReturnVoucher, ShopKey, UseVoucher};
@@ -19,6 +20,8 @@ use crate::secret::Secret;
 
 /// The stored length of the place of use, in characters.
 const SHOP_CHARS_MAX: usize = 64;
+/// The most replaced codes with which the uses of a voucher can still be retried and returned.
+const FORMER_CODES_MAX: usize = 8;
 
 /// Indexes the codes, and returns the order's vouchers.
 pub(super) fn drawn(
@@ -40,12 +43,7 @@ pub(super) fn drawn(
 }
 
 /// Makes a new code lead to the order's voucher at index `place`.
-pub(super) fn index(
-    cx: &mut Context<'_, '_, '_, '_>,
-    order: &Order,
-    place: u32,
-    code: &Secret,
-) -> Result<(), DomainError> {
+fn index(cx: &mut Context<'_, '_, '_, '_>, order: &Order, place: u32, code: &Secret) -> Result<(), DomainError> {
     let key = keys::voucher(cx.namespace(), &code.hash);
     if code.hash.is_empty() || cx.raw(&key)?.is_some() {
         return Err(Refusal::collision("code").into());
@@ -53,12 +51,49 @@ pub(super) fn index(
     cx.put(&key, &VoucherPlace { sale: order.sale.clone(), order: order.id.clone(), place })
 }
 
+/// Gives the order's voucher at index `place` a new code. The caller saves the order.
+pub(super) fn replace_code(
+    cx: &mut Context<'_, '_, '_, '_>,
+    order: &mut Order,
+    place: usize,
+    code: Secret,
+) -> Result<(), DomainError> {
+    index(cx, order, place as u32, &code)?;
+    let row = VoucherPlace { sale: order.sale.clone(), order: order.id.clone(), place: place as u32 };
+    let voucher = &mut order.vouchers[place];
+    let old = voucher.code.replace(code).unwrap_or_default().hash;
+    cx.delete(&keys::voucher(cx.namespace(), &old))?;
+    if voucher.uses.is_empty() {
+        return Ok(());
+    }
+    // A shop knows only the code with which it made a use.
+    if voucher.former_codes.len() >= FORMER_CODES_MAX {
+        cx.delete(&keys::voucher(cx.namespace(), &former(&voucher.former_codes.remove(0))))?;
+    }
+    cx.put(&keys::voucher(cx.namespace(), &former(&old)), &row)?;
+    voucher.former_codes.push(old);
+    Ok(())
+}
+
+/// Returns the name under which a replaced code is indexed. No hash is that long.
+fn former(hash: &[u8]) -> Vec<u8> {
+    [hash, b" replaced"].concat()
+}
+
+impl read::Voucher {
+    /// Returns the voucher whose code had this hash, if that was replaced after a use.
+    pub fn of_replaced_code(rows: &dyn Read, namespace: &str, code: &[u8]) -> Result<Option<Self>, StoreError> {
+        read::voucher(rows, namespace, &former(code))
+    }
+}
+
 /// Removes an order's vouchers, with the index rows of their codes and holders.
 pub(super) fn forget(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
-    for Voucher { code, holder, .. } in std::mem::take(&mut order.vouchers) {
+    for Voucher { code, holder, former_codes, .. } in std::mem::take(&mut order.vouchers) {
         if let Some(code) = code {
             cx.delete(&keys::voucher(cx.namespace(), &code.hash))?;
         }
+        former_codes.iter().try_for_each(|hash| cx.delete(&keys::voucher(cx.namespace(), &former(hash))))?;
         if !holder.is_empty() {
             cx.delete(&keys::order_of_user(cx.namespace(), &holder, Generation::from_number(order.made)))?;
         }
@@ -68,7 +103,7 @@ pub(super) fn forget(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Res
 
 pub(super) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Result<Answered<Answer>, DomainError> {
     check_request(&command.request)?;
-    let mut found = find(cx, &command.code)?;
+    let mut found = find(cx, &command.code, &command.request)?;
     check_expected(&found, &command)?;
     let UseVoucher { request, shop, amount_won, key_id, shop_key, .. } = command;
     let now = cx.now();
@@ -158,7 +193,7 @@ pub(super) fn return_use(
     command: &ReturnVoucher,
 ) -> Result<Answered<Answer>, DomainError> {
     check_request(&command.request)?;
-    let mut found = find(cx, &command.code)?;
+    let mut found = find(cx, &command.code, &command.request)?;
     let wanted = if command.request.is_empty() {
         if found.voucher().value_won > 0 && command.number == 0 {
             // A repeat could undo a use that was made meanwhile.
@@ -253,6 +288,14 @@ fn check_request(request: &Bytes) -> Result<(), Refusal> {
     if matches!(request.len(), 0 | 16) { Ok(()) } else { Err(Refusal::invalid("request_id", "16 bytes")) }
 }
 
-fn find(cx: &Context<'_, '_, '_, '_>, code: &[u8]) -> Result<read::Voucher, DomainError> {
-    Ok(read::voucher(cx, cx.namespace(), code)?.ok_or_else(|| Refusal::not_found("voucher"))?)
+/// Returns the voucher of a code. A replaced code counts only with the request id of a recorded use, so it can repeat
+/// or return that use, and cannot make a new one.
+fn find(cx: &Context<'_, '_, '_, '_>, code: &[u8], request: &Bytes) -> Result<read::Voucher, DomainError> {
+    if let Some(found) = read::voucher(cx, cx.namespace(), code)? {
+        return Ok(found);
+    }
+    match read::Voucher::of_replaced_code(cx, cx.namespace(), code)? {
+        Some(found) if matches!(uses::find(cx, &found, request)?, Some(Known::Use(..))) => Ok(found),
+        _ => Err(Refusal::not_found("voucher").into()),
+    }
 }

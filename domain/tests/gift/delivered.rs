@@ -286,7 +286,6 @@ fn an_accepted_gift_that_an_earlier_release_marked_is_not_redirected() {
     assert!(world.gift("g1").attention);
     world.level = LEVEL_FOURTH;
     assert_eq!(redirect(&mut world).expect_err("accepted").reason(), Reason::TooLate);
-    let remind = world.wait_for(Purpose::Remind);
-    world.run_internal(&remind);
+    world.ask(Kind::Own(domain::Own::of::<domain::gift::Cleanup>(&()))).expect("applied");
     assert!(!world.gift("g1").attention);
 }

@@ -218,6 +218,77 @@ fn an_address_is_erased_from_exactly_the_gifts_that_a_search_finds() {
 }
 
 #[test]
+fn a_number_is_found_in_a_kakao_address_and_an_id_in_a_recipient() {
+    let by_kakao = Party { kakao: "010-5555-0022".into(), phone: String::new(), ..bob() };
+    let by_id = Party { id: "u2".into(), name: bob().name, ..Party::default() };
+    for level in [LEVEL_CONTROL, LEVEL_FOURTH] {
+        for (recipient, person) in [
+            (by_kakao.clone(), Person::Phone(bob().phone)),
+            (bob(), Person::Kakao("ryan".into(), Some(by_kakao.kakao.clone()))),
+            (by_id.clone(), Person::Sender("u2".into())),
+            (by_id.clone(), Person::Recipient("u2".into())),
+        ] {
+            let mut world = World::at_level(level);
+            pay(&mut world, "g1", ann(), recipient);
+            world.ask(Kind::Own(Own::of::<gift::Backfill>(&()))).expect("indexed");
+            world.level = LEVEL_FOURTH;
+            if level == LEVEL_CONTROL {
+                world.ask(Kind::Own(Own::of::<Cleanup>(&()))).expect("applied");
+            }
+            assert_eq!(erase(&mut world, &person), ["g1"]);
+            world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
+            assert_gone(&world, &bob());
+            assert!(!is_stored(&world, &by_kakao.kakao) && world.gift("g1").sender == Some(ann()));
+        }
+    }
+}
+
+#[test]
+fn the_pages_of_an_id_have_every_gift_once() {
+    let mut world = World::default();
+    let other = || Party { id: "u2".into(), ..bob() };
+    let people = |number: usize| [(ann(), other()), (other(), ann()), (ann(), ann())][number % 3].clone();
+    let reservation = |number: usize| {
+        let (sender, recipient) = people(number);
+        let id = format!("g{number}");
+        business(Kind::Reserve(Reserve {
+            sender: Some(sender),
+            recipient: Some(recipient),
+            ..reserve(&id, START + DAY)
+        }))
+    };
+    world.entry((0..240).map(reservation).collect());
+    let (mut ids, mut next) = (Vec::new(), Some(String::new()));
+    while let Some(after) = next {
+        let (gifts, rest) = Person::Sender(ann().id).gifts(&world.store, SHOP, &after).expect("read");
+        assert!(gifts.len() <= gift::ERASE_GIFTS_MAX);
+        ids.extend(gifts.into_iter().map(|gift| gift.id));
+        next = rest;
+    }
+    let count = ids.len();
+    ids.sort();
+    ids.dedup();
+    assert_eq!((count, ids.len()), (240, 240));
+}
+
+#[test]
+fn the_erasure_of_a_recipient_does_not_pass_to_another_person() {
+    let same_phone = Party { phone: bob().phone, ..eve() };
+    for (to, is_kept) in [(eve(), true), (same_phone, false)] {
+        let mut world = World::default();
+        pay(&mut world, "g1", ann(), bob());
+        erase(&mut world, &Person::Phone(bob().phone));
+        let edit = Edit { gift: "g1".into(), recipient: Some(to.clone()), ..Edit::default() };
+        world.ask(Kind::Edit(edit)).expect("edited");
+        send(&mut world);
+        assert!(is_stored(&world, MESSAGE));
+        redeem(&mut world);
+        assert_gone(&world, &bob());
+        assert_eq!((world.gift("g1").recipient == Some(to), is_stored(&world, MESSAGE)), (is_kept, false));
+    }
+}
+
+#[test]
 fn the_error_and_the_note_of_a_manual_refund_go_with_the_sender() {
     let mut world = World::default();
     pay(&mut world, "g1", ann(), bob());

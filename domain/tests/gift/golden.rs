@@ -83,6 +83,7 @@ fn gift() -> Gift {
         untold: false,
         erased: false,
         recipient_erased: false,
+        former_recipient_erased: false,
         restored_at: 0,
         restored: None,
         resent_at: Vec::new(),

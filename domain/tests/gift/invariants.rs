@@ -69,14 +69,21 @@ pub fn check(before: &MemoryStore, store: &MemoryStore, now: u64, commands: usiz
     shops(store, now);
 }
 
-/// Checks that one command makes at most one transition, and only one of [`State::next`].
+/// Checks that every transition is one of [`State::next`], and that a command makes at most one, unless it records a
+/// use that a restore has lost.
 fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, commands: usize) {
     if commands > 1 {
         return;
     }
     for (id, gift) in after {
         let from = before.get(id).map_or(State::Unspecified, Gift::state);
-        assert!(from == gift.state() || from.leads_to(gift.state()), "{id}: {from:?} → {:?}", gift.state());
+        // Recording a lost use catches up on the lost cluster's transitions, each with its event.
+        let last = gift.events.last().filter(|event| event.what.ends_with("was used before the restore"));
+        let caught_up = last.filter(|_| from != gift.state()).into_iter().flat_map(|last| {
+            gift.events.iter().filter(move |event| event.log_index == last.log_index).map(|event| event.state())
+        });
+        let path: Vec<State> = [from].into_iter().chain(caught_up).chain([gift.state()]).collect();
+        assert!(path.windows(2).all(|step| step[0] == step[1] || step[0].leads_to(step[1])), "{id}: {path:?}");
         let version = before.get(id).map_or(0, |gift| gift.version);
         assert!(gift.version >= version, "{id}: version {version} → {}", gift.version);
         // Settling a prepared gift gives it its first timer.
@@ -276,10 +283,20 @@ fn phones(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift
         let key = |(id, phone): (&String, &String)| keys::gift_of_phone(SHOP, &phone.replace("+820", "+82"), id);
         all.filter(|(_, phone)| !phone.is_empty()).map(key).collect()
     };
-    let (index, wanted) = (indexed(store), expected(gifts));
+    // Feature level 4 adds the recipient's id and the numbers of Kakao accounts.
+    let mut newer = BTreeSet::new();
+    for (id, gift) in gifts {
+        let kakao = [gift.sender(), gift.recipient()].map(|party| party.kakao.replace('-', ""));
+        let numbers = kakao.iter().filter_map(|kakao| Some(format!("+82{}", kakao.strip_prefix('0')?)));
+        let of_id = Some(&gift.recipient().id).filter(|id| !id.is_empty()).map(|id| format!("id {id}"));
+        newer.extend(numbers.chain(of_id).map(|term| keys::gift_of_phone(SHOP, &term, id)));
+    }
+    let (all, wanted) = (indexed(store), expected(gifts));
+    assert!(newer.is_subset(&all) || domain::gift::is_cleaned(store) == Ok(false), "a term is not indexed");
+    let index = &all - &(&newer - &wanted);
     assert!(index.is_subset(&wanted), "a number is indexed that its gift does not have");
     if read::status(store).expect("read").feature_level < LEVEL_CONTROL {
-        assert!(index.is_empty());
+        assert!(all.is_empty());
     } else if index != wanted {
         assert_eq!(domain::gift::is_indexed(store), Ok(false), "a number is not indexed");
         assert!((&wanted - &index).is_subset(&(&expected(old) - &indexed(before))), "a new number is not indexed");

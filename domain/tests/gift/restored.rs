@@ -3,15 +3,17 @@
 use bytes::Bytes;
 use domain::gift::{self, Accept, Cancel, Draw, Edit, Found, Party, ResolveSend, SendUnknown, State, Transfer};
 use domain::payment::RefundOutcome;
-use domain::recovery::{self, Recovery};
+use domain::recovery::{self, LostUse, Recovery};
 use domain::triggers::Purpose;
 use domain::{Kind, Own, Reason};
+use scheduler::command::{Kind as Asked, Requeue};
 
 use crate::support;
 use crate::world::*;
 
 fn mark(world: &mut World, former: Option<Draw>, is_key_lost: bool) {
-    let command = recovery::Command { gift: "g1".into(), restored_at: world.now, former, is_key_lost, backup_at: 0 };
+    let command =
+        recovery::Command { gift: "g1".into(), restored_at: world.now, former, is_key_lost, ..Default::default() };
     world.ask(Kind::Own(Own::of::<Recovery>(&command))).expect("marked");
 }
 
@@ -110,6 +112,11 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
     for state in [State::SendUnknown, State::Sent, State::Accepted] {
         let mut world = due(state);
         let old = world.code("g1");
+        if state.is_held() {
+            // These use up the day's resends.
+            (11..14).for_each(|number| resend(&mut world, number));
+            world.told();
+        }
         mark(&mut world, None, true);
         if state == State::SendUnknown {
             let (found, by) = (Found::Sent.into(), "lee".into());
@@ -117,6 +124,7 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
             world.ask(Kind::ResolveSend(resolve)).expect("resolved");
         }
         assert!(is_listed(&world), "{state:?}");
+        assert!(world.gift("g1").resent_at.is_empty());
         let reminder = world.wait_for(Purpose::Remind);
         world.run_internal(&reminder);
         world.told();
@@ -134,5 +142,43 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
         let link = world.link("g1");
         resend(&mut world, 3);
         assert!(!is_listed(&world) && world.link("g1") == link, "{state:?}");
+    }
+}
+
+#[test]
+fn a_dead_send_trigger_does_not_refund_a_gift_in_doubt() {
+    for (state, is_requeued) in [(State::Reserved, true), (State::Sending, true), (State::Reserved, false)] {
+        let mut world = due(state);
+        mark(&mut world, None, false);
+        let work = world.work(Purpose::Send);
+        world.failed(&work);
+        assert!(world.state("g1") == state && is_listed(&world), "{state:?}");
+        if is_requeued {
+            world.entry(vec![Asked::Requeue(Requeue { namespace: SHOP.into(), id: work.id, ..Requeue::default() })]);
+            let (work, turn) = (world.wait_for(Purpose::Send), world.begin("g1", 1));
+            world.done(&work, Some(sent("g1", 1, turn.channel)));
+        } else {
+            world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
+        }
+        assert_eq!(world.state("g1"), if is_requeued { State::Sent } else { State::Cancelled });
+        assert!(!is_listed(&world), "{state:?}");
+    }
+}
+
+#[test]
+fn a_lost_use_is_recorded_without_the_code() {
+    let lost_use = Some(LostUse { shop: "cafe".into(), by: "lee".into() });
+    let command = recovery::Command { gift: "g1".into(), lost_use, ..Default::default() };
+    let used = || Kind::Own(Own::of::<Recovery>(&command));
+    assert!(due(State::Reserved).ask(used()).is_err(), "no restore found it due");
+    for state in [State::Reserved, State::Sending, State::SendUnknown, State::Sent, State::Accepted] {
+        let mut world = due(state);
+        mark(&mut world, None, true);
+        world.pass(40 * DAY);
+        for _ in 0..2 {
+            world.ask(used()).expect("recorded");
+            assert_eq!((world.state("g1"), world.money()), (State::Used, [0, 0, PRICE as i64, 0]), "{state:?}");
+        }
+        assert!(!is_listed(&world) && world.fired().iter().all(|work| work.purpose() != Purpose::Send), "{state:?}");
     }
 }

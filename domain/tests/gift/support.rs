@@ -281,6 +281,20 @@ fn a_reserved_gift_is_corrected_until_it_is_sent() {
 }
 
 #[test]
+fn an_accepted_gift_that_was_transferred_to_an_unreachable_number_is_corrected() {
+    let mut world = World::default();
+    world.accepted("g1");
+    world.told();
+    let (link, draw) = (world.link("g1"), Some(world.draw()));
+    world.ask(Kind::Transfer(Transfer { link, to: Some(friend()), draw, ..Transfer::default() })).expect("applied");
+    let command = correct(&mut world, 1, RIGHT);
+    assert_eq!(ask(&mut world, command.clone()).expect_err("the holder may see the code").name, "WRONG_STATE");
+    world.failed(&world.notify());
+    let gift = ask(&mut world, command).expect("corrected").answer;
+    assert_eq!((gift.recipient().phone.as_str(), gift.attention), (RIGHT, false));
+}
+
+#[test]
 fn a_gift_goes_to_at_most_ten_addresses() {
     let mut world = sent_to(friend());
     for number in 2..=11 {

@@ -82,6 +82,17 @@ fn a_coupon_that_becomes_a_ticket_keeps_its_validity_and_its_refund() {
 }
 
 #[test]
+fn a_held_coupon_gets_the_validity_that_it_was_ordered_with() {
+    let mut world = World::open(Item { topic: "orders".into(), ..product(5) });
+    world.place(order("order-1", "kim")).expect("held");
+    world.put(vec![Item { valid_days: 1, topic: "orders".into(), ..product(5) }]).expect("shortened");
+    capture(&mut world, "order-1");
+    buy(&mut world, "order-2", 1);
+    assert_eq!(["order-1", "order-2"].map(|id| expiry(&world, id)), [march(32, 0, 0), march(3, 0, 0)]);
+    assert!(world.due(Purpose::Notify).iter().all(|work| work.id.starts_with("bosingak.order.")), "nothing changed");
+}
+
+#[test]
 fn many_changes_are_stored_in_bounded_space_and_cut_nothing() {
     let mut world = bought(on(31), 1);
     for day in (40..80).rev() {
@@ -103,7 +114,7 @@ fn a_move_at_level_3_is_corrected_while_the_order_still_has_its_first_start() {
     assert_eq!(world.order("order-1").terms.expect("terms").latest_start, 0, "0.3.0 stores the same bytes");
     assert_eq!(refunds(&world, "order-2", [5]), [700]);
     world.level = LEVEL_FOURTH;
-    assert_eq!(refunds(&world, "order-2", [5]), [1_000]);
+    assert_eq!(refunds(&world, "order-2", [5, 30, 31]), [1_000, 700, 0]);
 }
 
 #[test]

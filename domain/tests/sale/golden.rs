@@ -411,4 +411,5 @@ fn reissues(golden: &mut Golden) {
     let reissue = domain::sale::ReissueVoucher { sale, order, voucher: 1, user, code: Some(secret()), request };
     message(golden, "command-reissue-voucher", Command { kind: Some(Kind::ReissueVoucher(reissue)) });
     record(golden, "voucher-passed", Voucher { holder: "lee".into(), ..Voucher::default() });
+    record(golden, "voucher-with-former-code", Voucher { former_codes: vec![secret().hash], ..Voucher::default() });
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::payment::RefundOutcome;
-use domain::sale::{self, CancelOrder, Item, Kind, ReissueVoucher};
+use domain::sale::{self, CancelOrder, Item, Kind, ReissueVoucher, ReturnVoucher, UseVoucher};
 use domain::triggers::Purpose;
 use domain::{Reason, Refusal, keys};
 use scheduler::upgrade::LEVEL_CONTROL;
@@ -39,7 +39,28 @@ fn a_new_code_replaces_the_old_one_once_and_keeps_the_balance() {
     assert_eq!((reissue(&mut world, 0, "", 7), world.order("order-1")), (Ok(true), reissued));
     assert_eq!(refused(reissue(&mut world, 0, "lee", 7)), "request_id");
     assert_eq!((spend(&mut world, Some(1_000), 2), spend(&mut world, None, 1)), (Ok(29_000), Ok(49_000)));
-    assert_eq!(rows(&world, keys::VOUCHER), 1);
+}
+
+#[test]
+fn a_replaced_code_only_repeats_and_returns_recorded_uses() {
+    let mut world = card(50_000, 90);
+    spend(&mut world, Some(3_000), 1).expect("spent");
+    let Kind::UseVoucher(old) = using(&world.order("order-1"), 1) else { panic!("a use") };
+    let back = |request: Bytes, number| {
+        Kind::ReturnVoucher(ReturnVoucher { code: old.code.clone(), request, number, shop_key: None })
+    };
+    reissue(&mut world, 0, "", 7).expect("reissued");
+    assert!(world.ask(Kind::UseVoucher(UseVoucher { amount_won: 3_000, ..old.clone() })).expect("a retry").replayed);
+    for other in [back(Bytes::from(vec![2; 16]), 0), back(Bytes::new(), 1)] {
+        assert_eq!(world.ask(other).expect_err("not by the id of a use").reason(), Reason::NotFound);
+    }
+    let returned = world.ask(back(old.request.clone(), 0)).expect("returned");
+    assert_eq!(placed(&returned).vouchers[0].balance_won(), 50_000);
+
+    (10..30).for_each(|request| assert_eq!(reissue(&mut world, 0, "", request), Ok(false)));
+    assert_eq!(rows(&world, keys::VOUCHER), 9);
+    pass(&mut world, CLOSES + 2_000 * DAY);
+    assert_eq!(rows(&world, keys::VOUCHER), 0);
 }
 
 #[test]

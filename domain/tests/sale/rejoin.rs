@@ -2,7 +2,7 @@
 
 use domain::payment::Outcome;
 use domain::sale::PlaceState::{Active, Expired, Waiting};
-use domain::sale::{LineTerms, Move};
+use domain::sale::{CloseSale, Kind, LineTerms, Move};
 use domain::triggers::Purpose;
 use scheduler::time::Timestamp;
 
@@ -44,6 +44,14 @@ fn a_user_who_has_gone_gets_one_more_offer_and_costs_nothing_after_it() {
     world.until(120);
     let line = line(&world);
     assert_eq!((line.active, line.offers(), line.waiting(), line.entered, line.step_at), (0, 0, 0, 1, 0));
+}
+
+#[test]
+fn a_place_expires_once_the_sale_has_closed() {
+    let mut world = entered(1, 2);
+    world.ask(Kind::Close(CloseSale { sale: "spring".into() })).expect("closed");
+    world.until(60);
+    assert_eq!(place(&world, 1), (Expired, 0));
 }
 
 #[test]

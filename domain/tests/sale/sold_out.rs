@@ -62,8 +62,11 @@ fn the_sale_closes_when_its_last_hold_is_paid() {
     world.place(order("order-3", "park")).expect("the sale has waited for the hold");
     world.now += 1;
     capture(&mut world, "order-3");
-    assert_eq!((stored(&world).closes_at, stored(&world).version), (world.now, 2));
+    assert_eq!((stored(&world).ends_at(), stored(&world).closes_at), (world.now, CLOSES));
     cancel(&mut world, "order-3").expect("cancelled");
+    put_closing(&mut world, vec![product(2)]);
+    assert_eq!(stored(&world).version, 1, "the same put changes nothing");
+    put_closing(&mut world, vec![product(3)]);
     assert_eq!(refused(world.place(order("order-4", "choi"))), "CLOSED");
 }
 
@@ -96,6 +99,20 @@ fn a_sale_that_is_sold_out_already_closes_when_it_gets_the_setting() {
     assert_eq!(state(&world), State::Open);
     put_closing(&mut world, vec![coupon(1)]);
     assert_eq!(state(&world), State::Closed);
+}
+
+#[test]
+fn a_put_closes_only_a_sale_that_it_sells_out() {
+    let mut world = closing(vec![coupon(1)]);
+    put_closing(&mut world, vec![coupon(0)]);
+    assert_eq!(state(&world), State::Open, "it waits for its stock");
+    put_closing(&mut world, vec![coupon(2)]);
+    world.place(order("order-1", "kim")).expect("placed");
+    put_closing(&mut world, vec![coupon(1)]);
+    assert_eq!(state(&world), State::Closed);
+    world.ask(Kind::Open(sale::OpenSale { sale: "spring".into(), ..Default::default() })).expect("opened");
+    put_closing(&mut world, vec![Item { name: "Tea".into(), ..coupon(1) }]);
+    assert_eq!((state(&world), stored(&world).closes_at), (State::Open, CLOSES));
 }
 
 fn tally(number: u64, refused: &[(&str, u64)], listed: usize) -> Tally {
@@ -137,6 +154,7 @@ fn a_tally_announces_its_rejections_once() {
     );
     golden.bytes("order", &Order { kept_pool: "k".into(), ..Order::default() }.encode_to_vec());
     golden.bytes("place", &Place { rejoins: 1, ..Place::default() }.encode_to_vec());
+    golden.bytes("sale-sold-out", &Sale { sold_out_at: 1, ..Sale::default() }.encode_to_vec());
     golden.done();
 }
 

@@ -143,4 +143,6 @@ fn obstacles_are_known_before_a_cancellation() {
     assert_eq!(obstacle(&world, 900, OPENS), None);
     world.command(report(1, Refused, "NOT_ALLOWED_PARTIAL_REFUND: no")).expect("rejected");
     assert_eq!(obstacle(&world, 900, OPENS), Some(WholeOnly));
+    cancel(&mut world, some(1, 2)).expect("cancelled");
+    assert!(payment(&world).rejects_parts() && payment(&world).error.is_empty());
 }

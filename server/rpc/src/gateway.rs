@@ -63,6 +63,9 @@ impl Gateway {
         if caller.is_customer() {
             message = self.customers.confine(caller, served.call.name, message).await?;
         }
+        if served.call.name == "PutSale" {
+            message = Box::pin(crate::old_clients::complete_sale(&self.calls, message, call)).await?;
+        }
         let purchase = self.rates.count_purchase(caller, served.call.name)?;
         let answer = if audit::is_audited(served.call, caller, call) {
             Box::pin(async {

@@ -15,7 +15,7 @@
 //! - [`pagination`], [`response_size`], [`codes`], [`rate_limit`], [`address`], [`gzip`]: tools for handlers.
 //! - [`auth`]: callers and their rights.
 //! - `audit`: the audit log.
-//! - [`gateway`]: the checks of a declared call.
+//! - [`gateway`]: the checks of a declared call. `old_clients` completes the requests of earlier releases.
 //! - [`grpc`], [`http`]: the two transports.
 //! - [`authenticate`]: the middleware that identifies the caller.
 //! - [`listener`]: the accept loop.
@@ -31,6 +31,7 @@ pub mod grpc;
 pub mod gzip;
 pub mod http;
 pub mod listener;
+mod old_clients;
 pub mod pagination;
 pub mod rate_limit;
 pub mod response_size;

@@ -33,7 +33,7 @@ async fn any_node_finds_gifts_and_the_audit_log_has_the_reasons_but_no_number() 
     }
 
     let correct = format!("POST gifts/{}/resend", ids[2]);
-    nodes.ok("root.s", &correct, json!({ "phone": "010-5555-6666", "reason": "case 3" })).await;
+    nodes.ok("app.s", &correct, json!({ "phone": "010-5555-6666", "reason": "case 3" })).await;
 
     let entries = super::audit::entries(&nodes).await;
     let field = |method: &str, name: &str| -> Vec<String> {

@@ -27,10 +27,19 @@ async fn only_the_holder_learns_the_code_of_a_passed_voucher() {
     nodes.ok(&buyer, "POST sales/spring/orders", order.clone()).await;
     let first = codes(&nodes, &buyer).await.remove(0);
 
+    let (used, returned) = (json!({ "code": first, "requestId": "use-1" }), json!({ "code": first, "useId": "use-1" }));
+    nodes.ok("till-a1.s", "POST vouchers/use", used).await;
+    nodes.ok("till-a1.s", "POST vouchers/return", returned.clone()).await;
+
     let reissue = format!("POST {ORDER}/reissue");
     let replaced = nodes.ok("agent.s", &reissue, json!({ "requestId": "case-1", "reason": "leaked" })).await;
     assert_eq!(replaced["vouchers"][0]["code"], "");
     let second = codes(&nodes, &buyer).await.remove(0);
+    assert_eq!(nodes.ok("till-a1.s", "POST vouchers/return", returned).await["voucher"]["code"], "", "a retry");
+    for user in ["friend".to_owned(), format!("u_{:032}", 7)] {
+        let pass = json!({ "requestId": "case-0", "reason": "typo", "userId": user });
+        assert_eq!(nodes.call(0, "desk.s", &reissue, pass).await.status, 400, "{user}");
+    }
 
     let pass = json!({ "requestId": "case-2", "reason": "present", "userId": friend_id });
     for key in ["agent.s", "till-a1.s", "campaigns.s", buyer.as_str()] {
@@ -40,6 +49,11 @@ async fn only_the_holder_learns_the_code_of_a_passed_voucher() {
     assert_eq!(passed["vouchers"][0]["holderId"], json!(friend_id));
     let third = codes(&nodes, &friend).await.remove(0);
     assert_eq!(nodes.ok("app.s", &reissue, pass).await, passed, "a retry");
+
+    let held = nodes.ok("agent.s", &format!("GET vouchers?userId={friend_id}"), Null).await["vouchers"][0].take();
+    assert_eq!(json!([held["orderId"], held["voucher"]["code"]]), json!(["order-1", ""]));
+    let held = nodes.ok("desk.s", &format!("GET vouchers?userId={friend_id}"), Null).await;
+    assert_eq!(held["vouchers"][0]["voucher"]["code"], "");
 
     assert_eq!(codes(&nodes, &buyer).await, Vec::<Value>::new());
     for (line, body) in [(format!("GET {ORDER}"), Null), ("POST sales/spring/orders".to_owned(), order)] {
@@ -55,10 +69,11 @@ async fn only_the_holder_learns_the_code_of_a_passed_voucher() {
         let used = nodes.call(0, "till-a1.s", "POST vouchers/use", json!({ "code": code })).await;
         assert_eq!((used.status, used.json.to_string().contains(&friend_id)), (status, false));
     }
+    let is_reissue = |entry: &&Value| entry["method"] == "ReissueVoucher" && entry["outcome"] == "OK";
     let line =
         |entry: &Value| ["keyId", "method", "reason"].map(|field| entry[field].as_str().expect("text")).join("|");
     assert_eq!(
-        entries(&nodes).await.iter().map(line).collect::<Vec<_>>(),
+        entries(&nodes).await.iter().filter(is_reissue).map(line).collect::<Vec<_>>(),
         ["agent|ReissueVoucher|leaked", "desk|ReissueVoucher|present", "app|ReissueVoucher|present"]
     );
     nodes.cluster.shutdown().await;

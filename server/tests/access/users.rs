@@ -169,6 +169,10 @@ async fn only_active_users_read_dates_and_seats(nodes: &Guarded, kim: &User, lee
         }
         assert_eq!(get("").await.json["items"].as_array().map(Vec::len), Some(may_read.into()), "case {number}");
     }
+    nodes
+        .ok(&kim.token, "POST sales/bell/orders", json!({ "id": "order-1", "itemId": "coupon", "seats": ["1"] }))
+        .await;
+    assert_eq!(nodes.ok(&kim.token, "GET sales/bell", Null).await["items"][0]["sold"], 1, "a buyer reads the items");
 }
 
 async fn every_other_method_is_refused(nodes: &Guarded, kim: &User) {
@@ -262,6 +266,9 @@ async fn an_erased_login_is_a_new_user(nodes: &Guarded, kim: &User) {
         let gift = nodes.ok("app.s", &format!("GET gifts/{id}"), Null).await.to_string();
         ["김보신", "이종각", "+8210"].iter().any(|text| gift.contains(text))
     };
+    reserve(nodes, "app.s", "received", "park", Paid::Captured).await;
+    nodes.ok("app.s", "PATCH gifts/received", json!({ "recipient": { "id": kim.id } })).await;
+    nodes.ok("app.s", "POST gifts/received/cancel", json!({})).await;
     nodes.ok("app.s", "POST users/kim@example.com/erase", json!({})).await;
     assert_eq!(statuses(nodes, kim).await, [401; 3]);
     let again = sign_up(nodes, "kim@example.com").await;
@@ -270,6 +277,10 @@ async fn an_erased_login_is_a_new_user(nodes: &Guarded, kim: &User) {
     for id in &ended {
         until(async || (!is_personal(id).await).then_some(())).await;
     }
+    let received = async || nodes.ok("app.s", "GET gifts/received", Null).await.to_string();
+    assert!(
+        until(async || Some(received().await).filter(|gift| !gift.contains("이종각"))).await.contains("+821011112222")
+    );
     assert!(is_personal("gift-1").await, "it is still to be delivered");
     assert_eq!(super::audit::entries(nodes).await[0]["subject"], format!("namespace=shop user={}", kim.id));
 }

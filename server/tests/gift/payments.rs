@@ -182,5 +182,8 @@ async fn a_gift_that_outlives_its_refund_deadline_has_a_warning() {
     let edit = gift::EditGiftRequest { gift_id: "transfer".into(), send: Some(on("2027-08-01")), ..Default::default() };
     let warnings = within(world.gifts().edit_gift(edit)).await.expect("edited").into_inner().warnings;
     assert!(warnings[0].contains("only until 2027-08-12T03:00:00Z"), "{warnings:?}");
+    let edit = gift::EditGiftRequest { gift_id: "phone".into(), send: Some(on("2027-03-05")), ..Default::default() };
+    let warnings = within(world.gifts().edit_gift(edit)).await.expect("edited").into_inner().warnings;
+    assert!(warnings[0].contains("is sent after that"), "{warnings:?}");
     world.one.stop().await;
 }

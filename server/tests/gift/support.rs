@@ -85,6 +85,9 @@ async fn a_corrected_number_gets_a_new_link_and_the_old_one_is_unknown() {
     for wrong in [" ", "010-5555-666", "kim@example.com"] {
         assert_eq!(correct(wrong).await.reason(), (400, "INVALID_FIELD"), "{wrong}");
     }
+    let probe = json!({ "requestId": "x".repeat(129), "phone": "probe" });
+    let rejected = http.post("/v1/namespaces/default/gifts/g-1/resend", probe).await.json.to_string();
+    assert!(rejected.contains("phone") && !rejected.to_lowercase().contains("request_id"), "{rejected}");
     for (phone, replayed) in [("010-5555-6666", false), ("+82 10 5555 6666", true)] {
         let json = correct(phone).await.json;
         assert_eq!((&json["corrected"], &json["replayed"]), (&json!(true), &json!(replayed)), "{json}");

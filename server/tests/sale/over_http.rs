@@ -125,3 +125,24 @@ async fn what_is_wrong_is_named() {
     assert_eq!((typed.reason(), typed.fields()), ((400, "INVALID_FIELD"), vec!["code"]));
     one.stop().await;
 }
+
+/// Fails if a client that drops unknown fields clears settings by changing another one, or if a new client cannot.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_update_by_a_client_of_0_3_0_keeps_the_settings_that_it_does_not_know() {
+    let one = start(Clock::real()).await;
+    let http = Http::of(&one).await;
+    let mut sale = open(1);
+    (sale["closeWhenSoldOut"], sale["rejectionTopic"]) = (true.into(), "missed".into());
+    (sale["line"], sale["items"][0]["duration"]) = (json!({ "rejoinMax": 1, "restrictReads": true }), "60s".into());
+    sale["items"][0]["description"] = "Tea".into();
+    let spring = format!("{SALES}/spring");
+    let mut expected = http.put(&spring, sale).await.json;
+    let mut update = open(2);
+    (update["state"], update["line"]) = (expected["state"].clone(), json!({}));
+    (expected["version"], expected["items"][0]["stock"], expected["items"][0]["free"]) =
+        ("2".into(), 2.into(), 2.into());
+    assert_eq!(http.put(&format!("{spring}?expectedVersion=1"), update.clone()).await.json, expected);
+    update["availability"] = expected["availability"].take();
+    assert_eq!(http.put(&format!("{spring}?expectedVersion=2"), update).await.json["rejectionTopic"], "");
+    one.stop().await;
+}

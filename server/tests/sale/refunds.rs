@@ -44,6 +44,8 @@ async fn tickets_of_a_moved_show_are_refunded_as_a_whole() {
     for voucher in [1, 2] {
         assert_eq!(http.post(&format!("{order}/cancel"), json!({ "vouchers": [voucher] })).await.status, 200);
     }
+    let payment = http.get(PAYMENT).await.json;
+    assert_eq!([&payment["owedWon"], &payment["owedNextWon"]], [1_000, 1_000], "{payment}");
     world.work_on("payment.refund-part").await;
     until(async || (http.get(PAYMENT).await.json["refund"] != "REFUND_STATE_REQUESTED").then_some(())).await;
     let world = World::open(world.one.stop().await, NOON_BEFORE, |_| {}).await;

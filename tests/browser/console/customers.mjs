@@ -118,6 +118,11 @@ await check('support passes a ticket to another user', async () => {
   const [{ voucher }] = (await api('GET', 'vouchers?userId=friend')).vouchers;
   assert.equal(voucher.seat, 'A-3-11');
   assert(!(await page.content()).includes(voucher.code));
+
+  await page.goto(urlOf('customers'));
+  await page.getByLabel('Find a customer').fill('friend');
+  await button(page, 'Search').click();
+  await link(page, 'concert=tickets-1').waitFor();
 });
 
 await check('a reserved gift is cancelled, and an operator retries its rejected refund', async () => {

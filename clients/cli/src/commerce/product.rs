@@ -7,7 +7,6 @@ use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::{Failure, UPGRADE};
 use crate::common::omissions::{self, Omission, Rules};
-use crate::common::output::warn;
 use crate::common::plural::plural;
 use crate::common::table::{Table, clean, cut};
 use crate::common::{money, paging};
@@ -93,17 +92,17 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Put(options) => {
             let (topic, confirm) = (options.topic.clone(), options.confirm);
             let get = GetProductRequest { id: options.id.clone(), ..Default::default() };
-            let request = request(*options);
-            let omitted = match omissions::stored(context.client.get_product(get).await)?.zip(request.product.as_ref())
-            {
+            let mut request = request(*options);
+            let stored = omissions::stored(context.client.get_product(get).await)?;
+            let version = stored.as_ref().map_or(0, |stored| stored.version);
+            let omitted = match stored.zip(request.product.as_ref()) {
                 Some((stored, product)) => omitted(stored, product)?,
                 None => Vec::new(),
             };
-            omissions::ask(confirm, &omitted)?;
+            let dropped = omissions::ask(confirm, &omitted, "the same with the options of these settings")?;
+            request.expected_version = dropped.expected_version(request.expected_version, version);
             let product = context.client.put_product(request).await?;
-            if let Some(warning) = omissions::warning(&omitted) {
-                warn(context.out.format, &warning);
-            }
+            dropped.warn(context.out.format);
             if product.topic != topic {
                 return Err(
                     Failure::error("the server ignored --topic, and stored the product without it").or_hint(UPGRADE)

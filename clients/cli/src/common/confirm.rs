@@ -1,6 +1,8 @@
 //! Asks for confirmation before an action that cannot be undone.
 
-use std::io::{BufRead, IsTerminal, Write};
+use std::fs::File;
+use std::io::{BufRead, BufReader, IsTerminal, Write};
+use std::os::fd::AsFd;
 
 use crate::common::failure::Failure;
 
@@ -36,14 +38,30 @@ impl Confirm {
         if !std::io::stdin().is_terminal() {
             return refuse(&format!("{what} cannot be undone, and there is no terminal to confirm it"));
         }
-        let mut stderr = std::io::stderr();
-        write!(stderr, "{what} cannot be undone. Continue? [y/N] ")?;
-        stderr.flush()?;
-        let mut answer = String::new();
-        std::io::stdin().lock().read_line(&mut answer)?;
-        match answer.trim() {
-            "y" | "Y" | "yes" => Ok(()),
-            _ => refuse("not confirmed, nothing was done"),
+        match is_confirmed(&format!("{what} cannot be undone. "), std::io::stdin().lock())? {
+            true => Ok(()),
+            false => refuse("not confirmed, nothing was done"),
         }
     }
+
+    /// Prints `text` and asks for confirmation, or returns `None` if that is skipped or there is no terminal. If
+    /// standard input is a pipe, as for `--file -`, the answer comes from the terminal of standard error.
+    pub fn on_terminal(self, text: &str) -> Result<Option<bool>, Failure> {
+        Ok(if self.is_interactive() {
+            Some(is_confirmed(text, std::io::stdin().lock())?)
+        } else if !self.is_given() && std::io::stderr().is_terminal() {
+            let terminal = File::from(std::io::stderr().as_fd().try_clone_to_owned()?);
+            // After `2>/dev/tty` it is open only for writing.
+            is_confirmed(text, BufReader::new(terminal)).ok()
+        } else {
+            None
+        })
+    }
+}
+
+fn is_confirmed(text: &str, mut input: impl BufRead) -> std::io::Result<bool> {
+    write!(std::io::stderr(), "{text}Continue? [y/N] ")?;
+    let mut answer = String::new();
+    input.read_line(&mut answer)?;
+    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::common::confirm::Confirm;
 use crate::common::failure::Failure;
+use crate::common::output::{Format, warn};
 use crate::common::table::{clean, cut};
 
 /// The facts about a record that its message does not declare. Fields have their JSON names.
@@ -48,18 +49,41 @@ pub fn stored<M>(read: Result<M, client::Error>) -> Result<Option<M>, Failure> {
     }
 }
 
-/// Asks before a put drops these settings, if there is a terminal. Returns whether the user has confirmed it.
-pub fn ask(confirm: Confirm, omitted: &[impl ToString]) -> Result<bool, Failure> {
-    let must_ask = !omitted.is_empty() && confirm.is_interactive();
-    if must_ask {
-        confirm.ask(&format!("removing or resetting {}", list(omitted)))?;
-    }
-    Ok(must_ask)
+/// The settings that a put drops.
+#[must_use = "call `warn` after the put"]
+pub struct Dropped {
+    warning: Option<String>,
+    pub is_confirmed: bool,
 }
 
-/// Returns the warning for a put that has dropped these settings, if there are any.
-pub fn warning(omitted: &[impl ToString]) -> Option<String> {
-    (!omitted.is_empty()).then(|| format!("removed or reset: {}", list(omitted)))
+/// Asks before a put drops these settings, if there is a terminal. `hint` names the way to keep them.
+pub fn ask(confirm: Confirm, omitted: &[impl fmt::Display], hint: &str) -> Result<Dropped, Failure> {
+    if omitted.is_empty() {
+        return Ok(Dropped { warning: None, is_confirmed: false });
+    }
+    let lines: String = omitted.iter().map(|one| format!("  {one}\n")).collect();
+    match confirm.on_terminal(&format!("This put leaves out settings, and so removes or resets them:\n{lines}"))? {
+        Some(true) => Ok(Dropped { warning: None, is_confirmed: true }),
+        Some(false) => Err(Failure::usage("put", "not confirmed, nothing was done", hint)),
+        None => {
+            let warning = format!("left out, and so removed or reset: {}", list(omitted));
+            Ok(Dropped { warning: Some(warning), is_confirmed: false })
+        }
+    }
+}
+
+impl Dropped {
+    /// Returns the version that the put must expect. A confirmation holds only for the version that was shown.
+    pub fn expected_version(&self, given: u64, shown: u64) -> u64 {
+        if self.is_confirmed && given == 0 { shown } else { given }
+    }
+
+    /// Prints the settings, unless the user has confirmed them.
+    pub fn warn(self, format: Format) {
+        if let Some(warning) = self.warning {
+            warn(format, &warning);
+        }
+    }
 }
 
 pub fn list(omitted: &[impl ToString]) -> String {
@@ -144,5 +168,16 @@ impl fmt::Display for Omission {
             Some(id) => write!(f, "{}{value} of {id:?}", self.path),
             None => write!(f, "{}{value}", self.path),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_confirmation_holds_only_for_the_version_that_was_shown() {
+        let expected = |is_confirmed, given| Dropped { warning: None, is_confirmed }.expected_version(given, 7);
+        assert_eq!([expected(true, 0), expected(true, 3), expected(false, 0)], [7, 3, 0]);
     }
 }

@@ -48,7 +48,7 @@ pub enum Verb {
     /// Removes erased personal data from the files of all nodes now. Exits with 5 if a node cannot confirm that.
     ///
     /// Nodes do that by themselves within `storage.erase_within`. This command does not wait for a peak to pass. If it
-    /// is interrupted, the nodes continue.
+    /// is interrupted, run it again: the nodes continue, but one that restarts returns to its schedule.
     Scrub,
     /// Skips a log entry at which the replicas of a partition have halted. Prefer upgrading to a build that can apply
     /// it.

@@ -24,8 +24,10 @@ pub async fn run(context: &mut Context) -> Result<u8, Failure> {
         (request.erased_until, shown) = (answer.erased_until, lines);
     };
     let mut lines: Vec<String> = answer.remaining.iter().flat_map(|node| describe(node, "")).collect();
-    let nodes = if lines.is_empty() { "any node" } else { "any other node" };
-    lines.push(format!("no data erased until {} is in a file of {nodes}", timestamp::show(answer.erased_until)));
+    lines.push(match lines.is_empty() {
+        true => format!("no data erased until {} is in a file of any node", timestamp::show(answer.erased_until)),
+        false => "the scrub is incomplete; run it again when these nodes can confirm it".to_owned(),
+    });
     context.out.print(&answer, &lines.join("\n"))?;
     Ok(if answer.remaining.is_empty() { 0 } else { PARTIAL })
 }

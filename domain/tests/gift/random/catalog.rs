@@ -113,7 +113,7 @@ fn of_business(own: &Own) -> Option<&'static str> {
             _ => Step::Settle,
         },
         Recovery::NUMBER => {
-            let recovery::Command { backup_at: _, gift, restored_at: _, former: _, is_key_lost: _ } =
+            let recovery::Command { backup_at: _, gift, restored_at: _, former: _, is_key_lost: _, lost_use: _ } =
                 command::<Recovery>(own);
             if gift.is_empty() { Step::Backup } else { Step::MarkRestored }
         }

@@ -64,7 +64,8 @@ impl Run {
             let needs_recipient = !(case.is_recipient_erased && is_void || case.is_sender_erased && gift.has_ended());
             needed.extend(markers(&case.sender).into_iter().filter(|_| needs_sender));
             needed.extend(markers(&case.recipient).into_iter().filter(|_| needs_recipient));
-            needed.extend((needs_sender && needs_recipient).then(|| case.text.clone()));
+            let needs_text = needs_sender && needs_recipient && !(case.is_former_recipient_erased && is_void);
+            needed.extend(needs_text.then(|| case.text.clone()));
             self.reached.extend((is_held && !needs_sender).then_some("an erased sender of a held gift"));
             let is_recipient_gone = gift.has_ended() && case.is_recipient_erased;
             self.reached.extend(is_recipient_gone.then_some("an erased recipient of an ended gift"));
@@ -121,8 +122,11 @@ fn links_work(world: &World, gift: &Gift, case: &Case) {
     for draw in &case.replaced {
         assert_eq!(works(draw), (false, false), "{}: a replaced link or code works", gift.id);
     }
-    // A restored cluster knows of the link only from its next turn on, and refunds the gift if it gets none.
-    let is_forgotten = case.is_restored && !gift.state().is_held() && case.expires_at == 0;
+    // A restored cluster knows of the link only from its next turn on. Before feature level 4, it refunded a gift
+    // that got no turn.
+    let may_be_refunded = |level| level < LEVEL_FOURTH && !gift.state().is_held() && case.expires_at == 0;
+    let is_forgotten =
+        case.forgotten_at_level.is_some_and(|level| gift.state() == State::Reserved || may_be_refunded(level));
     if case.holder.has_link() && !case.is_over(world.now) && !is_forgotten {
         let is_alive = gift.state().is_held() || matches!(gift.state(), State::Sending | State::SendUnknown);
         assert!(is_alive && works(&case.holder.draw) == (true, true), "a delivered link is dead: {gift:?}");

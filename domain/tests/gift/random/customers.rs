@@ -28,12 +28,18 @@ impl Run {
         }
     }
 
+    /// Returns a person whose id the caller may not know.
+    fn recipient(&mut self) -> Party {
+        let person = self.person();
+        if self.one_in(2) { person } else { Party { id: String::new(), ..person } }
+    }
+
     pub fn reserve(&mut self) {
         if self.gifts().iter().filter(|gift| !gift.has_ended()).count() >= OPEN_GIFTS_MAX {
             return;
         }
         let id = format!("g{}", self.cases.len());
-        let (sender, recipient, text) = (self.person(), self.person(), self.people.text());
+        let (sender, recipient, text) = (self.person(), self.recipient(), self.people.text());
         self.world.topic = if self.one_in(2) { "" } else { "gift-events" };
         let local = LocalTime { date_time: "2027-01-16T00:00".into(), zone: "Asia/Seoul".into(), ..Default::default() };
         let command = Reserve {
@@ -53,7 +59,7 @@ impl Run {
 
     pub fn edit(&mut self) {
         let Some(gift) = self.pick_gift(|gift| gift.state() == State::Reserved || gift.attention) else { return };
-        let (to, draw, is_held) = (self.person(), self.world.draw(), gift.state().is_held());
+        let (to, draw, is_held) = (self.recipient(), self.world.draw(), gift.state().is_held());
         let text = (!is_held && self.one_in(2)).then(|| self.people.text());
         let command = Edit {
             gift: gift.id.clone(),
@@ -69,14 +75,14 @@ impl Run {
         if !self.ask_with_retry(&gift.id, Kind::Edit(command)) {
             return;
         }
-        let has_level = self.world.level >= LEVEL_FOURTH;
+        let level = self.world.level;
         let case = self.case(&gift.id);
         if is_held {
-            assert!(!(has_level && case.holder.must_keep_link()), "an edit took the gift from its holder: {case:?}");
-            case.hand_over(to, draw);
+            assert!(level < LEVEL_FOURTH || !case.holder.must_keep_link(), "an edit took the gift away: {case:?}");
+            case.hand_over(to, draw, level);
             self.reached.insert("a redirect");
         } else {
-            case.recipient = to;
+            case.replace_recipient(to, level);
             case.text = text.unwrap_or(case.text.clone());
         }
     }
@@ -114,12 +120,13 @@ impl Run {
 
     pub fn transfer(&mut self) {
         let Some((gift, link, is_usable)) = self.opened(|gift| gift.state().is_held()) else { return };
-        let (to, draw) = (self.person(), self.world.draw());
+        let (to, draw) = (self.recipient(), self.world.draw());
         let command = Transfer { link, request: self.request(), to: Some(to.clone()), draw: Some(draw.clone()) };
         let is_transferred = self.ask_with_retry(&gift.id, Kind::Transfer(command));
         assert_eq!(is_transferred, is_usable && !gift.transferred && !to.gift_channels().is_empty());
         if is_transferred {
-            self.case(&gift.id).hand_over(to, draw);
+            let level = self.world.level;
+            self.case(&gift.id).hand_over(to, draw, level);
         }
     }
 

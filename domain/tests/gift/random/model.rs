@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use domain::gift::{Draw, Found, Party};
 use domain::notification::{Channel, News};
+use scheduler::upgrade::LEVEL_FOURTH;
 
 /// The model of one gift.
 #[derive(Debug, Default)]
@@ -13,6 +14,7 @@ pub struct Case {
     pub text: String,
     pub is_sender_erased: bool,
     pub is_recipient_erased: bool,
+    pub is_former_recipient_erased: bool,
     /// The amount that the payment provider captured: 0 if it declined, and `None` until it was asked.
     pub captured_won: Option<u64>,
     pub refunded_won: u64,
@@ -31,8 +33,8 @@ pub struct Case {
     pub is_used: bool,
     /// True if support has refunded the gift.
     pub is_withdrawn: bool,
-    /// True if a restore made the cluster forget that it may have sent the gift.
-    pub is_restored: bool,
+    /// The feature level at which a restore made the cluster forget that it had sent the gift.
+    pub forgotten_at_level: Option<u32>,
     /// True if the retention has deleted the gift, or its reservation was undone.
     pub is_deleted: bool,
 }
@@ -63,8 +65,19 @@ pub struct Message {
 
 impl Case {
     /// Records that the gift was deliberately given to `to`.
-    pub fn hand_over(&mut self, to: Party, draw: Draw) {
+    pub fn hand_over(&mut self, to: Party, draw: Draw, level: u32) {
         self.replaced.push(std::mem::replace(&mut self.holder, Holder { draw, ..Holder::default() }).draw);
+        self.replace_recipient(to, level);
+    }
+
+    /// From feature level 4 on, the erasure of a recipient passes only to one who may be the same person.
+    pub fn replace_recipient(&mut self, to: Party, level: u32) {
+        let old = &self.recipient;
+        let names = [(&old.id, &to.id), (&old.phone, &to.phone), (&old.email, &to.email), (&old.kakao, &to.kakao)];
+        let is_same = names.iter().any(|(old, new)| !old.is_empty() && old == new);
+        if self.is_recipient_erased && !is_same && level >= LEVEL_FOURTH {
+            (self.is_recipient_erased, self.is_former_recipient_erased) = (false, true);
+        }
         self.recipient = to;
     }
 

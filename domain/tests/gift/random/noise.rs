@@ -22,7 +22,7 @@ impl Run {
         for _ in 0..40 {
             // The commands of one entry see each other's writes.
             let count = if self.one_in(4) { 3 } else { 1 };
-            let commands: Vec<Kind> = (0..count).map(|_| self.stray(&mut world)).collect();
+            let commands: Vec<Kind> = (0..count).map(|_| self.stray(&mut world, count == 1)).collect();
             self.note(format!("noise: {:.300}", format!("{commands:?}")));
             for answer in world.entry(commands.into_iter().map(business).collect()) {
                 assert!(matches!(answer, Answer::Business(_) | Answer::Refused(Refused::Business(_))), "{answer:?}");
@@ -31,7 +31,7 @@ impl Run {
     }
 
     /// Returns a command about one of the gifts, in which each field is plausible or extreme.
-    fn stray(&mut self, world: &mut World) -> Kind {
+    fn stray(&mut self, world: &mut World, is_alone: bool) -> Kind {
         let found = self.pick_gift(|gift| !gift.has_ended()).unwrap_or_default();
         let text = self.pick(&["", "provider", "+821000000000", "안녕\u{0}👨‍👩‍👧"]).expect("a text").to_owned();
         let long = text.repeat(self.below(99) as usize);
@@ -94,8 +94,15 @@ impl Run {
             21 => support(gift, request, SupportKind::Refund(())),
             22 => support(gift, request, SupportKind::Correct(Correction { phone: text, draw, checksum: short })),
             23 => {
-                let command =
-                    recovery::Command { gift, restored_at: world.now, is_key_lost: flag, ..Default::default() };
+                // A lost use makes up for several transitions, but has one event. The check of events would expect more.
+                let lost_use = (!is_alone && short.is_multiple_of(3)).then(recovery::LostUse::default);
+                let command = recovery::Command {
+                    gift,
+                    restored_at: world.now,
+                    is_key_lost: flag,
+                    lost_use,
+                    ..Default::default()
+                };
                 Kind::Own(Own::of::<Recovery>(&command))
             }
             _ => {

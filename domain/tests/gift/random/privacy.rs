@@ -34,19 +34,26 @@ impl Run {
         let (person, name, field): (_, _, fn(&Party) -> &String) = match self.below(4) {
             0 if !email.is_empty() => (Person::Email(email.clone()), email, |party| &party.email),
             1 if !kakao.is_empty() => (Person::Kakao(kakao.clone(), None), kakao, |party| &party.kakao),
-            2 if is_sender => (Person::Sender(id.clone()), id, |party| &party.id),
+            2 if !id.is_empty() => (Person::Sender(id.clone()), id, |party| &party.id),
             _ if !phone.is_empty() => (Person::Phone(phone.clone()), phone, |party| &party.phone),
             _ => return,
         };
-        let (gifts, next) = person.gifts(&self.world.store, SHOP, "").expect("read");
-        assert_eq!(next, None);
-        for recipient in [true, false] {
-            let erase = person.erasure(&self.world.store, SHOP, &gifts, recipient).expect("read");
-            self.privacy(&format!("{name}: {erase:?}"), PrivacyKind::Erase(erase));
-        }
+        self.search_and_erase(&name, &person);
         for case in self.cases.values_mut() {
             case.is_sender_erased |= *field(&case.sender) == name;
-            case.is_recipient_erased |= *field(&case.recipient) == name && !matches!(person, Person::Sender(_));
+            case.is_recipient_erased |= *field(&case.recipient) == name;
+        }
+    }
+
+    fn search_and_erase(&mut self, name: &str, person: &Person) {
+        let mut position = Some(String::new());
+        while let Some(after) = position {
+            let (gifts, next) = person.gifts(&self.world.store, SHOP, &after).expect("read");
+            for recipient in [true, false] {
+                let erase = person.erasure(&self.world.store, SHOP, &gifts, recipient).expect("read");
+                self.privacy(&format!("{name}: {erase:?}"), PrivacyKind::Erase(erase));
+            }
+            position = next;
         }
     }
 
@@ -87,8 +94,12 @@ impl Run {
             while next != 0 {
                 next = self.user(&pass.user, users::Kind::EraseGifts(next)).next;
             }
+            self.search_and_erase(&pass.user, &Person::Recipient(pass.user.clone()));
             self.user(&pass.user, users::Kind::EndPass(pass.due));
-            self.cases.values_mut().for_each(|case| case.is_sender_erased |= case.sender.id == pass.user);
+            for case in self.cases.values_mut() {
+                case.is_sender_erased |= case.sender.id == pass.user;
+                case.is_recipient_erased |= case.recipient.id == pass.user;
+            }
         }
     }
 

@@ -27,22 +27,29 @@ impl Run {
     }
 
     pub fn correct(&mut self) {
-        let gift = self.pick_gift(|gift| matches!(gift.state(), State::Reserved | State::Sent));
+        let gift = self.pick_gift(|gift| matches!(gift.state(), State::Reserved | State::Sent) || gift.untold);
         let Some(gift) = gift.filter(|_| self.world.level >= LEVEL_FOURTH) else { return };
         let (phone, draw) = (self.people.add(1).phone, self.world.draw());
         let correction = Correction { phone: phone.clone(), draw: Some(draw.clone()), checksum: 0 };
         if !self.support(&gift, SupportKind::Correct(correction)) {
             return;
         }
-        self.check_withdrawal(&gift);
+        if gift.state().is_held() {
+            self.check_withdrawal(&gift);
+        }
         let case = self.case(&gift.id);
-        assert!(!case.is_accepted, "an accepted gift was corrected");
-        let to = Party { phone, name: case.recipient.name.clone(), ..Party::default() };
-        if gift.state() == State::Sent {
-            case.hand_over(to, draw);
+        assert!(!case.holder.has_accepted, "the gift was taken from a holder who accepted it");
+        let Party { id, name, .. } = case.recipient.clone();
+        let to = Party { id, name, phone, ..Party::default() };
+        if gift.state().is_held() {
+            case.hand_over(to, draw, LEVEL_FOURTH);
+        } else if gift.restored_at != 0 {
+            // The gift is sent anew, with another link than the lost cluster may have sent.
+            case.hand_over(to, draw, LEVEL_FOURTH);
+            case.first = None;
         } else {
             assert!(case.first.is_none(), "the stranger keeps a link that works");
-            case.recipient = to;
+            case.replace_recipient(to, LEVEL_FOURTH);
         }
     }
 
@@ -74,7 +81,13 @@ impl Run {
     pub fn review(&mut self) {
         for work in std::mem::take(&mut self.dead) {
             let is_wanted = triggers::check_drop(&work.id).is_err() || self.one_in(3);
-            if is_wanted && triggers::check_requeue(&work.id).is_ok() {
+            // A send trigger may be requeued only for a gift that a restore left in doubt.
+            let is_in_doubt = |gift: &Gift| {
+                gift.send_trigger == work.id
+                    && gift.attention
+                    && matches!(gift.state(), State::Reserved | State::Sending)
+            };
+            if is_wanted && triggers::check_requeue(&work.id).is_ok() || self.gifts().iter().any(is_in_doubt) {
                 self.note(format!("{} is requeued", work.id));
                 let requeue = Requeue { namespace: SHOP.into(), id: work.id, ..Requeue::default() };
                 self.world.entry(vec![Asked::Requeue(requeue)]);
@@ -140,7 +153,7 @@ impl Run {
             let was_sent = self.case(&id).first.is_some();
             self.send(work, &id);
             if !was_sent && self.case(&id).first.is_some() {
-                self.case(&id).is_restored = true;
+                self.case(&id).forgotten_at_level = Some(self.world.level);
                 self.reached.insert("a message that a restore lost");
             }
         }

@@ -122,6 +122,9 @@ impl Lead<v1::ResolveGiftRequest> for GiftHandler {
         let mut v = Violations::new();
         let by = v.name("operator", &message.operator, 1..=64);
         v.require(by != "provider", "operator", || "expected the operator's name; `provider` is reserved".into());
+        if !message.shop.is_empty() {
+            return super::restored::record_use(at, v, by, message).await;
+        }
         v.finish(())?;
         let found = if message.was_sent { Found::Sent } else { Found::NotSent };
         let command = Kind::ResolveSend(gift::ResolveSend {

@@ -71,8 +71,8 @@ mod tests {
             "김보신 <kim@example.com>",
         ] {
             let person = by_address(typed).expect(typed);
-            assert!(same.iter().all(|party| person.has_address_of(party)), "{typed}");
-            assert!(!others.iter().any(|party| person.has_address_of(party)), "{typed}");
+            assert!(same.iter().all(|party| person.matches(party)), "{typed}");
+            assert!(!others.iter().any(|party| person.matches(party)), "{typed}");
         }
     }
 
@@ -93,10 +93,7 @@ mod tests {
         for (id, expected) in [("ryan", true), ("kakao-uid-1", true), ("apeach", false)] {
             let request = v1::EraseGiftDataRequest { recipient_kakao: id.into(), ..Default::default() };
             let person = read(&request, &directory).expect(id);
-            assert_eq!(
-                (person.has_address_of(&recipient), person.has_address_of(&Party::default())),
-                (expected, false)
-            );
+            assert_eq!((person.matches(&recipient), person.matches(&Party::default())), (expected, false));
         }
     }
 }

@@ -4,13 +4,18 @@
 use bytes::Bytes;
 use domain::gift::{self, Draw, Gift, State};
 use domain::notification::Channel;
+use domain::recovery::{self, LostUse, Recovery};
 use domain::{Kind, Reason, Reply};
 use node::error::Error;
 use node::partition::Partition;
+use node::partition::commands::require_level;
 use node::replica::routing;
+use node::security::api_keys::SHOP_CHARS_MAX;
 use node::security::vault::Vault;
+use node::validate::Violations;
 use node::wire::moment;
 use proto::gift::v1;
+use rpc::calls::At;
 use rpc::codes;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
@@ -65,13 +70,22 @@ pub fn former_draw(
 
 fn derive(vault: &Vault, namespace: &str, gift: &Gift, fingerprint: u64, number: usize) -> Draw {
     let slot = routing::slot(namespace, &gift.id);
-    let seed = format!("{namespace} {} {} {} {fingerprint} {number}", gift.id, gift.made, gift.created);
+    let seed = format!("{namespace} {} {} {} {fingerprint} {number}", gift.id, edition(gift), gift.created);
     let token = link::draw_with(slot, dice(vault, "link", &seed));
     let mut bytes = dice(vault, "code", &seed);
     let code = codes::draw_with(gift.product().code_form(), slot, || u64::from_be_bytes(bytes()));
     Draw {
         link: Some(link::sealed_token(vault, namespace, &gift.id, &token)),
         code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),
+    }
+}
+
+/// Returns the part of seeds and idempotency keys that changes when a gift is sent anew. Its message then has another
+/// link, and does not count as a duplicate.
+fn edition(gift: &Gift) -> String {
+    match gift.restored.as_ref().map_or(0, |restored| restored.sent_anew_at) {
+        0 => gift.made.to_string(),
+        at => format!("{}-{at}", gift.made),
     }
 }
 
@@ -86,11 +100,7 @@ fn dice<const N: usize>(vault: &Vault, purpose: &str, seed: &str) -> impl FnMut(
 
 /// Returns the idempotency key of a message, without its retry round.
 pub(super) fn key_prefix(namespace: &str, gift: &Gift, channel: &str) -> String {
-    // A message with a new link must not count as a duplicate of one whose link was lost.
-    match gift.restored.as_ref().map_or(0, |restored| restored.sent_anew_at) {
-        0 => format!("{namespace}/{}/{}/send/{channel}/", gift.id, gift.made),
-        at => format!("{namespace}/{}/{}-{at}/send/{channel}/", gift.id, gift.made),
-    }
+    format!("{namespace}/{}/{}/send/{channel}/", gift.id, edition(gift))
 }
 
 /// Returns the earliest time at which a message may have been sent, given that the recorded attempt began at
@@ -121,13 +131,39 @@ pub(super) async fn redeem(partition: &Partition, namespace: &str, command: gift
         return answer;
     }
     let unaccepted_link = |rows: &dyn Read| {
-        let is_restored = scheduler::read::status(rows)?.epoch > 1;
+        let is_restored = is_restored(rows)?;
         let gift = gift::by_code(rows, namespace, &command.code)?;
         Ok(gift.filter(|gift| is_restored && gift.state() == State::Sent).and_then(|gift| gift.draw?.link))
     };
     let Some(link) = partition.find(unaccepted_link).await? else { return answer };
     partition.commit(namespace, Kind::Accept(gift::Accept { link: link.hash, request: Bytes::new() })).await?;
     partition.commit(namespace, Kind::Redeem(command)).await
+}
+
+/// Records a redemption that a restore has lost. `v` has the violations of the request's other fields, and `by` is the
+/// operator's name.
+pub(super) async fn record_use(
+    At { partition, namespace, .. }: At<'_>,
+    mut v: Violations,
+    by: String,
+    message: v1::ResolveGiftRequest,
+) -> Result<v1::ResolveGiftResponse, Error> {
+    let shop = v.name("shop", &message.shop, 1..=SHOP_CHARS_MAX);
+    v.require(message.was_sent, "was_sent", || "expected true when shop is set".into());
+    v.require(partition.find(is_restored).await?, "shop", || {
+        "expected none, because the cluster was never restored: redeem the gift's code".into()
+    });
+    v.finish(())?;
+    require_level(partition, LEVEL_FOURTH)?;
+    let lost_use = Some(LostUse { shop, by });
+    let command = recovery::Command { gift: message.gift_id.clone(), lost_use, ..Default::default() };
+    partition.commit_as::<Recovery>(namespace, command).await?;
+    let gift = partition.find(|rows| gift::get(rows, namespace, &message.gift_id)).await?;
+    Ok(v1::ResolveGiftResponse { gift: gift.map(convert::shown) })
+}
+
+fn is_restored(rows: &dyn Read) -> Result<bool, StoreError> {
+    Ok(scheduler::read::status(rows)?.epoch > 1)
 }
 
 #[cfg(test)]
@@ -162,6 +198,15 @@ mod tests {
         for gift in [&erased, &marked, &reserved()] {
             assert_eq!(token(gift, LEVEL_FOURTH, 1), token(&erased, LEVEL_CONTROL, 1));
         }
+    }
+
+    #[test]
+    fn a_gift_that_is_sent_anew_has_another_link_and_other_keys() {
+        let restored = Some(Box::new(gift::Restored { sent_anew_at: 9, ..Default::default() }));
+        let anew = Gift { restored, ..reserved() };
+        assert_ne!(token(&anew, LEVEL_FOURTH, 1), token(&reserved(), LEVEL_FOURTH, 1));
+        let keys = [&reserved(), &anew].map(|gift| key_prefix("shop", gift, "SMS"));
+        assert_eq!(keys, ["shop/g/1/send/SMS/", "shop/g/1-9/send/SMS/"]);
     }
 
     #[test]

@@ -69,11 +69,17 @@ impl List for OfPhone {
 
 impl Lead<v1::ResendGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::ResendGiftRequest) -> Result<v1::ResendGiftResponse, Error> {
+        // The number is checked first. The CLI relies on that to recognize a node that would ignore it.
+        let phone = match people::contact(&message.phone) {
+            _ if message.phone.is_empty() => None,
+            Some(people::Contact::Phone(phone)) => Some(phone),
+            _ => return Err(Error::invalid("phone", "expected a Korean number, or one with + and its country code")),
+        };
         let command = command(SupportKind::Resend(()), message.gift_id, &message.request_id)?;
-        let corrected = !message.phone.is_empty();
-        let (gift, receipt, replayed) = match corrected {
-            true => self.correct(at, command, &message.phone).await?,
-            false => collisions::retry(|_| self.resend(at, command.clone())).await?,
+        let corrected = phone.is_some();
+        let (gift, receipt, replayed) = match phone {
+            Some(phone) => self.correct(at, command, phone).await?,
+            None => collisions::retry(|_| self.resend(at, command.clone())).await?,
         };
         Ok(v1::ResendGiftResponse { gift: Some(gift), receipt: Some(receipt), replayed, corrected })
     }
@@ -90,10 +96,7 @@ impl GiftHandler {
     }
 
     /// Commits `command` as a correction of the recipient's number.
-    async fn correct(&self, at: At<'_>, command: SupportCommand, phone: &str) -> Result<Committed, Error> {
-        let Some(people::Contact::Phone(phone)) = people::contact(phone) else {
-            return Err(Error::invalid("phone", "expected a Korean number, or one with + and its country code"));
-        };
+    async fn correct(&self, at: At<'_>, command: SupportCommand, phone: String) -> Result<Committed, Error> {
         require_level(at.partition, LEVEL_FOURTH)?;
         let vault = self.node.gift_vault()?;
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &command.gift)).await?;

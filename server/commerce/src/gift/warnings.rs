@@ -7,18 +7,25 @@ use node::wire::moment;
 use scheduler::time::Timestamp;
 
 use super::calendar;
+use crate::payment::with_deadline;
 
 /// Returns the warning for a gift that waits to be sent, if it can outlive its provider's deadline for refunds.
 pub(super) fn of_refund(zones: &Zones, gift: &Gift, payment: Option<&Payment>) -> Option<String> {
-    let payment = payment.filter(|payment| payment.refundable_until != 0 && gift.state() == State::Reserved)?;
+    let Payment { refundable_until, method, .. } = with_deadline(payment?.clone());
     let sent = Timestamp::from_millis(gift.send_at);
     let expires_at = calendar::moments(zones, &gift.recipient().zone, gift.product(), sent).ok()?.expires_at;
-    (expires_at >= payment.refundable_until).then(|| {
-        let [deadline, expiry] = [payment.refundable_until, expires_at].map(|ms| moment(Timestamp::from_millis(ms)));
-        format!(
-            "the provider refunds this payment ({}) only until {deadline}, but the gift is valid until {expiry}; an \
-             operator must pay a later refund by other means",
-            payment.method
-        )
-    })
+    if gift.state() != State::Reserved || !(1..=expires_at).contains(&refundable_until) {
+        return None;
+    }
+    let time = |ms| moment(Timestamp::from_millis(ms));
+    let risk = if gift.send_at >= refundable_until {
+        "the gift is sent after that, so not even a failure to send it can be refunded there".to_owned()
+    } else {
+        format!("the gift is valid until {}", time(expires_at))
+    };
+    Some(format!(
+        "the provider refunds this payment ({method}) only until {}, but {risk}; an operator must pay a later refund \
+         by other means",
+        time(refundable_until)
+    ))
 }

@@ -6,10 +6,10 @@ use node::wire::moment;
 use proto::payment::v1;
 use scheduler::time::Timestamp;
 
-/// The end of the year 9999, after which a timestamp has no JSON form. An executor may report any deadline.
-const LAST_MS: u64 = 253_402_300_799_999;
+use super::deadline::with_deadline;
 
 pub(crate) fn shown(payment: Payment) -> v1::Payment {
+    let payment = with_deadline(payment);
     let state = match payment.state() {
         PaymentState::Ready => v1::PaymentState::Ready,
         PaymentState::InProgress => v1::PaymentState::InProgress,
@@ -29,8 +29,10 @@ pub(crate) fn shown(payment: Payment) -> v1::Payment {
         captured_at: at(payment.captured_at),
         refunded_at: at(payment.refunded_at),
         refunded_won: payment.refunded_won(),
+        owed_won: payment.refunding_won().saturating_sub(payment.next_part_won),
+        owed_next_won: payment.next_part_won,
         whole_refund_only: payment.rejects_parts(),
-        refundable_until: at(payment.refundable_until.min(LAST_MS)),
+        refundable_until: at(payment.refundable_until),
         id: payment.id,
         provider: payment.provider,
         payment_key: payment.payment_key,

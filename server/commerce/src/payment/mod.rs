@@ -1,6 +1,7 @@
 //! The handlers of `PaymentService`: payments, refunds, and the reconciliation of the ledger.
 
 mod convert;
+mod deadline;
 mod list;
 mod merge;
 mod reconcile;
@@ -16,6 +17,7 @@ use rpc::calls::{At, Lead};
 use scheduler::store::Read;
 
 pub(crate) use convert::shown;
+pub(crate) use deadline::with_deadline;
 pub(crate) use merge::run as merge_refunds;
 pub(crate) use wait::settled;
 

@@ -9,6 +9,7 @@ use proto::sale::v1;
 use rpc::calls::{At, Lead};
 
 use super::{SaleHandler, convert};
+use crate::payment::with_deadline;
 
 impl Lead<v1::CancelOrderRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::CancelOrderRequest) -> Result<v1::CancelOrderResponse, Error> {
@@ -33,6 +34,7 @@ impl Lead<v1::QuoteCancelRequest> for SaleHandler {
         let quote = sale::quote(&order, &command, now, at.partition.writes_at())
             .map_err(|refusal| Error::Domain { partition, refusal })?;
         let payment = at.partition.find_local(|rows| payment::get(rows, at.namespace, &order.subject()))?;
+        let payment = payment.map(with_deadline);
         let obstacle = match payment.and_then(|payment| payment.refund_obstacle(quote.refund_won(), now)) {
             None => Obstacle::Unspecified,
             Some(RefundObstacle::WholeOnly) => Obstacle::WholeOnly,

@@ -51,7 +51,7 @@ pub fn figures(page: &mut Page, led: &[Replica]) {
         let now = partition.present();
         let is_near = |sale: &sale::Sale| {
             let opens = sale.line.as_ref().map_or(sale.opens_at, |line| line.opens_at.min(sale.opens_at));
-            let (opens, closes) = (Timestamp::from_millis(opens), Timestamp::from_millis(sale.closes_at));
+            let (opens, closes) = (Timestamp::from_millis(opens), Timestamp::from_millis(sale.ends_at()));
             now.after(AROUND) >= opens && now < closes.after(AROUND)
         };
         let look = |rows: &dyn Read| -> Result<Vec<(String, Answer)>, StoreError> {
@@ -104,7 +104,7 @@ fn countdowns(page: &mut Page, partition: &Replica, found: &[(String, Answer)]) 
             ("sale", sale.id.clone()),
             ("partition", partition.number().to_string()),
         ];
-        for (event, at) in [("opens", sale.opens_at), ("closes", sale.closes_at)] {
+        for (event, at) in [("opens", sale.opens_at), ("closes", sale.ends_at())] {
             page.value(&with(&labels, "event", event), (at as f64 - partition.present().as_millis() as f64) / 1_000.0);
         }
     }

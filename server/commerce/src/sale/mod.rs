@@ -66,6 +66,7 @@ pub(crate) fn serve(node: &Node) {
     node.serve::<shows::Shows>();
     node.serve::<stock::CountLeft>();
     node.serve::<stock::Seats>();
+    node.serve::<voucher::reissue::UserExists>();
 }
 
 /// A node's in-memory state for sales: counters, caches and rate limits.
@@ -134,7 +135,9 @@ impl Lead<v1::GetSaleRequest> for SaleHandler {
         let found = at.partition.read(|rows| sale::get(rows, at.namespace, &message.sale_id)).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "sale"))?;
         let reader = readers::Reader { user: &message.user_id, token: &message.token };
-        let is_hidden = self.hidden_from(at.namespace, &message.sale_id, reader, at.call).await?.is_some();
+        // A buyer still needs the date and the description of the show.
+        let state = self.hidden_from(at.namespace, &message.sale_id, reader, at.call).await?;
+        let is_hidden = state.is_some_and(|state| state != sale::PlaceState::Completed);
         let unknown =
             at.partition.read_local(|rows| sale::unknown_payments(rows, Some((at.namespace, &message.sale_id))))?;
         let (unknown_payments, unknown_since) = (convert::count(unknown.count), unknown.since.map(convert::at));

@@ -47,7 +47,7 @@ pub async fn readiness(page: &mut Page, node: &Node) {
 
 /// Returns the namespace and id of each sale that is open or opens soon, and whether it has an item with a price.
 fn near(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, String, bool)>, StoreError> {
-    let is_near = |sale: &Sale| now.after(BEFORE).as_millis() >= sale.opens_at && now.as_millis() < sale.closes_at;
+    let is_near = |sale: &Sale| now.after(BEFORE).as_millis() >= sale.opens_at && now.as_millis() < sale.ends_at();
     let with_price = |(namespace, id): (String, String)| {
         let items = sale::get(rows, &namespace, &id)?.unwrap_or_default().items;
         Ok((namespace, id, items.iter().filter_map(|one| one.item.as_ref()).any(|item| item.price_won > 0)))

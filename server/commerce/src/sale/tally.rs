@@ -2,6 +2,7 @@
 //! The first rejections of each second go with them, if the sale announces rejections.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -82,8 +83,7 @@ async fn tell(tallies: Tallies, partition: Replica, name: Name) {
             rejections.clear();
         }
         let term = partition.group().leadership().borrow().term;
-        // The timestamp serves as a sequence number within the term, because there is at most one tally a second.
-        let number = partition.present().as_millis();
+        let number = next_number(partition.present().as_millis());
         let tally = Tally { sale: name.1.clone(), term, number, items: by_item(counts), rejections };
         for _ in 0..TRIES_MAX {
             let command = Command { kind: Some(Kind::Tally(tally.clone())) };
@@ -97,6 +97,14 @@ async fn tell(tallies: Tallies, partition: Replica, name: Name) {
             }
         }
     }
+}
+
+/// Returns the number of a tally. It follows the time, so that it also grows across a restart within one term, and it
+/// grows while the clock stands still.
+fn next_number(now_ms: u64) -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    NEXT.fetch_max(now_ms, Ordering::Relaxed);
+    NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
 fn by_item(counted: Counts) -> Vec<TallyOfItem> {
@@ -127,6 +135,12 @@ mod tests {
         tallies.lock().insert(name.clone(), counted());
         assert_eq!([tallies.take(&name), tallies.take(&name)], [Some(counted()), None]);
         assert!(tallies.lock().is_empty());
+    }
+
+    #[test]
+    fn numbers_grow_while_the_clock_stands_still() {
+        let numbers = [7, 7, 7].map(next_number);
+        assert!(numbers[0] >= 7 && numbers.is_sorted_by(|one, next| one < next), "{numbers:?}");
     }
 
     #[test]

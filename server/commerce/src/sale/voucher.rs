@@ -1,31 +1,34 @@
-//! Reads, uses and returns vouchers by their codes, and reissues them.
+//! Reads, uses and returns vouchers by their codes.
 
-use domain::sale::{self, Answer, Kind, ReissueVoucher, ReturnVoucher, UseVoucher};
+pub(super) mod reissue;
+
+use bytes::Bytes;
+use domain::sale::{self, Answer, Kind, ReturnVoucher, UseVoucher};
 use domain::{Answered, Detail, Refusal};
-use node::error::{Error, invalid, not_found};
-use node::partition::commands::require_level;
+use node::error::{Error, not_found};
 use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{At, Lead};
-use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::codes::hash;
 use super::{SaleHandler, convert};
 
 impl SaleHandler {
     /// Parses a code as a user typed it, and returns its keyed hash.
-    pub(crate) fn voucher_hash(&self, namespace: &str, code: &str) -> Result<bytes::Bytes, Error> {
+    pub(crate) fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
         let code = rpc::codes::read(code)?;
         Ok(hash(self.node.gift_vault()?, namespace, &code.text))
     }
 
-    /// Converts a voucher, together with its sale, item and order.
-    fn shown_voucher(&self, at: At<'_>, answer: Answer) -> Result<v1::GetVoucherResponse, Error> {
+    /// Converts a voucher, together with its sale, item and order. `code` is the hash of the code that the caller gave.
+    fn shown_voucher(&self, at: At<'_>, answer: Answer, code: &Bytes) -> Result<v1::GetVoucherResponse, Error> {
         let (order, item) = (answer.order.unwrap_or_default(), answer.item.unwrap_or_default());
-        let vault = self.node.gift_vault()?;
-        let voucher =
-            convert::voucher(&order, answer.voucher as usize, at.partition.present(), at.namespace, Some(vault))?;
+        let place = answer.voucher as usize;
+        // A caller with a replaced code must not learn the new one.
+        let current = order.vouchers.get(place).and_then(|voucher| voucher.code.as_ref());
+        let vault = Some(self.node.gift_vault()?).filter(|_| current.is_some_and(|current| current.hash == code));
+        let voucher = convert::voucher(&order, place, at.partition.present(), at.namespace, vault)?;
         Ok(v1::GetVoucherResponse {
             voucher: Some(voucher),
             sale_id: order.sale,
@@ -39,6 +42,7 @@ impl SaleHandler {
         &self,
         at: At<'_>,
         kind: Kind,
+        code: &Bytes,
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
         let Answered { answer, replayed, log_index, time } = self.sale(at, kind).await?;
         if answer.is_use_unknown {
@@ -48,7 +52,7 @@ impl SaleHandler {
             return Err(Error::Domain { partition: at.partition.number(), refusal });
         }
         let receipt = convert::receipt(at.partition.number(), &Answered { answer: (), replayed, log_index, time });
-        Ok((self.shown_voucher(at, answer)?, receipt, replayed))
+        Ok((self.shown_voucher(at, answer, code)?, receipt, replayed))
     }
 }
 
@@ -57,7 +61,7 @@ impl Lead<v1::GetVoucherRequest> for SaleHandler {
         let code = self.voucher_hash(at.namespace, &message.code)?;
         let found = at.partition.find(|rows| sale::voucher(rows, at.namespace, &code)).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "voucher"))?;
-        let mut shown = self.shown_voucher(at, found.answer())?;
+        let mut shown = self.shown_voucher(at, found.answer(), &code)?;
         // A key that this node does not know may be that of a shop.
         if !matches!(self.node.keys().shop_key(at.call.key_id()), Ok(None)) {
             shown.order_id.clear();
@@ -85,9 +89,18 @@ impl Lead<v1::UseVoucherRequest> for SaleHandler {
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
         let key_id = at.call.key_id().to_owned();
-        let command =
-            Kind::UseVoucher(UseVoucher { code, request, shop, amount_won, key_id, shop_key, sale, item, show });
-        let (shown, receipt, replayed) = self.change_voucher(at, command).await?;
+        let command = Kind::UseVoucher(UseVoucher {
+            code: code.clone(),
+            request,
+            shop,
+            amount_won,
+            key_id,
+            shop_key,
+            sale,
+            item,
+            show,
+        });
+        let (shown, receipt, replayed) = self.change_voucher(at, command, &code).await?;
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = shown;
         Ok(v1::UseVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
     }
@@ -104,33 +117,9 @@ impl Lead<v1::ReturnVoucherRequest> for SaleHandler {
         let request = v.request_id("use_id", &message.use_id);
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
-        let (shown, receipt, replayed) =
-            self.change_voucher(at, Kind::ReturnVoucher(ReturnVoucher { code, request, shop_key, number })).await?;
+        let command = Kind::ReturnVoucher(ReturnVoucher { code: code.clone(), request, shop_key, number });
+        let (shown, receipt, replayed) = self.change_voucher(at, command, &code).await?;
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = shown;
         Ok(v1::ReturnVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
-    }
-}
-
-impl Lead<v1::ReissueVoucherRequest> for SaleHandler {
-    async fn lead(&self, at: At<'_>, message: v1::ReissueVoucherRequest) -> Result<v1::ReissueVoucherResponse, Error> {
-        let vault = self.node.gift_vault()?;
-        let v1::ReissueVoucherRequest { sale_id: sale, order_id: order, voucher, user_id: user, .. } = message;
-        sale::check_id("sale_id", &sale).map_err(invalid)?;
-        if !user.is_empty() {
-            domain::check_user("user_id", &user).map_err(invalid)?;
-        }
-        let mut v = Violations::new();
-        v.id("order_id", &order);
-        v.name("reason", &message.reason, 1..=200);
-        v.require(!message.request_id.is_empty(), "request_id", || {
-            "expected a request id, so that a retry does not replace the code again".into()
-        });
-        let request = v.request_id("request_id", &message.request_id);
-        let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request })?;
-        require_level(at.partition, LEVEL_FOURTH)?;
-        let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
-        let order = self.with_codes(at, vault, (&command.sale, &command.order), 1, reissue).await?.answer;
-        let order = convert::order(order, at.partition.present(), at.namespace, Some(vault))?;
-        Ok(v1::ReissueVoucherResponse { order: Some(order) })
     }
 }

@@ -2,11 +2,14 @@
 
 use domain::sale::{Answer, FormerDates, Item};
 
-/// Returns a warning for each item whose sold or held tickets got other dates in the sale's current version.
+/// Returns a warning for each item whose sold or held tickets got other dates in the sale's current version,
+/// and one if the sale is closed because it sold out.
 pub(super) fn of_change(answer: &Answer) -> Vec<String> {
     let version = answer.sale.as_ref().map_or(0, |sale| sale.version);
     let items = answer.items.iter().filter_map(|stocked| stocked.item.as_ref());
-    items.filter_map(|item| Some(of_item(item, item.dates_replaced_by(version)?))).collect()
+    let of_items = items.filter_map(|item| Some(of_item(item, item.dates_replaced_by(version)?)));
+    let sold_out = answer.sale.iter().filter(|sale| sale.ends_at() < sale.closes_at);
+    of_items.chain(sold_out.map(|_| "the sale has sold out, and stays closed until you open it".to_owned())).collect()
 }
 
 fn of_item(item: &Item, former: &FormerDates) -> String {

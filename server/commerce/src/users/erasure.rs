@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use domain::gift;
+use domain::gift::{self, Person, Privacy, PrivacyCommand, PrivacyKind};
 use domain::users::{self, Kind};
 use node::call::Call;
 use node::error::{Error, invalid};
 use node::partition::Partition;
 use proto::user::v1;
 use rpc::calls::Anywhere;
+use scheduler::store::Read;
 
 use super::UserHandler;
 
@@ -58,10 +59,30 @@ impl Anywhere<v1::EraseGiftsRequest> for UserHandler {
             return Ok(answer);
         }
         let v1::EraseGiftsRequest { user_id, before, .. } = message;
+        if before == 0 {
+            erase_received(partition, namespace, &user_id).await?;
+        }
         if partition.read(|rows| gift::list_of_sender(rows, namespace, &user_id, before, 1)).await?.is_empty() {
             return Ok(v1::EraseGiftsResponse { next: 0 });
         }
         let answer = self.change_user(partition, namespace, &user_id, Kind::EraseGifts(before)).await?;
         Ok(v1::EraseGiftsResponse { next: answer.next })
     }
+}
+
+/// Erases a user from the gifts whose recipient has the user's id.
+async fn erase_received(partition: &Partition, namespace: &str, user: &str) -> Result<(), Error> {
+    let (person, mut position) = (Person::Recipient(user.to_owned()), Some(String::new()));
+    while let Some(after) = position {
+        let search = |rows: &dyn Read| {
+            let (gifts, next) = person.gifts(rows, namespace, &after)?;
+            Ok((person.erasure(rows, namespace, &gifts, true)?, next))
+        };
+        let (erase, next) = partition.read(search).await?;
+        let has_gifts = !erase.gifts.is_empty();
+        let command = PrivacyCommand { kind: Some(PrivacyKind::Erase(erase)) };
+        let is_done = !has_gifts || partition.commit_as::<Privacy>(namespace, command).await?.answer;
+        position = if is_done { next } else { Some(after) };
+    }
+    Ok(())
 }

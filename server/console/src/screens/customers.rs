@@ -3,7 +3,7 @@
 
 use node::error::Error;
 use proto::gift::v1::{FindGiftsRequest, GetGiftRequest, Gift, SearchGiftsRequest};
-use proto::sale::v1::{GetOrderRequest, GetVoucherRequest, ListOrdersRequest, Order};
+use proto::sale::v1::{GetOrderRequest, GetVoucherRequest, ListOrdersRequest, ListVouchersRequest, Order, UserVoucher};
 
 use super::gift::masked;
 use crate::calls::reason;
@@ -114,7 +114,26 @@ async fn find(cx: &Cx, text: &str) -> Result<Found, Error> {
             or_nothing(cx.list(first(), request, |page| (page.orders, page.next_page_token)).await)?;
         found.gifts.extend(gifts);
         found.orders.extend(orders);
-        found.is_partial |= !more_gifts.is_empty() || !more_orders.is_empty();
+        // The user may hold vouchers of other users' orders.
+        let request = |page_token, page_size| ListVouchersRequest {
+            user_id: text.into(),
+            page_size,
+            page_token,
+            ..Default::default()
+        };
+        let (held, more_held) = match cx.list(first(), request, |page| (page.vouchers, page.next_page_token)).await {
+            // A cluster without the gift key has no vouchers.
+            Err(error) if reason(&error) == "NOT_CONFIGURED" => Default::default(),
+            listed => or_nothing(listed)?,
+        };
+        for UserVoucher { sale_id, order_id, .. } in held {
+            let is_listed = found.orders.iter().any(|order| order.sale_id == sale_id && order.id == order_id);
+            if !is_listed && found.orders.len() < 2 * FOUND_MAX as usize {
+                let request = GetOrderRequest { sale_id, order_id, ..Default::default() };
+                found.orders.extend(or_nothing(cx.part(request).await)?.order);
+            }
+        }
+        found.is_partial |= !more_gifts.is_empty() || !more_orders.is_empty() || !more_held.is_empty();
     }
     Ok(found)
 }

@@ -73,7 +73,8 @@ fn actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
         }
         _ => Vec::new(),
     };
-    if matches!(gift.state(), GiftState::Reserved | GiftState::Sent) && cx.has_right(Right::FullData) {
+    let is_astray = gift.state() == GiftState::Accepted && gift.transferred && !gift.trouble.is_empty();
+    if (matches!(gift.state(), GiftState::Reserved | GiftState::Sent) || is_astray) && cx.has_right(Right::FullData) {
         actions.push(("correct", tr!(cx, "번호 바로잡기", "Correct number")));
     }
     actions

@@ -61,6 +61,8 @@ pub async fn show(cx: &Cx) -> Answer {
     let countdown = match sale.state() {
         SaleState::Scheduled => format!("{}: {}", cx.t("시작", "Opens"), cx.distance(sale.opens_at)),
         SaleState::Open => format!("{}: {}", cx.t("종료", "Closes"), cx.distance(sale.closes_at)),
+        // It may have closed before its planned time.
+        _ if sale.close_when_sold_out => String::new(),
         _ => cx.distance(sale.closes_at),
     };
     let state = obstacle(&sale).map_or_else(|| cx.state_name(sale.state()), |obstacle| cx.state_name(obstacle));

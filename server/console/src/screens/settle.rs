@@ -21,10 +21,13 @@ pub async fn show(cx: &Cx) -> Answer {
         false => cx.part(GetGiftRequest { gift_id: id.into(), ..Default::default() }).await?.gift,
     };
     let (payment, gift) = (payment.unwrap_or_default(), gift.unwrap_or_default());
+    let if_owed = |won| Cell::Text(if won == 0 { String::new() } else { cx.won(won) });
     let facts = Block::facts([
         (cx.t("원인", "Problem"), Cell::text(&gift.trouble)),
         (cx.t("결제", "Payment"), if payment.id.is_empty() { Cell::text("") } else { cx.state(&payment) }),
-        (cx.t("금액", "Amount"), Cell::Text(cx.won(payment.amount_won))),
+        (cx.t("결제 금액", "Amount paid"), Cell::Text(cx.won(payment.amount_won))),
+        (cx.t("환불할 금액", "Refund owed"), if_owed(payment.owed_won)),
+        (cx.t("그 뒤에 따로 환불할 금액", "Owed in a further refund"), if_owed(payment.owed_next_won)),
         (cx.t("결제사 주문 ID", "Order id at the provider"), Cell::Id(payment.order_id.clone())),
         (cx.t("결제사 오류", "Provider's error"), Cell::text(&payment.error)),
     ]);
@@ -79,12 +82,13 @@ pub async fn show(cx: &Cx) -> Answer {
             version,
             None,
         );
+        let owed = cx.won(payment.owed_won);
         let note = cx
             .field("note", cx.t("환불 방법", "How it was refunded"))
             .hint(cx.t("개인정보는 적지 마세요.", "Leave out personal data."));
         offer(
             "refunded",
-            cx.t("다른 방법으로 환불했습니다", "The customer was paid by other means"),
+            &tr!(cx, "먼저 기록한 뒤, 다른 방법으로 {owed} 지급", "Record first, then pay {owed} by other means"),
             cx.t("환불됨으로 기록", "Record as refunded"),
             version,
             Some(note),

@@ -75,7 +75,7 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
     let is_for_all = declared.service.ends_with(".TopicService")
         || declared.service.ends_with(".NamespaceService")
         || matches!(declared.name, "ApplyBulk" | "BlockUser" | "EraseUser" | "EraseGiftData" | "SetGiftRetention")
-        || declared.name == "ReissueVoucher"
+        || matches!(declared.name, "ReissueVoucher" | "ResendGift")
         || matches!(declared.name, "ReturnVoucher" | "RefundOrder" | "ExtendVoucher" | "DebitWallet" | "RefundGift");
     let is_wanted = match caller {
         // An executor that was given an operator's key would write two entries for each gift.

@@ -55,7 +55,10 @@ impl Query for VoucherQuery {
     type Response = String;
 
     async fn run(&self, replica: &Replica) -> Result<String, Error> {
-        let found = replica.find_local(|rows| sale::voucher(rows, &self.namespace, &self.hash))?;
+        let found = replica.find_local(|rows| match sale::voucher(rows, &self.namespace, &self.hash)? {
+            None => sale::FoundVoucher::of_replaced_code(rows, &self.namespace, &self.hash),
+            found => Ok(found),
+        })?;
         Ok(found.map_or_else(String::new, |sale::FoundVoucher { order, place, .. }| {
             format!("sale_id={} order_id={} voucher={}", order.sale, order.id, place + 1)
         }))

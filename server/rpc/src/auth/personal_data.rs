@@ -45,6 +45,8 @@ const RULES: &[(&str, &[&str], Rule)] = &[
     ("sale.v1.Voucher", &["code"], hidden),
     ("sale.v1.Voucher", &["holder_id"], mask::name),
     ("sale.v1.GetVoucherResponse", &["sale_id", "item_id", "item_name", "order_id"], shown),
+    ("sale.v1.UserVoucher", &["sale_id", "sale_title", "item_id", "item_name", "order_id"], shown),
+    ("sale.v1.ListVouchersResponse", &["next_page_token"], shown),
     ("sale.v1.ListOrdersResponse", &["next_page_token"], shown),
     ("v1.LocalTime", &["date_time", "time_zone", "tzdb_version"], shown),
 ];

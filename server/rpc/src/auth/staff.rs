@@ -7,8 +7,8 @@ use prost::Message;
 use proto::calls::Call;
 use proto::gift::v1::{ResendGiftRequest, SearchGiftsRequest};
 use proto::sale::v1::{
-    CancelOrderRequest, CancelOrderResponse, GetOrderResponse, GetVoucherResponse, ListOrdersRequest, Order,
-    QuoteCancelRequest, ReissueVoucherRequest, ReissueVoucherResponse, Voucher,
+    CancelOrderRequest, CancelOrderResponse, GetOrderResponse, GetVoucherResponse, ListOrdersRequest,
+    ListVouchersResponse, Order, QuoteCancelRequest, ReissueVoucherRequest, ReissueVoucherResponse, Voucher,
 };
 use proto::v1::{ApplyBulkRequest, BulkChange, GetResponse, IfExists, PreviewBulkRequest, ScheduleRequest};
 
@@ -107,6 +107,9 @@ pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Byte
         "GetOrder" => edit(response, |it: &mut GetOrderResponse| hide_all(&mut it.order)),
         "CancelOrder" => edit(response, |it: &mut CancelOrderResponse| hide_all(&mut it.order)),
         "ReissueVoucher" => edit(response, |it: &mut ReissueVoucherResponse| hide_all(&mut it.order)),
+        "ListVouchers" => edit(response, |it: &mut ListVouchersResponse| {
+            it.vouchers.iter_mut().flat_map(|one| &mut one.voucher).for_each(hide)
+        }),
         "GetVoucher" => edit(response, |it: &mut GetVoucherResponse| it.voucher.iter_mut().for_each(hide)),
         "Get" => {
             let trigger = GetResponse::decode(response.clone()).unwrap_or_default().trigger.unwrap_or_default();
@@ -134,6 +137,7 @@ mod tests {
         "ListGifts sender_id page_size page_token",
         "ListNotifications gift_id sender_id",
         "ListOrders sale_id user_id page_size page_token attention",
+        "ListVouchers user_id page_size page_token",
         "QuoteCancel sale_id order_id units seats vouchers in_full",
         "RefundGift gift_id request_id expected_version reason",
         "ReissueVoucher sale_id order_id voucher user_id reason request_id",

@@ -19,6 +19,8 @@ use super::pending::Pending;
 use crate::admin::peak;
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// With less time left, a scrub cannot wait for the ten minutes that a leader keeps the log of a follower that is down.
+const URGENT_WITHIN: Delay = Delay::from_secs(15 * 60);
 /// The hours of the Korean day that are far from midnight, when most gifts are sent.
 const CALM_HOURS: Range<u64> = 2..23;
 
@@ -28,6 +30,7 @@ const JOINS: u64 = 2;
 const STARTS: u64 = 4;
 const IGNORES_PEAKS: u64 = 6;
 const IGNORES_MIDNIGHT: u64 = 7;
+const FORCED: u64 = u64::MAX;
 
 /// The state that the task shares with the queries about it.
 #[derive(Default)]
@@ -93,7 +96,7 @@ impl Task {
             rewritten.push(one.partition);
         }
         self.wait_for_calm(oldest).await;
-        self.node.raft().scrub_files(rewritten.clone()).await?;
+        self.node.raft().scrub_files(rewritten.clone(), self.is_urgent(oldest)).await?;
         if !rewritten.is_empty() {
             tracing::info!(partitions = ?rewritten, "removed erased data from the disk");
         }
@@ -124,10 +127,15 @@ impl Task {
         matches!(peak::find(&self.node, &self.forecast, Call::within(PATIENT)).await, Ok(Some(_)))
     }
 
-    /// Returns the age of an erasure in eighths of `storage.erase_within`. A forced one is as old as possible.
+    fn is_urgent(&self, erased_at: Timestamp) -> bool {
+        let left = erased_at.after(within(&self.node)).since(self.node.present());
+        left < URGENT_WITHIN || self.age(erased_at) == FORCED
+    }
+
+    /// Returns the age of an erasure in eighths of `storage.erase_within`, or [`FORCED`].
     fn age(&self, erased_at: Timestamp) -> u64 {
         if erased_at.as_millis() <= self.control.forced_until_ms.load(Ordering::Relaxed) {
-            return u64::MAX;
+            return FORCED;
         }
         self.node.present().since(erased_at).as_millis() / (within(&self.node).as_millis() / 8).max(1)
     }

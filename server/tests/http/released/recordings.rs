@@ -11,7 +11,9 @@
 use std::fs;
 use std::path::Path;
 
+use domain::gift;
 use golden::Exchanges;
+use scheduler::store::Read;
 use serde_json::Value;
 use server::restore::Options;
 use tempfile::TempDir;
@@ -20,6 +22,7 @@ use super::caller::Caller;
 use super::nodes::{Setup, assert_sound};
 use super::{ANY, kept};
 use crate::golden::files::{packed, unpack};
+use crate::support::until;
 
 /// The recording of a release.
 pub(super) struct Recording {
@@ -110,6 +113,12 @@ impl Recording {
     /// Starts the nodes, and replays the file of records and then that of further `requests`.
     async fn replay(&self, setup: Setup, requests: &str) {
         let mut caller = Caller::start(setup).await;
+        // Leaders end the notifications that the release kept for erased people, which changes the pending triggers.
+        let is_cleaned = |rows: &dyn Read| Ok(gift::is_cleaned(rows)? || !gift::has_gifts(rows)?);
+        for partition in caller.nodes.servers.iter().flat_map(|server| server.node().partitions()) {
+            let is_done = || partition.local().is_none_or(|replica| replica.read_local(is_cleaned).expect("read"));
+            until(async || is_done().then_some(())).await;
+        }
         for (name, any) in [("records", ANY_IN_RECORDS), (requests, &[ANY, ANY_AFTER_WRITES].concat())] {
             let file = format!("{name}.{}.txt", self.number);
             let mut exchanges = Exchanges::of(kept(&file), any);

@@ -141,6 +141,9 @@ pub struct Found {
     /// The gift was not delivered.
     #[arg(long)]
     not_sent: bool,
+    /// After a restore: this shop redeemed the gift after the backup. The gift becomes USED, without its code.
+    #[arg(long, value_name = "SHOP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    used_at: Option<String>,
 }
 
 #[derive(Args)]
@@ -226,9 +229,14 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             paging::print_stream(&mut context.out, "gifts", found, limit, show::attention).await.map(|()| 0)
         }
         Verb::Resolve { id, found, operator, confirm } => {
-            let what = if found.sent { "was sent" } else { "was not sent, which refunds it," };
+            let (shop, was_sent) = (found.used_at.unwrap_or_default(), !found.not_sent);
+            let what = match (was_sent, shop.is_empty()) {
+                (true, true) => "was sent",
+                (true, false) => "was used",
+                (false, _) => "was not sent, which refunds it,",
+            };
             confirm.ask(&format!("recording that {} {what}", clean(&id)))?;
-            let request = ResolveGiftRequest { gift_id: id, was_sent: found.sent, operator, ..Default::default() };
+            let request = ResolveGiftRequest { gift_id: id, was_sent, operator, shop, ..Default::default() };
             let gift = context.client.resolve_gift(request).await?;
             context.out.print(&gift, &format!("{} is {}", clean(&gift.id), show::state(&gift)))?;
             Ok(0)

@@ -21,7 +21,7 @@ pub struct EraseOptions {
 #[derive(Args)]
 #[group(required = true, multiple = false)]
 struct Person {
-    /// The sender id with which the gifts were reserved.
+    /// The person's id. It is erased from gifts whose sender or recipient has it.
     #[arg(long, value_name = "ID")]
     sender: Option<String>,
     /// A phone number or an e-mail address. It is erased from gifts that the person received or sent.

@@ -3,6 +3,7 @@
 mod compare;
 mod list;
 mod repair;
+mod resolve_refund;
 mod statement;
 mod toss;
 mod transactions;
@@ -65,7 +66,10 @@ pub enum Verb {
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Records that you refunded a payment by other means, because its refund has failed. Not for wallet payments.
+    /// Records that you pay a failed refund by other means. Not for wallet payments.
+    ///
+    /// Run it before you pay, and then pay the amount that it prints. Until it is recorded, the provider may still
+    /// refund that amount as a part of the whole payment.
     ResolveRefund {
         /// The id of the gift, or SALE=ORDER for an order.
         id: String,
@@ -130,9 +134,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             decided(context, &payment)
         }
         Verb::ResolveRefund { id, note, operator, confirm } => {
-            confirm.ask(&format!("recording that {} was refunded", clean(&id)))?;
             let request = ResolveRefundRequest { id, note, operator, ..Default::default() };
-            let payment = context.client.resolve_refund(request).await?;
+            let payment = resolve_refund::run(context, request, confirm).await?;
             decided(context, &payment)
         }
         Verb::RetryRefund { id, operator } => {
@@ -202,6 +205,7 @@ fn table(report: &ReconcileResponse) -> Table {
 }
 
 fn detail(payment: &Payment) -> Vec<(&'static str, String)> {
+    let if_any = |won: u64| if won == 0 { String::new() } else { money::price(won) };
     vec![
         ("ID", clean(&payment.id)),
         ("PROVIDER", clean(&payment.provider)),
@@ -212,8 +216,10 @@ fn detail(payment: &Payment) -> Vec<(&'static str, String)> {
         ("CAPTURED AT", timestamp::both(payment.captured_at)),
         ("METHOD", clean(&payment.method)),
         ("REFUNDABLE", if payment.whole_refund_only { "only as a whole" } else { "" }.to_owned()),
-        ("REFUNDABLE UNTIL", timestamp::both(payment.refundable_until)),
+        ("REFUND BY", timestamp::both(payment.refundable_until)),
         ("REFUND", refund(payment).unwrap_or_default().to_owned()),
+        ("OWED", if_any(payment.owed_won)),
+        ("OWED NEXT", if_any(payment.owed_next_won)),
         ("REFUNDED AT", timestamp::both(payment.refunded_at)),
         ("ERROR", clean(&payment.error)),
     ]

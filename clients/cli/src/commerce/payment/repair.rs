@@ -121,7 +121,10 @@ impl Case<'_> {
     fn open_refund(&self, owed_won: u64) -> Option<String> {
         let id = [self.payment.id.as_str()];
         (self.payment.refund() == RefundState::Failed).then(|| match self.refunded_won >= owed_won {
-            true => self.command("payment resolve-refund", &format!("--note restore {OPERATOR}"), &id),
+            true => {
+                let resolve = self.command("payment resolve-refund", &format!("--note restore {OPERATOR}"), &id);
+                format!("already paid, so pay nothing: {resolve}")
+            }
             false => self.command("payment retry-refund", OPERATOR, &id),
         })
     }
@@ -165,7 +168,7 @@ mod tests {
             (GiftState::Accepted, RefundState::Unspecified, 4, Some(LOOK_UP)),
             (GiftState::Used, RefundState::Unspecified, 9, Some(LOOK_UP)),
             (GiftState::Expired, RefundState::Requested, 9, None),
-            (GiftState::Expired, RefundState::Failed, 9, Some("bosingak payment resolve-refund g ")),
+            (GiftState::Expired, RefundState::Failed, 9, Some("already paid, so pay nothing: bosingak")),
             (GiftState::Expired, RefundState::Failed, 4, Some("bosingak payment retry-refund g ")),
         ] {
             let case = Case { namespace: "default", payment: &payment("g", refund), refunded_won };
@@ -183,7 +186,7 @@ mod tests {
             (&order, RefundState::Unspecified, 4, Some("repeat its cancellation and compare again; if it had none: ")),
             (&cancelled, RefundState::Requested, 4, None),
             (&cancelled, RefundState::Requested, 6, Some("bosingak order refund s o --amount 2 --id restore-6 ")),
-            (&cancelled, RefundState::Failed, 4, Some("bosingak payment resolve-refund s=o ")),
+            (&cancelled, RefundState::Failed, 4, Some("already paid, so pay nothing: bosingak")),
             (&cancelled, RefundState::Failed, 3, Some("bosingak payment retry-refund s=o ")),
             (&unpaid, RefundState::Requested, 9, None),
         ] {

@@ -5,6 +5,7 @@ mod export;
 pub mod line;
 mod omissions;
 pub mod order;
+mod postponement;
 mod put;
 mod refund;
 mod refund_all;

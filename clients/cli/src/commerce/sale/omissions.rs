@@ -58,9 +58,12 @@ const OPTIONS: &[(&str, &str)] = &[
     ("cancelTerms.notCancellable", "--not-cancellable"),
 ];
 
-/// The fields of an item that protect money or stock, as the sale's line does. The list cannot grow, because a put that
-/// has worked would then fail.
+/// The settings that protect money or stock. Add no setting of a release: a put that has worked would then fail.
 const SAFEGUARDS: &[&str] = &[
+    "line",
+    "line.restrictReads",
+    "closeWhenSoldOut",
+    "rejectionTopic",
     "priceWon",
     "providers",
     "giftCard",
@@ -117,19 +120,15 @@ impl Given {
     fn omitted(&self, omission: &Omission) -> Option<Omitted> {
         let (item, path) = (omission.item.as_deref(), omission.path.as_str());
         let field = path.split('.').next().unwrap_or(path);
-        let is_safeguard = path == "line" || SAFEGUARDS.contains(&field);
+        // A file that has an item's terms may leave out their parts.
+        let is_part = item.is_some() && !(matches!(self, Given::File(_)) && self.names(item, field));
+        let is_safeguard = SAFEGUARDS.contains(&path) || (is_part && SAFEGUARDS.contains(&field));
         if self.names(item, path) || (path == "validUntil" && self.names(item, "validDays")) {
             return None;
         }
-        Some(match self {
-            Given::Options(_) => {
-                let option = option(path).map(|option| format!(" ({option})")).unwrap_or_default();
-                Omitted { text: format!("{omission}{option}"), is_safeguard }
-            }
-            Given::File(_) => {
-                Omitted { text: omission.to_string(), is_safeguard: is_safeguard && !self.names(item, field) }
-            }
-        })
+        let option = option(path).filter(|_| matches!(self, Given::Options(_)));
+        let option = option.map(|option| format!(" ({option})")).unwrap_or_default();
+        Some(Omitted { text: format!("{omission}{option}"), is_safeguard })
     }
 
     fn names(&self, item: Option<&str>, path: &str) -> bool {

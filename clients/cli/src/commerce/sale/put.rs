@@ -13,7 +13,7 @@ use super::update::{check_stored, warn_if_reopened};
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
-use crate::common::output::{Format, warn};
+use crate::common::output::Format;
 use crate::common::{omissions, text_file};
 
 #[derive(Args)]
@@ -48,33 +48,32 @@ pub struct PutOptions {
 }
 
 pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, Failure> {
-    let PutOptions { expected: mut expected_version, create_only, yes, .. } = options;
+    let PutOptions { expected, create_only, yes, .. } = options;
     let (sale, given) = sale(options, context.out.format)?;
     let before = match super::get(&context.client, &sale.id).await {
         Err(error) if error.reason() == Some(&Reason::NotFound) => Sale::default(),
         found => found?,
     };
     let omitted = if create_only { Vec::new() } else { find(&before, &sale, &given)? };
-    if omissions::ask(Confirm::new(yes), &omitted)? {
-        // The answer holds only for the settings that the question listed.
-        expected_version = if expected_version == 0 { before.version } else { expected_version };
-    } else if !yes && is_in_use(&before) && omitted.iter().any(|one| one.is_safeguard) {
+    let update = "`bosingak sale update`, which changes only what it names";
+    let dropped = omissions::ask(Confirm::new(yes), &omitted, update)?;
+    let expected_version = dropped.expected_version(expected, before.version);
+    if !dropped.is_confirmed && !yes && is_in_use(&before) && omitted.iter().any(|one| one.is_safeguard) {
         let lost = omissions::list(&omitted);
         let message = format!("the sale is in use, and this put leaves out {lost}; nothing was changed");
-        let hint = "`bosingak sale update`, which changes only what it names, or the same with --yes to remove them";
+        let hint = format!("{update}, or the same with --yes to remove them");
         return Err(Failure::usage("--yes", message, hint));
     }
     if create_only {
         compatibility::require(&context.client, &sale.id, "--create-only").await?;
     } else {
+        super::postponement::ask(Confirm::new(yes), &before, &sale)?;
         compatibility::require_for_settings(&context.client, &before, &sale).await?;
     }
     let request = PutSaleRequest { sale: Some(sale.clone()), expected_version, create_only, ..Default::default() };
     let after = context.client.send(request).await?.sale.unwrap_or_default();
     check_stored(&sale, &after)?;
-    if let Some(warning) = omissions::warning(&omitted) {
-        warn(context.out.format, &format!("left out, and so {warning}"));
-    }
+    dropped.warn(context.out.format);
     warn_if_reopened(context, &before, &after);
     Ok(after)
 }
@@ -144,6 +143,8 @@ mod tests {
             ("--valid-until 2029-01-01T00:00:00Z", "--valid-days 30", &[]),
             ("--off-sale", "", &["--off-sale"]),
             ("--off-sale", "--on-sale", &[]),
+            ("--close-when-sold-out --rejection-topic t", "", &["--close-when-sold-out", "--rejection-topic"]),
+            ("--line 2 --line-restrict-reads", "--line 2", &["--line-restrict-reads"]),
             ("--name n --title t --user-limit 4", "", &[]),
         ] {
             let (after, given) = parsed(new);

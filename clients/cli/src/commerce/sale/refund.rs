@@ -1,7 +1,9 @@
 //! `bosingak order cancel`, `quote` and `refund`: the ways in which the money of an order is refunded.
 
+use std::time::SystemTime;
+
 use clap::Args;
-use proto::payment::v1::RefundObstacle;
+use proto::payment::v1::{GetPaymentRequest, RefundObstacle};
 use proto::sale::v1::{CancelOrderRequest, Order, QuoteCancelRequest, RefundOrderRequest};
 
 use super::{compatibility, order};
@@ -99,14 +101,7 @@ pub(super) async fn quote(context: &mut Context, cancellation: Cancellation) -> 
     let units = units.unwrap_or_default();
     let request = QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
     let quote = context.client.send(request).await?;
-    let obstacle = match quote.refund_obstacle() {
-        RefundObstacle::Unspecified => None,
-        RefundObstacle::WholeOnly => Some("the provider refunds this payment only as a whole, and not this part"),
-        RefundObstacle::DeadlinePassed => Some("the provider's deadline for refunds of this payment has passed"),
-    };
-    if let Some(obstacle) = obstacle {
-        warn(context.out.format, &format!("{obstacle}; an operator would have to pay the refund by other means"));
-    }
+    warn_of(context, quote.refund_obstacle());
     if context.out.is_json() {
         return context.out.message(&quote);
     }
@@ -119,9 +114,35 @@ pub(super) async fn quote(context: &mut Context, cancellation: Cancellation) -> 
     context.out.line(&format!("cancelling {noun} {numbers} now refunds {refund}; the fee is {fee}"))
 }
 
+fn warn_of(context: &Context, obstacle: RefundObstacle) {
+    let cause = match obstacle {
+        RefundObstacle::Unspecified => return,
+        RefundObstacle::WholeOnly => "the provider refunds this payment only as a whole, and not this part",
+        RefundObstacle::DeadlinePassed => "the provider's deadline for refunds of this payment has passed",
+    };
+    warn(context.out.format, &format!("{cause}; an operator would have to pay the refund by other means"));
+}
+
+/// Returns the reason why the provider would reject a refund of a chosen amount, for which there is no quote.
+async fn obstacle(context: &Context, order: &Order, won: u64) -> RefundObstacle {
+    let request = GetPaymentRequest { id: order.payment_order_id.clone(), ..Default::default() };
+    // The refund itself reports an order without a payment.
+    let payment = context.client.get_payment(request).await.unwrap_or_default();
+    let deadline = payment.refundable_until.and_then(|until| SystemTime::try_from(until).ok());
+    let owed_won = won.saturating_add(payment.owed_won + payment.owed_next_won);
+    if deadline.is_some_and(|deadline| deadline <= SystemTime::now()) {
+        RefundObstacle::DeadlinePassed
+    } else if payment.whole_refund_only && owed_won < payment.captured_won {
+        RefundObstacle::WholeOnly
+    } else {
+        RefundObstacle::Unspecified
+    }
+}
+
 pub(super) async fn refund(context: &Context, options: RefundOptions) -> Result<Order, Failure> {
     let RefundOptions { sale, order: order_id, amount, voucher, reason, operator, id, confirm } = options;
     let before = order::get(context, sale.clone(), order_id.clone()).await?;
+    warn_of(context, obstacle(context, &before, amount).await);
     let [sum, price, refunded] = [amount, before.price_won, before.refund_won].map(money::price);
     confirm.ask(&format!("refunding {sum} to {} (price {price}, refunded {refunded})", clean(&before.user_id)))?;
     let voucher = voucher.unwrap_or_default();

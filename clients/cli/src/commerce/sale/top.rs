@@ -148,6 +148,7 @@ fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>, size: 
     let when = match sale.state() {
         SaleState::Scheduled => format!("opens {}", timestamp::relative(sale.opens_at)),
         SaleState::Open => format!("is open, and closes {}", timestamp::relative(sale.closes_at)),
+        SaleState::Closed if sale.close_when_sold_out => "is closed".to_owned(),
         SaleState::Closed | SaleState::Unspecified => format!("closed {}", timestamp::relative(sale.closes_at)),
     };
     let rates: Vec<String> =

@@ -4,8 +4,9 @@ use clap::{Args, ValueEnum};
 use client::{Client, Reason};
 use proto::sale::v1::{Item, PutSaleRequest, Sale, SaleState};
 
-use super::compatibility;
 use super::settings::{ItemOptions, SaleOptions};
+use super::{compatibility, postponement};
+use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::{Failure, UPGRADE};
 use crate::common::output::warn;
@@ -35,6 +36,8 @@ pub struct UpdateOptions {
     /// Removes these settings, separated by commas.
     #[arg(long, value_name = "SETTINGS", value_delimiter = ',')]
     remove: Vec<Removable>,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 /// The optional settings, named like their options.
@@ -69,6 +72,12 @@ pub(super) async fn run(context: &Context, mut options: UpdateOptions) -> Result
         return Err(Failure::usage("sale update", "no setting to change is named", "--stock 200, or --remove line"));
     }
     options.of_item.read_files(context.out.format)?;
+    if options.confirm.is_interactive() {
+        let before = super::get(&context.client, &options.id).await?;
+        let mut after = before.clone();
+        options.apply(&mut after)?;
+        postponement::ask(options.confirm, &before, &after)?;
+    }
     let (before, after) = change(&context.client, &options.id, |sale| options.apply(sale)).await?;
     warn_if_reopened(context, &before, &after);
     Ok(after)

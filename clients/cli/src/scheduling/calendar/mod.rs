@@ -10,12 +10,14 @@ mod table;
 
 use clap::Subcommand;
 use proto::series::v1::{
-    Calendar, DeleteCalendarRequest, GetCalendarRequest, ListCalendarsRequest, PutCalendarRequest,
+    Calendar, CalendarDay, DeleteCalendarRequest, GetCalendarRequest, ListCalendarsRequest, PutCalendarRequest,
     UpdateCalendarRequest,
 };
 
+use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
+use crate::common::omissions;
 use crate::common::output::Output;
 use crate::common::plural::plural;
 use crate::common::table::{Table, clean};
@@ -23,6 +25,8 @@ use crate::common::table::{Table, clean};
 #[derive(Subcommand)]
 pub enum Verb {
     /// Creates a calendar, or replaces all its days. Repeating the command changes nothing.
+    ///
+    /// On a terminal, the command asks before it removes days.
     Put {
         /// The id of the calendar: 1 to 64 characters of `[A-Za-z0-9._-]`.
         id: String,
@@ -31,6 +35,8 @@ pub enum Verb {
         /// Fails if the stored version differs from this one.
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
         expected: u64,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// Adds days to a calendar, such as a temporary holiday to kr-holidays.
     Add {
@@ -66,14 +72,14 @@ pub enum Verb {
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     let (client, out) = (context.client.clone(), &mut context.out);
     match verb {
-        Verb::Put { id, days, expected } => {
-            let request = PutCalendarRequest {
-                id,
-                days: days.read(out.format)?,
-                expected_version: expected,
-                ..Default::default()
-            };
-            let answer = client.send(request).await?;
+        Verb::Put { id, days, expected, confirm } => {
+            let days = days.read(out.format)?;
+            let read = client.send(GetCalendarRequest { id: id.clone(), ..Default::default() }).await;
+            let stored = omissions::stored(read)?.and_then(|answer| answer.calendar).unwrap_or_default();
+            let dropped = omissions::ask(confirm, &omitted(&stored, &days), "`bosingak calendar add`")?;
+            let expected_version = dropped.expected_version(expected, stored.version);
+            let answer = client.send(PutCalendarRequest { id, days, expected_version, ..Default::default() }).await?;
+            dropped.warn(out.format);
             print_change(out, answer.calendar, answer.replayed)?;
         }
         Verb::Add { id, days } => {
@@ -104,6 +110,17 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
     }
     Ok(0)
+}
+
+/// Describes the added days of `stored` that are not among `days`. It lists only the first few.
+fn omitted(stored: &Calendar, days: &[CalendarDay]) -> Vec<String> {
+    let is_lost = |old: &&CalendarDay| !old.built_in && days.iter().all(|new| new.date != old.date);
+    let mut lost: Vec<String> = stored.days.iter().filter(is_lost).map(|day| clean(&day.date)).collect();
+    if lost.len() > 10 {
+        let more = lost.split_off(9).len();
+        lost.push(format!("{more} more days"));
+    }
+    lost
 }
 
 fn print_change(out: &mut Output, calendar: Option<Calendar>, replayed: bool) -> Result<(), Failure> {

@@ -13,7 +13,6 @@ use proto::series::v1::{
 
 use crate::common::context::Context;
 use crate::common::failure::{CONFLICT, Failure, UPGRADE};
-use crate::common::output::warn;
 use crate::common::plural::plural;
 use crate::common::table::clean;
 use crate::common::{omissions, paging};
@@ -108,15 +107,14 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
         Verb::Put(options) => {
             let confirm = options.confirm;
-            let request = options.request()?;
+            let mut request = options.request()?;
             check_support(&client, request.series.as_ref()).await?;
             let wants_days_off = request.series.as_ref().is_some_and(has_days_off);
-            let omitted = omitted::read(&client, request.series.clone().unwrap_or_default()).await?;
-            omissions::ask(confirm, &omitted)?;
+            let (omitted, version) = omitted::read(&client, request.series.clone().unwrap_or_default()).await?;
+            let dropped = omissions::ask(confirm, &omitted, "the same with the options of these settings")?;
+            request.expected_version = dropped.expected_version(request.expected_version, version);
             let answer = client.send(request).await?;
-            if let Some(warning) = omissions::warning(&omitted) {
-                warn(context.out.format, &warning);
-            }
+            dropped.warn(context.out.format);
             check_days_off_stored(wants_days_off, answer.series.as_ref())?;
             let status = answer.series.as_ref().and_then(|series| series.status.clone()).unwrap_or_default();
             print_state(context, answer.series, answer.replayed)?;

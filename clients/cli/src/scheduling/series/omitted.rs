@@ -18,12 +18,15 @@ const RULES: Rules = Rules {
     groups: &["retry"],
 };
 
-/// Returns the settings of the stored series that `request` leaves out.
-pub(super) async fn read(client: &Client, request: Series) -> Result<Vec<Omission>, Failure> {
+/// Returns the settings of the stored series that `request` leaves out, and its version.
+pub(super) async fn read(client: &Client, request: Series) -> Result<(Vec<Omission>, u64), Failure> {
     let read = client.send(GetSeriesRequest { id: request.id.clone(), ..Default::default() }).await;
     match omissions::stored(read)?.and_then(|answer| answer.series) {
-        Some(stored) => compare(stored, &request),
-        None => Ok(Vec::new()),
+        Some(stored) => {
+            let version = stored.status.as_ref().map_or(0, |status| status.version);
+            Ok((compare(stored, &request)?, version))
+        }
+        None => Ok((Vec::new(), 0)),
     }
 }
 

@@ -87,6 +87,8 @@ impl PaymentService for Fake {
             state: PaymentState::Done.into(),
             refund: RefundState::Requested.into(),
             error: "busy \u{1b}[2J".into(),
+            owed_won: 1_500,
+            whole_refund_only: true,
             ..Payment::default()
         };
         ok(GetPaymentResponse { payment: Some(payment) })
@@ -118,7 +120,8 @@ impl PaymentService for Fake {
         let given = request.into_inner();
         refused(&given.id)?;
         let said = given.note == "transferred" && given.operator == "lee";
-        let payment = said.then(|| decided_payment(given.id, PaymentState::Done, RefundState::Done));
+        let done = decided_payment(given.id, PaymentState::Done, RefundState::Done);
+        let payment = said.then_some(Payment { refunded_won: 1_500, ..done });
         ok(ResolveRefundResponse { payment })
     }
 

@@ -89,7 +89,7 @@ async fn every_advised_command_works_and_nothing_is_refunded_twice() {
     site.until("a refund for review", async || !compare(&site, &world).await.is_empty()).await;
     let (id, to_do) = compare(&site, &world).await.remove(0);
     assert!(id == "noon=order-two" && to_do.contains("resolve-refund"), "{id}: {to_do}");
-    site.shell(&to_do).await;
+    site.shell(&to_do[to_do.find("bosingak ").unwrap()..]).await;
     let is_booked = async || world.books().await.unwrap().ours.total.unwrap().refunded_won == all_won.cast_signed();
     site.until("all refunds in the ledger", is_booked).await;
     assert_eq!((compare(&site, &world).await, refunded()), (Vec::new(), all_won));

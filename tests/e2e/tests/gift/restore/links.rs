@@ -30,22 +30,27 @@ async fn start(minutes: &[i64]) -> (Site, World) {
 
 /// Fails if a link or a code is derived from data that an erasure changes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_link_and_its_code_work_whether_an_erasure_came_before_or_after_the_sending() {
-    let (mut site, world) = start(&[20, 20]).await;
+async fn links_survive_an_erasure_before_or_after_the_sending_but_not_a_correction() {
+    let (mut site, world) = start(&[20, 20, 20]).await;
     let erase = |number| format!("bosingak gift erase --recipient {} --yes", phone(number));
     site.exits(0, "bosingak cluster backup backup").await;
     site.exits(0, &erase(0)).await;
     site.advance(20 * 60).await;
     let mut codes = Vec::new();
-    for number in 0..2 {
+    for number in 0..3 {
         world.until_state(&id(number), GiftState::Sent).await.unwrap();
         codes.push(world.accept(&world.links(&phone(number))[0]).await.unwrap());
     }
 
     site.restore("--from backup").await;
     site.exits(0, &erase(1)).await;
+    site.exits(0, &format!("bosingak gift resend {} --phone {}", id(2), phone(9))).await;
     site.exits(0, "bosingak namespace resume *").await;
-    for (number, code) in codes.iter().enumerate() {
+    world.until_state(&id(2), GiftState::Sent).await.unwrap();
+    world.open(&world.links(&phone(9))[0]).await.unwrap();
+    let of_stranger = world.links(&phone(2));
+    assert!(of_stranger.len() == 1 && world.open(&of_stranger[0]).await.is_err(), "{of_stranger:?}");
+    for (number, code) in codes[..2].iter().enumerate() {
         world.until_state(&id(number), GiftState::Sent).await.unwrap();
         let links = world.links(&phone(number));
         assert_eq!(links.len(), 1, "gift {number}");
@@ -57,13 +62,13 @@ async fn a_link_and_its_code_work_whether_an_erasure_came_before_or_after_the_se
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_the_gift_key_the_runbook_gives_every_gift_and_voucher_a_working_link_or_code() {
-    let [sent, accepted, refunded, sending, sent_later] = [0, 1, 2, 3, 4];
-    let (mut site, world) = start(&[20, 20, 20, 25, 30]).await;
+    let [sent, accepted, refunded, sending, sent_later, used, used_later] = [0, 1, 2, 3, 4, 5, 6];
+    let (mut site, world) = start(&[20, 20, 20, 25, 30, 20, 30]).await;
     let times = "--opens 2020-01-01T00:00:00Z --closes 2091-01-01T00:00:00Z";
     site.exits(0, &format!("bosingak sale put noon --item tea --stock 9 --user-limit 9 {times}")).await;
     site.exits(0, "bosingak order place noon order-1 --item tea --user kim --units 2").await;
     site.advance(20 * 60).await;
-    for number in [sent, accepted, refunded] {
+    for number in [sent, accepted, refunded, used] {
         world.until_state(&id(number), GiftState::Sent).await.unwrap();
     }
     let old_code = world.accept(&world.links(&phone(accepted))[0]).await.unwrap();
@@ -74,7 +79,11 @@ async fn without_the_gift_key_the_runbook_gives_every_gift_and_voucher_a_working
     site.exits(0, "bosingak cluster backup backup").await;
     provider(Mode::Ok).await;
     site.advance(5 * 60).await;
-    world.until_state(&id(sent_later), GiftState::Sent).await.unwrap();
+    for number in [sent_later, used_later] {
+        world.until_state(&id(number), GiftState::Sent).await.unwrap();
+    }
+    let record_use = |number| format!("bosingak gift resolve {} --used-at cafe --operator lee --yes", id(number));
+    assert!(site.exits(2, &record_use(used)).await.contains("never restored"));
 
     std::fs::write(site.path("gift.key"), "7".repeat(64)).unwrap();
     let report = site.restore("--from backup --gift-key-lost").await;
@@ -86,11 +95,15 @@ async fn without_the_gift_key_the_runbook_gives_every_gift_and_voucher_a_working
         ids.sort();
         ids
     };
+    for number in [used, used_later] {
+        assert!(site.exits(0, &record_use(number)).await.contains("USED"));
+    }
     assert_eq!(attention().await, [sent, accepted, refunded].map(id));
     site.exits(0, "bosingak namespace resume *").await;
     site.exits(0, &format!("bosingak gift refund {} --yes", id(refunded))).await;
-    let script = RUNBOOK.split_once("```bash\n").and_then(|(_, rest)| rest.split_once("```")).unwrap().0;
-    site.shell(&format!("SALE=noon CLUSTER=new\n{script}")).await;
+    for block in RUNBOOK.split("```bash\n").skip(1) {
+        site.shell(&format!("SALE=noon CLUSTER=new\n{}", block.split_once("```").unwrap().0)).await;
+    }
 
     for number in [sent, accepted, sending, sent_later] {
         let works = async || {
@@ -103,6 +116,7 @@ async fn without_the_gift_key_the_runbook_gives_every_gift_and_voucher_a_working
     assert!(world.redeem(&old_code, "cafe").await.is_err());
     world.until_state(&id(refunded), GiftState::Refunded).await.unwrap();
     assert_eq!(attention().await, [""; 0]);
+    assert_eq!([used, used_later].map(|number| world.links(&phone(number)).len()), [1, 1]);
     let order = GetOrderRequest { sale_id: "noon".into(), order_id: "order-1".into(), ..Default::default() };
     let vouchers = site.client.send(order).await.unwrap().order.unwrap().vouchers;
     assert_eq!(vouchers.len(), 2);

@@ -142,14 +142,16 @@ async fn erased_data_is_gone_within_a_day() -> Result<()> {
     site.assert_gone().await
 }
 
+/// Also covers a node that is down meanwhile, and then gets a snapshot.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_removes_erased_data_at_once() -> Result<()> {
-    let site = Site::start("bosingakd").await?;
+    let mut site = Site::start("bosingakd").await?;
     // The scrub for another person moves the data into compressed tables, and the backup writes an uncompressed one.
     site.run(0, "gift erase --sender another --yes").await?;
     site.run(0, "cluster scrub").await?;
     site.give("erased-last", "erased", ERASED).await?;
     site.directories("before").await?;
+    site.cluster.kill(3)?;
     site.run(0, "gift erase --sender erased --yes").await?;
     for node in site.cluster.ids() {
         site.assert_on_node(node, &Place::Log);
@@ -160,6 +162,12 @@ async fn an_operator_removes_erased_data_at_once() -> Result<()> {
         assert!(ERASED.iter().all(|text| backup.contains(&(text, place.clone()))), "{place:?}: {backup:?}");
     }
 
+    assert!(site.run(5, "cluster scrub").await?.contains("node 3 is unknown"));
+    for node in [1, 2] {
+        assert_eq!(search(&site.cluster.node(node).data(), &ERASED), BTreeSet::new());
+    }
+    site.cluster.spawn(3)?;
+    site.cluster.ready().await?;
     assert!(site.run(0, "cluster scrub").await?.contains("is in a file of any node"));
     site.assert_gone().await
 }

@@ -53,8 +53,16 @@ impl Dumper {
             let is_kept = |path: &str| fields.is_empty() || path.split('/').any(|it| fields.iter().any(|f| f == it));
             dump.0.extend(part.0.into_iter().filter(|(path, _)| is_kept(path)));
         }
-        dump.0.retain(|path, _| !self.ignored.iter().any(|pattern| is_match(pattern, path)));
         Ok(dump)
+    }
+
+    /// Returns the values that differ, except for the ignored ones.
+    pub fn changes(&self, before: &Dump, after: &Dump) -> Vec<Change> {
+        let value = |dump: &Dump, path: &String| dump.0.get(path).map_or(ABSENT, String::as_str).to_owned();
+        let differing = before.0.iter().filter(|(path, old)| after.0.get(*path) != Some(*old)).map(|(path, _)| path);
+        let paths = differing.chain(after.0.keys().filter(|path| !before.0.contains_key(*path)));
+        let compared = paths.filter(|path| !self.ignored.iter().any(|pattern| is_match(pattern, path)));
+        compared.map(|it| Change { path: it.clone(), old: value(before, it), new: value(after, it) }).collect()
     }
 
     /// Returns the last index of each partition, if all nodes have applied it.
@@ -99,14 +107,6 @@ impl Dump {
             }
             _ => _ = self.0.insert(path, text(value)),
         }
-    }
-
-    pub fn changes(&self, after: &Dump) -> Vec<Change> {
-        let paths: BTreeSet<&String> = self.0.keys().chain(after.0.keys()).collect();
-        let value = |dump: &Dump, path: &String| dump.0.get(path).map_or(ABSENT, String::as_str).to_owned();
-        let pairs =
-            paths.into_iter().map(|it| Change { path: it.clone(), old: value(self, it), new: value(after, it) });
-        pairs.filter(|change| change.old != change.new).collect()
     }
 }
 

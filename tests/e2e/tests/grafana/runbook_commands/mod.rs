@@ -113,16 +113,10 @@ impl Shop {
                 self.variables.insert("PAYMENT_KEY".to_owned(), payment.payment_key);
             }
             "code" => {
-                let code = match text.split_once(' ') {
-                    Some((sale, order)) => {
-                        let path = format!("sales/{sale}/orders/{order}");
-                        let order = self.dumper.get(self.world.addresses()[0], &path).await.expect(text);
-                        order["vouchers"][0]["code"].as_str().expect(text).to_owned()
-                    }
-                    None => self.world.accept(self.world.links(text).last().expect(text)).await.expect(text),
-                };
-                std::fs::write(&self.variables["FILE"], &code).expect("written");
-                self.variables.insert("CODE".to_owned(), code);
+                let path = format!("sales/{}", text.replace(' ', "/orders/"));
+                let order = self.dumper.get(self.world.addresses()[0], &path).await.expect(text);
+                let code = order["vouchers"][0]["code"].as_str().expect(text);
+                std::fs::write(&self.variables["FILE"], code).expect("written");
             }
             "fake" => {
                 let switch = serde_json::from_str::<Setting>(text).expect(text).into_switch().expect(text);
@@ -163,7 +157,7 @@ impl Shop {
         let (before, required, allowed) = (&before, &required, &allowed.collect::<Vec<_>>());
         let has_changed = || async move {
             let after = self.settled().await;
-            let changes = before.changes(&after);
+            let changes = self.dumper.changes(before, &after);
             let is_met = required.iter().all(|expected| changes.iter().any(|change| change.is(expected)));
             if is_met { Ok((changes, after)) } else { Err(format!("expected {required:?} in {changes:#?}")) }
         };

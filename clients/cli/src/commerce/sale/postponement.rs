@@ -1,0 +1,70 @@
+//! Asks before sold tickets get a later start or expiry. Their buyers keep it, so a mistyped date cannot be corrected.
+
+use prost_types::Timestamp;
+use proto::sale::v1::{Item, Sale};
+use proto::v1::LocalTime;
+
+use crate::common::confirm::Confirm;
+use crate::common::failure::Failure;
+use crate::common::table::clean;
+use crate::common::{timestamp, when};
+
+/// Asks only on a terminal. A script gets the server's warning afterwards.
+pub(super) fn ask(confirm: Confirm, before: &Sale, after: &Sale) -> Result<(), Failure> {
+    let found = find(before, after);
+    if found.is_empty() || !confirm.is_interactive() {
+        return Ok(());
+    }
+    confirm.ask(&format!("extending the refunds or the validity of sold tickets ({})", found.join("; ")))
+}
+
+fn find(before: &Sale, after: &Sale) -> Vec<String> {
+    let is_ticket = |item: &Item| item.starts_at.is_some() || !item.seats.is_empty() || !item.show.is_empty();
+    let mut found = Vec::new();
+    for old in before.items.iter().filter(|old| is_ticket(old) && old.sold + old.held > 0) {
+        let Some(new) = after.items.iter().find(|new| new.id == old.id) else { continue };
+        let id = clean(&old.id);
+        for (verb, was, will_be) in [
+            ("starts", old.starts_at, resolved(new.starts_at, new.starts_at_local.as_ref())),
+            ("expires", old.valid_until, resolved(new.valid_until, new.valid_until_local.as_ref())),
+        ] {
+            if will_be.map(|at| at.seconds) > was.map(|at| at.seconds) {
+                found.push(format!("{id} {verb} {}", timestamp::both(will_be)));
+            }
+        }
+        if old.valid_days != 0 && new.valid_days > old.valid_days {
+            found.push(format!("{id} is valid for {} days", new.valid_days));
+        }
+    }
+    found
+}
+
+/// Returns `None` for a local time that cannot be resolved, which the server rejects.
+fn resolved(at: Option<Timestamp>, local: Option<&LocalTime>) -> Option<Timestamp> {
+    at.or_else(|| local.and_then(|it| when::resolved("", &format!("{} {}", it.date_time, it.time_zone)).ok()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_later_dates_of_sold_tickets_are_questioned() {
+        let sale = |item: Value| -> Sale { crate::common::json::message(json!({ "items": [item] })).expect("a sale") };
+        let before =
+            |sold| sale(json!({ "id": "a", "sold": sold, "validDays": 1, "startsAt": "2027-03-31T10:00:00Z" }));
+        let on = |at| json!({ "id": "a", "startsAtLocal": { "dateTime": at, "timeZone": "Asia/Seoul" } });
+        for (sold, item, questions) in [
+            (1, on("2028-03-31T19:00"), 1),
+            (0, on("2028-03-31T19:00"), 0),
+            (1, on("2027-03-31T19:00"), 0),
+            (1, on("2027-03-01T19:00"), 0),
+            (1, json!({ "id": "a", "validDays": 400 }), 1),
+            (1, json!({ "id": "a", "validUntil": "2028-01-01T00:00:00Z" }), 1),
+        ] {
+            assert_eq!(find(&before(sold), &sale(item.clone())).len(), questions, "{sold} sold, {item}");
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The deadline for refunds of a payment. Before feature level 4 it was not stored, so it is derived from the method.
+
+use domain::payment::Payment;
+use jiff::tz::{Offset, TimeZone};
+use jiff::{SignedDuration, Timestamp};
+
+use super::PROVIDER;
+
+/// The end of the year 9999, after which a timestamp has no JSON form. An executor may report any deadline.
+const LAST_MS: u64 = 253_402_300_799_999;
+
+/// Returns the payment with its `refundable_until`, if that is known.
+pub(crate) fn with_deadline(payment: Payment) -> Payment {
+    let refundable_until = match payment.refundable_until {
+        0 => derived(&payment).unwrap_or_default(),
+        stored => stored.min(LAST_MS),
+    };
+    Payment { refundable_until, ..payment }
+}
+
+/// Returns the deadline that the executors of release 0.3.0 reported for Toss Payments.
+fn derived(payment: &Payment) -> Option<u64> {
+    let paid = Timestamp::from_millisecond(payment.captured_at.try_into().ok()?).ok()?;
+    let paid = paid.to_zoned(TimeZone::fixed(Offset::constant(9)));
+    let until = match (payment.provider.as_str(), payment.method.as_str()) {
+        (PROVIDER, "휴대폰") => {
+            paid.last_of_month().and_then(|day| day.tomorrow()).and_then(|day| day.start_of_day())
+        }
+        (PROVIDER, "계좌이체") => paid.checked_add(SignedDuration::from_hours(180 * 24)),
+        _ => return None,
+    };
+    until.ok()?.timestamp().as_millisecond().try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deadline_that_was_not_stored_follows_from_the_method() {
+        // 2027-02-14T00:00:00+09:00.
+        let (captured_at, day) = (1_802_530_800_000, 86_400_000);
+        for (method, refundable_until, expected) in [
+            ("카드", 0, 0),
+            ("휴대폰", 0, captured_at + 15 * day),
+            ("계좌이체", 0, captured_at + 180 * day),
+            ("휴대폰", 7, 7),
+            ("카드", u64::MAX, LAST_MS),
+        ] {
+            let (provider, method) = (PROVIDER.into(), method.into());
+            let payment = Payment { provider, method, captured_at, refundable_until, ..Payment::default() };
+            assert_eq!(with_deadline(payment).refundable_until, expected);
+        }
+    }
+}

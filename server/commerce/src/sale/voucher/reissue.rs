@@ -1,0 +1,78 @@
+//! Replaces the code of a voucher, or passes the voucher to another user.
+
+use domain::sale::{self, Kind, ReissueVoucher};
+use node::cluster::at::Query;
+use node::error::{Error, invalid, not_found};
+use node::partition::Replica;
+use node::partition::commands::require_level;
+use node::validate::Violations;
+use proto::sale::v1;
+use rpc::auth::session_token::slot_of_id;
+use rpc::calls::{At, Lead};
+use scheduler::upgrade::LEVEL_FOURTH;
+
+use crate::sale::{SaleHandler, convert};
+
+impl Lead<v1::ReissueVoucherRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::ReissueVoucherRequest) -> Result<v1::ReissueVoucherResponse, Error> {
+        let vault = self.node.gift_vault()?;
+        let v1::ReissueVoucherRequest { sale_id: sale, order_id: order, voucher, user_id: user, .. } = message;
+        sale::check_id("sale_id", &sale).map_err(invalid)?;
+        if !user.is_empty() {
+            domain::check_user("user_id", &user).map_err(invalid)?;
+        }
+        let mut v = Violations::new();
+        v.id("order_id", &order);
+        v.name("reason", &message.reason, 1..=200);
+        v.require(!message.request_id.is_empty(), "request_id", || {
+            "expected a request id, so that a retry does not replace the code again".into()
+        });
+        let request = v.request_id("request_id", &message.request_id);
+        let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request })?;
+        require_level(at.partition, LEVEL_FOURTH)?;
+        self.check_holder(at, &command).await?;
+        let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
+        let order = self.with_codes(at, vault, (&command.sale, &command.order), 1, reissue).await?.answer;
+        let order = convert::order(order, at.partition.present(), at.namespace, Some(vault))?;
+        Ok(v1::ReissueVoucherResponse { order: Some(order) })
+    }
+}
+
+impl SaleHandler {
+    /// Rejects a new holder who could never read the code. Only the ids of `UserService` can be checked, and a buyer
+    /// with such an id shows that the namespace uses them.
+    async fn check_holder(&self, at: At<'_>, command: &ReissueVoucher) -> Result<(), Error> {
+        let found = at.partition.find(|rows| sale::order(rows, at.namespace, &command.sale, &command.order)).await?;
+        let buyer = found.ok_or_else(|| not_found(at.partition.number(), "order"))?.user;
+        if command.user.is_empty() || command.user == buyer {
+            return Ok(());
+        }
+        let is_known = match slot_of_id(&command.user) {
+            Some(slot) => {
+                let query = UserExists { namespace: at.namespace.to_owned(), id: command.user.clone() };
+                self.node.at(self.node.partition_of_slot(slot), &query, at.call).await?
+            }
+            None => slot_of_id(&buyer).is_none(),
+        };
+        let expected = "expected the id of an existing user, which begins with u_, and not a login";
+        if is_known { Ok(()) } else { Err(Error::invalid("user_id", expected)) }
+    }
+}
+
+/// Asks whether a user exists.
+#[derive(prost::Message)]
+pub(in crate::sale) struct UserExists {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    id: String,
+}
+
+impl Query for UserExists {
+    const NAME: &'static str = "vouchers.user";
+    type Response = bool;
+
+    async fn run(&self, replica: &Replica) -> Result<bool, Error> {
+        Ok(replica.find_local(|rows| domain::users::get(rows, &self.namespace, &self.id))?.is_some())
+    }
+}
