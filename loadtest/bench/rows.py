@@ -150,7 +150,25 @@ ONCE = (
         "valentine --factor 50 --seconds 10 --ceiling",
         "{gifts_sent_per_s:,.0f} sent/s; all 7.5 million would take {whole_midnight_would_take_s:,.0f} s",
     ),
-    Row("flash-sale", "10,000 orders for 400 coupons", "flash-sale", "all answered in {seconds:.2f} s"),
+    Row(
+        "reservation",
+        "reserving and paying for a gift, with 64 callers",
+        "gift-midnight --partitions 16 --count 10000",
+        "p99 {latency_ms[p99]:,.0f} ms, at {throughput_per_s:,.0f} a second",
+    ),
+    Row(
+        "reservation-at-midnight",
+        "the same in the first 30 s after midnight, while 20,000 gifts are sent",
+        "valentine --partitions 16 --seconds 30",
+        "p50 {latency_ms[p50]:,.0f} ms, p99 {latency_ms[p99]:,.0f} ms, at {reservations_per_s_meant:,.0f} a second",
+    ),
+    Row(
+        "flash-sale",
+        "10,000 orders for 400 coupons",
+        "flash-sale --partitions 16",
+        "all answered in {seconds:.2f} s; accepted orders p95 {latency_ms[p95]:.1f} ms, p99 {latency_ms[p99]:.1f} ms;"
+        " rejected ones p99 {latency_ms_of_refusals[p99]:.1f} ms",
+    ),
     Row(
         "coupon-rush",
         "a million requests for 100,000 coupons",
@@ -161,7 +179,8 @@ ONCE = (
         "ticket-opening",
         "a million users line up for 100,000 seats",
         "ticket-opening --partitions 1",
-        "all answered in {seconds_until_all_are_answered:.0f} s",
+        "all answered in {seconds_until_all_are_answered:.0f} s;"
+        " {position_reads_per_s:,.0f} position polls a second, with {joins:,} users in the line",
     ),
     Row(
         "seat-churn",
