@@ -68,6 +68,12 @@ async fn a_pause_without_partition_0_is_in_force_there_before_it_delivers_again(
     within(TopicServiceClient::new(one.channel.clone()).update_topic(update)).await.expect("limited");
     let One { server, dir, holder, .. } = one;
     let holder = holder.expect("placed");
+    // The alarm reads this node's replica of partition 0, which learns nothing after its only voter has stopped.
+    until(async || {
+        let topics = holder.node().partitions()[0].local()?.feed().topics();
+        topics.iter().any(|topic| topic.settings.rate_per_second_total == 5).then_some(())
+    })
+    .await;
     let config = lose_first(server, &holder).await;
     let through = channel(&holder.addresses().client.to_string());
     let mut topics = TopicServiceClient::new(through.clone());
