@@ -158,7 +158,7 @@ ONCE = (
     ),
     Row(
         "reservation-at-midnight",
-        "the same in the first 30 s after midnight, while 20,000 gifts are sent",
+        "reserving for 30 s from a midnight at which 20,000 gifts are due",
         "valentine --partitions 16 --seconds 30",
         "p50 {latency_ms[p50]:,.0f} ms, p99 {latency_ms[p99]:,.0f} ms, at {reservations_per_s_meant:,.0f} a second",
     ),

@@ -5,7 +5,8 @@ use scheduler::lane::Class;
 
 use super::command::{Answer, DecideOrder};
 use super::notify::{self, Change};
-use super::record::{Item, Order, OrderState};
+use super::order_record::{Order, OrderState};
+use super::record::Item;
 use super::{holds, read, transition, voucher};
 use crate::business::Answered;
 use crate::context::Context;

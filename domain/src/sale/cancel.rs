@@ -4,8 +4,8 @@ use scheduler::domain::DomainError;
 
 use super::command::{Answer, CancelOrder};
 use super::notify::Change;
+use super::order_record::{Order, OrderState};
 use super::quote::{Quote, quote};
-use super::record::{Order, OrderState};
 use super::{holds, owner, transition};
 use crate::business::Answered;
 use crate::context::Context;

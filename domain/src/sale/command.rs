@@ -4,7 +4,8 @@ use bytes::Bytes;
 use scheduler::command::LocalTime;
 
 use super::line_record::{Line, Place};
-use super::record::{Counts, Item, Order, Sale};
+use super::order_record::Order;
+use super::record::{Counts, Item, Sale};
 use super::tally::Tally;
 use crate::payment::Ask;
 use crate::secret::Secret;

@@ -8,7 +8,8 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::command::Stocked;
-use super::record::{Item, Order};
+use super::order_record::Order;
+use super::record::Item;
 use crate::context::Context;
 use crate::event::{self, Event};
 use crate::ledger::Day;

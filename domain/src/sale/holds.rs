@@ -8,7 +8,8 @@ use scheduler::time::Timestamp;
 
 use super::command::{Answer, EndOrder, Kind};
 use super::notify::{self, Change};
-use super::record::{Item, Order, OrderState};
+use super::order_record::{Order, OrderState};
+use super::record::Item;
 use super::transition::{self, add_event, change_state, save};
 use super::{line, seats, timer, voucher};
 use crate::business::Answered;

@@ -11,7 +11,8 @@ use scheduler::store::Read;
 
 use super::command::{Kind, Tend};
 use super::line_record::{Place, PlaceState};
-use super::record::{Order, OrderState, Sale};
+use super::order_record::{Order, OrderState};
+use super::record::Sale;
 use super::{departures, line, read, timer, voucher};
 use crate::context::Context;
 use crate::triggers::{self, Named, Purpose};

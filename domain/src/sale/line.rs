@@ -8,7 +8,8 @@ use scheduler::time::Timestamp;
 
 use super::command::{Answer, EndOffers, Kind, Move, MoveInLine};
 use super::line_record::{Line, LineTerms, Place, PlaceState};
-use super::record::{Order, Sale, State};
+use super::order_record::Order;
+use super::record::{Sale, State};
 use super::{departures, timer};
 use crate::business::Answered;
 use crate::context::Context;

@@ -4,8 +4,8 @@
 //! limit is checked in the same command that takes the units. Whether a sale is open depends only on its times and the
 //! time of the log entry. No trigger opens or closes it, but its last order may end it early.
 //!
-//! Start with `record` and `command`. An order then passes `order`, `holds`, `pay`, `owner` and `voucher` or `cancel`;
-//! `transition` has what these share. `line` is the waiting line.
+//! Start with `record`, `order_record` and `command`. An order then passes `order`, `holds`, `pay`, `owner` and
+//! `voucher` or `cancel`; `transition` has what these share. `line` is the waiting line.
 
 mod adjust;
 mod allowance;
@@ -22,6 +22,7 @@ mod line_record;
 mod manage;
 mod notify;
 mod order;
+mod order_record;
 mod owner;
 mod pay;
 mod payment_metrics;
@@ -58,6 +59,7 @@ pub(crate) use housekeeping::timer_dead_lettered;
 pub use line::{Standing, not_admitted, standing, watched_place};
 pub use line_record::{Line, LineTerms, Place, PlaceState, Queue};
 pub use order::{Weighed, weigh};
+pub use order_record::{Event, Order, OrderState, Use, Voucher, VoucherState};
 pub(crate) use owner::{Orders, dead_lettered};
 pub use payment_metrics::{Unknown, payment_outcomes, unknown_payments};
 pub use quote::{Quote, quote};
@@ -65,7 +67,7 @@ pub use read::{
     Voucher as FoundVoucher, attention, count_attention, everywhere, get, item, list, of_user, order, orders, stocked,
     voucher,
 };
-pub use record::{Counts, Event, Item, Order, OrderState, Refused, Sale, State, Use, Voucher, VoucherState};
+pub use record::{Counts, Item, Refused, Sale, State};
 pub use rejections::{REJECTIONS_MAX, Rejection, is_announced};
 pub use seat_map::Block;
 pub use seats::{Plan, Seat, plan};

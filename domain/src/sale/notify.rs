@@ -2,7 +2,7 @@
 
 use scheduler::domain::DomainError;
 
-use super::record::{Order, OrderState};
+use super::order_record::{Order, OrderState};
 use crate::context::Context;
 use crate::event::{self, Event};
 use crate::triggers::Purpose;

@@ -4,7 +4,7 @@ use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::command::{Answer, EndOrder};
-use super::record::{Order, OrderState};
+use super::order_record::{Order, OrderState};
 use super::transition::{self, add_event, change_state, save, wrong_state};
 use super::{holds, payment_metrics};
 use crate::business::Answered;

@@ -4,7 +4,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 
 use super::command::{Answer, PayOrder};
-use super::record::{Order, OrderState};
+use super::order_record::{Order, OrderState};
 use super::transition::{self, add_event, save, wrong_state};
 use super::{holds, seats, voucher};
 use crate::business::Answered;

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use super::record::Order;
+use super::order_record::Order;
 use super::transition;
 use crate::context::Context;
 use crate::payment::{Outcome, Payment};

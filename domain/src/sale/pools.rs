@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 
 use super::command::Stocked;
-use super::record::{Item, Order};
+use super::order_record::Order;
+use super::record::Item;
 use super::show::have_same_seats;
 use crate::refusal::{Detail, Refusal};
 

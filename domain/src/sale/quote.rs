@@ -4,7 +4,7 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
 use super::command::CancelOrder;
-use super::record::{Order, OrderState, VoucherState};
+use super::order_record::{Order, OrderState, VoucherState};
 use super::terms::Terms;
 use super::transition::wrong_state;
 use crate::ledger::Day;

@@ -6,7 +6,8 @@ use std::ops::ControlFlow;
 use scheduler::store::{Read, StoreError};
 
 use super::command::{Answer, Stocked};
-use super::record::{Counts, Item, Order, OrderPlace, Sale, VoucherPlace};
+use super::order_record::{Order, OrderPlace, VoucherPlace};
+use super::record::{Counts, Item, Sale};
 use super::{dates, pools, show};
 use crate::{keys, stored, subject};
 
@@ -153,11 +154,11 @@ pub struct Voucher {
 
 impl Voucher {
     /// Returns the voucher itself.
-    pub fn voucher(&self) -> &super::record::Voucher {
+    pub fn voucher(&self) -> &super::order_record::Voucher {
         &self.order.vouchers[self.place]
     }
 
-    pub(super) fn voucher_mut(&mut self) -> &mut super::record::Voucher {
+    pub(super) fn voucher_mut(&mut self) -> &mut super::order_record::Voucher {
         &mut self.order.vouchers[self.place]
     }
 

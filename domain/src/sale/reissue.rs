@@ -9,7 +9,7 @@ use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::command::{Answer, ReissueVoucher};
 use super::notify::Change;
-use super::record::{Order, OrderPlace, OrderState, VoucherState};
+use super::order_record::{Order, OrderPlace, OrderState, VoucherState};
 use super::transition::{self, wrong_state};
 use super::voucher;
 use crate::business::Answered;

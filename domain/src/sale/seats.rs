@@ -12,7 +12,8 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::command::PlaceOrder;
-use super::record::{Item, Order, OrderState};
+use super::order_record::{Order, OrderState};
+use super::record::Item;
 use super::seat_map::{Block, SeatName};
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};

@@ -4,7 +4,8 @@
 use scheduler::domain::DomainError;
 
 use super::command::Stocked;
-use super::record::{Counts, Order, Sale, State};
+use super::order_record::Order;
+use super::record::{Counts, Sale, State};
 use super::{manage, read, transition};
 use crate::context::Context;
 use crate::keys;

@@ -3,7 +3,8 @@
 use scheduler::domain::DomainError;
 
 use super::notify::{self, Change};
-use super::record::{Buyer, Counts, EVENTS_MAX, Event, Item, Order, OrderState};
+use super::order_record::{Buyer, EVENTS_MAX, Event, Order, OrderState};
+use super::record::{Counts, Item};
 use super::{dates, line, read, seats, sold_out};
 use crate::context::Context;
 use crate::keys;

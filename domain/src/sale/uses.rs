@@ -7,8 +7,8 @@ use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
+use super::order_record::{USES_MAX, Use};
 use super::read::Voucher as Found;
-use super::record::{USES_MAX, Use};
 use crate::context::Context;
 use crate::{keys, stored};
 

@@ -9,7 +9,7 @@ use scheduler::store::{Read, StoreError};
 use super::allowance::Allowance;
 use super::command::{Answer, ReturnVoucher, ShopKey, UseVoucher};
 use super::notify::{self, Change};
-use super::record::{Order, Use, Voucher, VoucherPlace, VoucherState};
+use super::order_record::{Order, Use, Voucher, VoucherPlace, VoucherState};
 use super::uses::{self, Known};
 use super::{read, transition};
 use crate::business::Answered;

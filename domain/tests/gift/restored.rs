@@ -133,7 +133,7 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
         resend(&mut world, 1);
         assert!(!is_listed(&world) && !has_code(&world, &old), "{state:?}");
         world.failed(&world.notify());
-        assert!(is_listed(&world), "{state:?}, after the new link reached nobody");
+        assert!(is_listed(&world), "{state:?}, after the new link was not delivered");
         let (recipient, draw) = (Some(stranger()), Some(world.draw()));
         let redirect = Edit { gift: "g1".into(), sender: sender().id, recipient, draw, ..Edit::default() };
         assert_eq!(world.ask(Kind::Edit(redirect)).unwrap_err().reason(), Reason::WrongState);

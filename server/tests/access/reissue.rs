@@ -1,4 +1,4 @@
-//! Who may reissue a voucher, and who learns its new code.
+//! The roles that may reissue a voucher, and the callers that can read its new code.
 
 use serde_json::Value::{self, Null};
 use serde_json::json;
