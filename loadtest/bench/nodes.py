@@ -1,4 +1,4 @@
-"""Three nodes on loopback, with the settings that bosingak-loadtest gives its own."""
+"""Three nodes on loopback, with the partitions of `bosingak setup` and the threads that bosingak-loadtest allows."""
 
 import os
 import random
@@ -14,9 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 NODES = 3
-PARTITIONS = 4
+PARTITIONS = 16
 READY_SECONDS = 30
 COUNTED_SECONDS = 10
+PEAK = re.compile(r"^VmHWM:\s*(\d+) kB$", re.MULTILINE)
 PENDING = re.compile(r"^bosingak_triggers_pending\{.*?partition=\"(\d+)\".*\} (\S+)$", re.MULTILINE)
 
 
@@ -46,6 +47,12 @@ class Cluster:
 
     clients: list[str]
     admins: list[str]
+    pids: tuple[int, ...] = ()
+
+    def rss_bytes_max(self) -> int:
+        """Returns the largest resident set that any node has had."""
+        peaks = (PEAK.findall(Path(f"/proc/{pid}/status").read_text()) for pid in self.pids)
+        return max((1024 * int(kilobytes) for found in peaks for kilobytes in found), default=0)
 
     def pending(self) -> int:
         """Returns the number of triggers that wait for their due time."""
@@ -93,4 +100,4 @@ def cluster(program: Path, data: Path, log: Path) -> Iterator[Cluster]:
             if time.monotonic() > deadline or any(process.poll() is not None for process in processes):
                 raise RuntimeError(f"the nodes did not become ready, see {log.name}")
             time.sleep(0.05)
-        yield Cluster(clients, admins)
+        yield Cluster(clients, admins, tuple(process.pid for process in processes))
