@@ -1,4 +1,4 @@
-"""A fake node for the three calls of a worker. Tests use it for responses that a real cluster rarely gives."""
+"""A fake node for batches and the calls of a worker. Tests use it for responses that a real cluster rarely gives."""
 
 import http.server
 import itertools
@@ -12,7 +12,7 @@ from support import PATIENCE, until
 HANG_UP = object()
 
 _COUNTER = itertools.count(1)
-_UNKNOWN_TO_OLD = {"pollId", "lostPollIds", "notStarted", "release", "snooze", "atLeast", "cause"}
+_UNKNOWN_TO_OLD = {"pollId", "lostPollIds", "notStarted", "omitReceipts", "release", "snooze", "atLeast", "cause"}
 
 
 def delivery(id, *, epoch=1, **more):
@@ -88,6 +88,9 @@ class Node(http.server.ThreadingHTTPServer):
         self.extensions.append(body)
         lost = [lease for lease in body["leases"] if lease["id"] in self.lost]
         return {"extended": [lease for lease in body["leases"] if lease not in lost], "lost": lost}
+
+    def schedule(self, body):
+        raise NotImplementedError("a test of batches replaces this")
 
     def complete(self, body):
         self.outcomes.update({outcome["id"]: outcome for outcome in body["outcomes"]})

@@ -39,7 +39,7 @@ def await_renewals(node):
 
 
 class Polls(unittest.TestCase):
-    def test_a_worker_asks_only_for_jobs_that_it_can_start(self):
+    def test_a_new_worker_asks_only_for_jobs_that_it_can_start(self):
         with Node([delivery("a"), delivery("b")], [delivery("c")]) as node, Jobs(node.client(), concurrency=3) as jobs:
             until(lambda: len(jobs.started) == 3)
             await_renewals(node)

@@ -1,6 +1,7 @@
 """Client and worker for Bosingak, a replicated scheduler."""
 
 from ._async_client import AsyncClient
+from ._batch import Schedule
 from ._calendars import Calendar
 from ._client import Client
 from ._dead_letters import BulkPreview
@@ -57,6 +58,7 @@ __all__ = [
     "Retry",
     "RetryPolicy",
     "Rule",
+    "Schedule",
     "Scheduled",
     "Series",
     "SeriesRun",

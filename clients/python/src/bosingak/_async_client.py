@@ -6,15 +6,17 @@ import functools
 import os
 import ssl
 import threading
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence
 from concurrent.futures import Executor, Future
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 
+from ._batch import Schedule
 from ._calendars import CalendarCalls
 from ._client import Client
 from ._dead_letters import DeadLetterCalls
+from ._errors import BosingakError
 from ._executor import DaemonExecutor
-from ._models import Event
+from ._models import Event, Scheduled
 from ._requests import Filter
 from ._series import SeriesCalls
 from ._threads import spawn
@@ -141,6 +143,10 @@ class AsyncClient(_AsyncCalls):
         """Closes idle connections and threads. A later call opens new ones."""
         self._client.close()
         self._threads.close()
+
+    async def schedule_many(self, items: Iterable[Schedule]) -> list[Scheduled | BosingakError]:
+        """Like `Client.schedule_many`. It reads the items in the caller's thread, to which a cursor may be bound."""
+        return await self._threads.run(functools.partial(self._client.schedule_many, list(items)))
 
     schedule = _awaitable(Client.schedule)
     debounce = _awaitable(Client.debounce)

@@ -5,14 +5,15 @@ import math
 import os
 import ssl
 import time
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Self, Unpack
 
-from . import _access, _requests
+from . import _access, _batch, _requests
+from ._batch import Schedule
 from ._calendars import CalendarCalls
 from ._dead_letters import DeadLetterCalls
-from ._errors import ConfigurationError, UnavailableError, invalid, of_problem
+from ._errors import BosingakError, ConfigurationError, UnavailableError, of_problem
 from ._models import Debounced, Duration, Event, Json, LocalTime, Receipt, Scheduled, Trigger
 from ._requests import Content, Filter, IfExists, or_random, segment
 from ._series import SeriesCalls
@@ -88,19 +89,21 @@ class Client:
 
         The last two need an `id`. Their retries are recognized by `request_id`, which is random by default.
         """
-        if if_exists in ("replace", "restart"):
-            if id is None:
-                raise invalid("id", f"expected the id of the trigger to {if_exists}")
-            request_id = or_random(request_id)
-        elif request_id is not None:
-            raise invalid("request_id", 'expected it only with if_exists "replace" or "restart"; pass it as id')
-        id = or_random(id)
-        body = {**_requests.schedule(topic, id, at, after, if_exists, content), "requestId": request_id}
+        body = _requests.retryable_schedule(topic, id, at, after, if_exists, request_id, content)
         try:
-            return Scheduled._read(id, self._transport.call("POST", "triggers", body))
+            return Scheduled._read(body["id"], self._transport.call("POST", "triggers", body))
         except UnavailableError as error:
-            error.request_id = request_id or id
+            error.request_id = body.get("requestId") or body["id"]
             raise
+
+    def schedule_many(self, items: Iterable[Schedule]) -> list[Scheduled | BosingakError]:
+        """Schedules any number of triggers with few calls, and returns the result or the error of each, in order.
+
+        It reads all items before it sends one. Each succeeds or fails by itself, and those of one id apply in order.
+        Transient failures are retried. When the timeout passes without progress, all remaining items get an
+        `UnavailableError`; pass the same objects again to retry them.
+        """
+        return _batch.schedule_many(self._transport, items)
 
     def debounce(
         self,

@@ -7,6 +7,9 @@ from typing import Self
 
 from ._models import FencingToken, Json
 
+# A shorter wait for a handler is negligible beside a maximum run time, which is at least a second.
+_LATE_S = 0.01
+
 
 class Lease:
     """The right to work on one delivery. Timestamps are monotonic seconds."""
@@ -17,8 +20,10 @@ class Lease:
         self.id = self.key[0]
         # When the handler started. Until then, when the delivery arrived.
         self.since = renewed
-        # The job waits for its turn to run alone, or for an earlier handler of its trigger.
-        self.is_waiting = False
+        # The job waits for a free handler, for its turn to run alone, or for an earlier handler of its trigger.
+        self.is_waiting = True
+        # The job has started late, and the server still counts the wait towards its maximum run time.
+        self.needs_restart = False
         # The end of the topic's maximum run time.
         self.deadline: float | None = None
         self.lost = threading.Event()
@@ -37,7 +42,9 @@ class Lease:
         return type(self), (self.name, self.partition, self.length, self.renewed)
 
     def start(self, max_run_time: float | None) -> None:
-        self.is_waiting, self.since = False, time.monotonic()
+        now = time.monotonic()
+        self.needs_restart = bool(max_run_time) and now > self.since + _LATE_S
+        self.is_waiting, self.since = False, now
         self.deadline = self.since + max_run_time if max_run_time else None
 
     def lose(self, reason: str, *, is_interrupted: bool = False) -> None:
@@ -60,4 +67,5 @@ class Lease:
 
 def key_of(name: Json) -> tuple[str, FencingToken]:
     """Returns the key that distinguishes the lease of a delivery from all others."""
-    return name["id"], FencingToken(*(int(name["token"][part]) for part in FencingToken._fields))
+    token = name["token"]
+    return name["id"], FencingToken(int(token["epoch"]), int(token["term"]), int(token["counter"]))

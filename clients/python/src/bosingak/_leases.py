@@ -3,7 +3,7 @@
 import math
 import threading
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from typing import TypeVar
 
 from . import _outcomes
@@ -22,8 +22,12 @@ _RENEW_EVERY_S = 0.25
 _RENEW_TIMEOUT_S = 3.0
 # The time in which a handler must end after it has lost its lease.
 _GRACE_S = 10.0
-# Even with the longest errors, this many outcomes fit into the 1 MiB limit of a request.
-_REPORTS_MAX = 64
+# A lease is first renewed at this age, which spares most fast jobs a renewal.
+_RENEW_AGE_S = 0.1
+# The protocol's limit for the leases or outcomes of one call.
+_ITEMS_MAX = 1000
+# An outcome with an error text counts as this many, so that a report stays within the 1 MiB limit of a request.
+_TEXT_WEIGHT = 16
 
 
 class Leases:
@@ -37,10 +41,12 @@ class Leases:
         self._transport, self._executor, self._is_stopping = transport, executor, is_stopping
         self._closed = threading.Event()
         # Guards the fields below, and signals their changes.
-        self._changed = threading.Condition()
+        self.changed = threading.Condition()
         self._held: set[Lease] = set()
         self._outcomes: dict[Lease, Json] = {}
         self._abandoned: set[Lease] = set()
+        # Servers before 0.3.0 reject this.
+        self._report_options: Json = {"omitReceipts": True}
         # The reason why all handlers are interrupted, and when those that still run are abandoned.
         self._interruption, self._abandon_at = "", math.inf
 
@@ -50,57 +56,81 @@ class Leases:
 
     def close(self) -> None:
         """Ends renewals and reports, and logs the jobs that remain unreported."""
-        with self._changed:
+        with self.changed:
             _log_unreported(self._held)
             self._closed.set()
-            self._changed.notify_all()
+            self.changed.notify_all()
 
     @property
     def abandoned(self) -> int:
         """The number of abandoned handlers that are still running."""
         return len(self._abandoned)
 
+    @property
+    def held(self) -> int:
+        return len(self._held)
+
+    @property
+    def unfinished(self) -> int:
+        """The number of held leases that have no outcome yet."""
+        return len(self._held) - len(self._outcomes)
+
     def wait_for(self, condition: Callable[[Collection[Lease]], Value]) -> Value:
         """Waits briefly for a condition on the held leases, and returns its last value."""
-        with self._changed:
-            return self._changed.wait_for(lambda: condition(self._held), PAUSE_S)
+        with self.changed:
+            return self.changed.wait_for(lambda: condition(self._held), PAUSE_S)
 
     def hold(self, lease: Lease) -> None:
-        with self._changed:
+        """Renews the lease of a waiting job from now on."""
+        with self.changed:
             self._held.add(lease)
+
+    def begin(self, lease: Lease, max_run_time: float | None) -> None:
+        """Marks the job of a held lease as started."""
+        with self.changed:
+            lease.start(max_run_time)
             self._pass_on_interruption([lease])
 
-    def supersede(self, lease: Lease) -> bool:
-        """Signals the unfinished jobs of this new lease's trigger that they should stop. Returns whether any exist."""
-        with self._changed:
-            earlier = [one for one in self._unfinished() if one.id == lease.id]
-        for one in earlier:
-            one.check_deadline()
-            one.lose("the trigger was delivered again")
-        return bool(earlier)
+    def supersede(self, leases: list[Lease]) -> set[Lease]:
+        """Signals the unfinished jobs of these new leases' triggers to stop. Returns the leases that have such jobs."""
+        by_id: dict[str, list[Lease]] = {}
+        with self.changed:
+            for lease in self._unfinished():
+                by_id.setdefault(lease.id, []).append(lease)
+        superseding = set()
+        for lease in leases:
+            for earlier in by_id.setdefault(lease.id, []):
+                earlier.check_deadline()
+                earlier.lose("the trigger was delivered again")
+                superseding.add(lease)
+            by_id[lease.id].append(lease)
+        return superseding
 
     def finish(self, lease: Lease, outcome: Json) -> None:
         """Queues the outcome to be reported."""
-        with self._changed:
+        with self.changed:
             self._abandoned.discard(lease)
             self._held.add(lease)
             self._outcomes[lease] = outcome
-            self._changed.notify_all()
+            self.changed.notify_all()
 
     def forget(self, lease: Lease) -> None:
-        with self._changed:
+        with self.changed:
             self._held.discard(lease)
+            self.changed.notify_all()
 
     def interrupt(self, reason: str, grace: float) -> None:
         """Signals all handlers that they should stop, and abandons them after `grace`. Their jobs use no attempt."""
-        with self._changed:
+        with self.changed:
             self._interruption, self._abandon_at = reason, min(self._abandon_at, time.monotonic() + grace)
             self._pass_on_interruption(self._unfinished())
 
     def renew(self, leases: list[Lease], *, not_started: bool) -> None:
         """Renews the leases once. A failure is only logged, because the next renewal follows soon."""
-        if not leases:
-            return
+        for first in range(0, len(leases), _ITEMS_MAX):
+            self._renew(leases[first : first + _ITEMS_MAX], not_started)
+
+    def _renew(self, leases: list[Lease], not_started: bool) -> None:
         now, by_key = time.monotonic(), {lease.key: lease for lease in leases}
         # Servers before 0.3.0 reject the field, even if it is false.
         body = {"leases": [lease.name for lease in leases], **({"notStarted": True} if not_started else {})}
@@ -115,6 +145,8 @@ class Leases:
             return
         for lease in extended:
             lease.renewed = now
+            if not_started and now >= lease.since:
+                lease.needs_restart = False
         for lease in lost:
             lease.check_deadline()
             lease.lose("the trigger was aborted, or the attempt has expired")
@@ -131,21 +163,23 @@ class Leases:
     def _keep_renewing(self) -> None:
         while not self._closed.wait(_RENEW_EVERY_S):
             self._check_handlers()
-            with self._changed:
-                leases = [lease for lease in self._held if lease.is_interrupted or not lease.lost.is_set()]
-            waiting = [lease for lease in leases if lease.is_waiting]
-            self.renew([lease for lease in leases if lease not in waiting], not_started=False)
-            self.renew([lease for lease in waiting if lease.is_waiting], not_started=True)
+            with self.changed:
+                before = time.monotonic() - _RENEW_AGE_S
+                due = [one for one in self._held if one.renewed <= before]
+                leases = {one for one in due if one.is_interrupted or not one.lost.is_set()}
+                waiting = {one for one in leases if one.is_waiting or one.needs_restart}
+            self.renew(list(leases - waiting), not_started=False)
+            self.renew(list(waiting), not_started=True)
 
     def _check_handlers(self) -> None:
-        with self._changed:
+        with self.changed:
             running = [lease for lease in self._unfinished() if not lease.is_waiting]
         for lease in running:
             lease.check_deadline()
             if lease.lost_at is not None and time.monotonic() >= min(lease.lost_at + _GRACE_S, self._abandon_at):
                 log.error("abandoning the handler of %s, which is still running: %s", lease.id, lease.lost_reason)
                 outcome = _outcomes.of_loss(lease)
-                with self._changed:
+                with self.changed:
                     if lease in self._unfinished():
                         self.finish(lease, outcome)
                         self._abandoned.add(lease)
@@ -153,19 +187,19 @@ class Leases:
     def _keep_reporting(self) -> None:
         reported = time.monotonic()
         while True:
-            with self._changed:
+            with self.changed:
                 if not self._outcomes:
-                    self._changed.wait_for(lambda: self._outcomes or self._closed.is_set())
+                    self.changed.wait_for(lambda: self._outcomes or self._closed.is_set())
                     reported = time.monotonic()
                 if self._closed.is_set():
                     return
-                oldest = list(self._outcomes.items())[:_REPORTS_MAX]
+                oldest = list(_fitting(self._outcomes))
             # After a rejected report its outcomes are sent one by one, so that a bad one affects no others.
             batch = dict(oldest[:1] if any(lease.was_rejected for lease, _ in oldest) else oldest)
             again = self._report(batch)
             if again != batch:
                 reported = time.monotonic()
-            with self._changed:
+            with self.changed:
                 if self._closed.is_set():
                     return
                 for lease in batch:
@@ -179,7 +213,7 @@ class Leases:
                     _log_unreported(self._outcomes)
                     self._held -= self._outcomes.keys()
                     self._outcomes.clear()
-                self._changed.notify_all()
+                self.changed.notify_all()
             if again == batch:
                 time.sleep(PAUSE_S)
 
@@ -187,10 +221,13 @@ class Leases:
         """Reports outcomes, and returns those to report again."""
         outcomes = [{**lease.name, "partition": lease.partition, **outcome} for lease, outcome in batch.items()]
         try:
-            results = self._call("complete", {"outcomes": outcomes})["results"]
+            results = self._call("complete", {"outcomes": outcomes, **self._report_options})["results"]
             failures = [_failure(lease, result) for lease, result in zip(batch, results, strict=True)]
         except Exception as error:
             if isinstance(error, InvalidError):
+                if error.fields.keys() & self._report_options.keys():
+                    self._report_options = {}
+                    return batch
                 # All at once, because a stop leaves no time to send each outcome twice by itself.
                 older = {lease: _outcomes.without(outcome, error.fields) for lease, outcome in batch.items()}
                 if older != batch:
@@ -214,6 +251,16 @@ class Leases:
 
     def _call(self, verb: str, body: Json, timeout: float | None = None) -> Json:
         return self._transport.call("POST", f"work/{verb}", {"executor": self._executor, **body}, timeout=timeout)
+
+
+def _fitting(outcomes: dict[Lease, Json]) -> Iterator[tuple[Lease, Json]]:
+    """Yields the oldest outcomes, as many as fit into one report."""
+    room = _ITEMS_MAX
+    for lease, outcome in outcomes.items():
+        room -= _TEXT_WEIGHT if any(outcome.values()) else 1
+        if room < 0:
+            return
+        yield lease, outcome
 
 
 def _log_unreported(leases: Collection[Lease]) -> None:

@@ -1,6 +1,7 @@
 """Polls for work: recovers lost responses, adapts to older servers, and rejects a cluster that was replaced."""
 
 import contextlib
+import json
 import secrets
 import time
 
@@ -57,7 +58,7 @@ class Poller:
             self._lost = [(id, failed) for id, failed in self._lost if time.monotonic() < failed + _LOST_POLL_S]
             lost = [str(id) for id, _ in self._lost]
             try:
-                return self._transport.poll("work/poll", {**body, "pollId": str(poll_id), "lostPollIds": lost}, _WAIT_S)
+                return self._send({**body, "pollId": str(poll_id), "lostPollIds": lost})
             except InvalidError as error:
                 # Servers before 0.3.0 reject fields that they do not know.
                 if not error.fields.keys() & {"pollId", "lostPollIds"}:
@@ -67,7 +68,11 @@ class Poller:
                 if error.outcome_unknown if isinstance(error, UnavailableError) else error.status >= 500:
                     self._remember_lost(poll_id)
                 raise
-        return self._transport.poll("work/poll", body, _WAIT_S)
+        return self._send(body)
+
+    def _send(self, body: Json) -> tuple[int, Json]:
+        # A poll is not idempotent.
+        return self._transport.post_once("work/poll", json.dumps(body).encode(), self._transport.timeout, _WAIT_S)
 
     def _remember_lost(self, poll_id: int) -> None:
         if len(self._lost) == _LOST_POLLS_MAX:

@@ -106,6 +106,25 @@ def schedule(
     return {"id": id, "topic": topic, "when": when(at, after), "ifExists": if_exists, **content(given)}
 
 
+def retryable_schedule(
+    topic: str,
+    id: str | None,
+    at: datetime | LocalTime | None,
+    after: Duration | None,
+    if_exists: IfExists,
+    request_id: str | None,
+    given: Content,
+) -> Json:
+    """Returns a schedule with the ids by which the server recognizes its retries."""
+    if if_exists in ("replace", "restart"):
+        if id is None:
+            raise invalid("id", f"expected the id of the trigger to {if_exists}")
+        return {**schedule(topic, id, at, after, if_exists, given), "requestId": or_random(request_id)}
+    if request_id is not None:
+        raise invalid("request_id", 'expected it only with if_exists "replace" or "restart"; pass it as id')
+    return schedule(topic, or_random(id), at, after, if_exists, given)
+
+
 def content(given: Mapping[str, Any], known: Collection[str] = Content.__annotations__) -> Json:
     refuse_unknown(given, known)
     body: Json = {

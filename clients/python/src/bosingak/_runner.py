@@ -68,14 +68,17 @@ class Runner:
         if self._own_loop:
             self._own_loop.close()
 
-    def _call(self, handler: Callable[[Delivery], object], delivery: Delivery, finish: Finish) -> None:
+    def _call(
+        self, handler: Callable[[Delivery], object], delivery: Delivery, finish: Finish
+    ) -> Callable[[], None] | None:
+        """Returns the step that passes on the outcome, unless a coroutine does that."""
         pid, lease = os.getpid(), delivery._lease
         in_handler.set(True)
         try:
             result = handler(delivery)
             if inspect.isawaitable(result):
                 self._submit(result, lease, finish)
-                return
+                return None
             _check_result(result)
             outcome = _outcomes.of_return(lease)
         # This includes SystemExit, which would end only this thread and leave the lease to be renewed forever.
@@ -83,8 +86,7 @@ class Runner:
             if os.getpid() != pid:
                 raise
             outcome = _outcomes.of_error(lease, error)
-        if os.getpid() == pid:
-            finish(outcome)
+        return functools.partial(finish, outcome)
 
     def _submit(self, awaitable: object, lease: Lease, finish: Finish) -> None:
         loop = self._event_loop()

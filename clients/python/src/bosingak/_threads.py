@@ -5,6 +5,9 @@ import queue
 import threading
 from collections.abc import Callable
 
+# A task may return a last step that does not block.
+Task = Callable[[], Callable[[], None] | None]
+
 
 def spawn(task: Callable[[], None], name: str) -> threading.Thread:
     thread = threading.Thread(target=task, name=f"bosingak-{name}", daemon=True)
@@ -24,12 +27,12 @@ class Threads:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._tasks: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._tasks: queue.SimpleQueue[Task | None] = queue.SimpleQueue()
         self._lock = threading.Lock()
         self._idle = 0
         self._is_closed = False
 
-    def run(self, task: Callable[[], None]) -> None:
+    def run(self, task: Task) -> None:
         with self._lock:
             if self._idle:
                 self._idle -= 1
@@ -48,11 +51,15 @@ class Threads:
     def _serve(self) -> None:
         pid = os.getpid()
         while task := self._tasks.get():
-            task()
+            last_step = task()
             # A child that the task has forked ends with this thread, which is its only one.
             if os.getpid() != pid:
                 return
             with self._lock:
                 if self._is_closed:
-                    return
-                self._idle += 1
+                    self._tasks.put(None)
+                else:
+                    self._idle += 1
+            # The thread counts as idle already, so a task that this step adds needs no switch to another thread.
+            if last_step:
+                last_step()

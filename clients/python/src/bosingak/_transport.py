@@ -24,7 +24,7 @@ _CONNECT_S = 2.0
 # A stream counts as broken after three missed heartbeats.
 _SILENCE_S = 45.0
 _IDLE_CONNECTIONS_MAX = 64
-_BODY_BYTES_MAX = 1 << 20
+BODY_BYTES_MAX = 1 << 20
 
 
 class Transport:
@@ -65,9 +65,6 @@ class Transport:
                 raise invalid("request_id", f"expected 1 to 128 printable ASCII characters, got {request_id!r}")
             headers["Idempotency-Key"] = request_id
         data = None if body is None else json.dumps(body).encode()
-        if data and len(data) > _BODY_BYTES_MAX:
-            # The node would close the connection during the upload, which looks like a node failure.
-            raise invalid("body", f"expected at most {_BODY_BYTES_MAX} bytes and a payload of 64 KiB, got {len(data)}")
         try:
             _, response = self._send(method, self._url(path, query), data, headers, timeout or self.timeout, 0)
         except UnavailableError as error:
@@ -76,13 +73,12 @@ class Transport:
         answer: Json = json.loads(response.data)
         return answer
 
-    def poll(self, path: str, body: Json, wait: float) -> tuple[int, Json]:
-        """Returns a node and its response to a long poll, which it may hold for `wait` seconds beyond the timeout.
+    def post_once(self, path: str, body: bytes, timeout: float, wait: float) -> tuple[int, Json]:
+        """Returns a node and its response, which it may hold for `wait` seconds beyond the timeout.
 
-        A poll is not idempotent, so this raises `UnavailableError` after the first attempt with an unknown outcome.
+        Unlike `call`, this raises `UnavailableError` after the first attempt with an unknown outcome.
         """
-        url, data = self._url(path, None), json.dumps(body).encode()
-        node, response = self._send("POST", url, data, {}, self.timeout, wait, is_idempotent=False)
+        node, response = self._send("POST", self._url(path, None), body, {}, timeout, wait, is_idempotent=False)
         return node, json.loads(response.data)
 
     def change(self, path: str, body: Json, generation: int | None, request_id: str | None) -> Json:
@@ -146,8 +142,11 @@ class Transport:
         stream: bool = False,
         is_idempotent: bool = True,
     ) -> tuple[int, urllib3.BaseHTTPResponse]:
+        if body and len(body) > BODY_BYTES_MAX:
+            # The node would close the connection during the upload, which looks like a node failure.
+            raise invalid("body", f"expected at most {BODY_BYTES_MAX} bytes and a payload of 64 KiB, got {len(body)}")
         nodes = len(self._access.addresses)
-        deadline, backoff = time.monotonic() + timeout, _BACKOFF_FIRST_S
+        deadline, pauses = time.monotonic() + timeout, backoffs()
         tries, is_unknown = 0, False
         unfit: set[int] = set()
         while True:
@@ -170,8 +169,7 @@ class Transport:
             self.leave(node)
             pause = 0.0
             if failure.reason or tries >= nodes:
-                pause = max(failure.retry_after or 0, backoff * random.uniform(0.5, 1))
-                backoff = min(backoff * 2, _BACKOFF_MAX_S)
+                pause = max(failure.retry_after or 0, next(pauses))
             if time.monotonic() + pause >= deadline or (is_unknown and not is_idempotent):
                 failure.outcome_unknown = is_unknown
                 raise failure
@@ -225,6 +223,14 @@ class Transport:
             made = urllib3.connection_from_url(self._access.addresses[node], maxsize=_IDLE_CONNECTIONS_MAX, **options)
             pool = self._pools.setdefault(key, made)
         return pool
+
+
+def backoffs() -> Iterator[float]:
+    """Yields the pause before each retry, in seconds."""
+    backoff = _BACKOFF_FIRST_S
+    while True:
+        yield backoff * random.uniform(0.5, 1)
+        backoff = min(backoff * 2, _BACKOFF_MAX_S)
 
 
 def _not_answered(address: str, cause: HTTPError) -> BosingakError:

@@ -22,6 +22,7 @@ from ._log import log
 from ._models import Duration
 from ._outcomes import RELEASE
 from ._poller import Poller
+from ._queue import Queue
 from ._requests import in_seconds
 from ._runner import Runner, check_handler
 from ._threads import spawn
@@ -29,7 +30,7 @@ from ._work import Delivery
 
 Handler = TypeVar("Handler", bound=Callable[[Delivery], object])
 
-_CONCURRENCY_MAX = 1000
+_CONCURRENCY_MAX = _PREFETCH_MAX = 1000
 # The worker stops with an error when it has this many more abandoned handlers than its concurrency.
 _ABANDONED_EXTRA_MAX = 100
 # A job that has run for this long may hang, so it no longer delays other jobs for the sake of `run_alone`.
@@ -58,6 +59,8 @@ class Worker:
         concurrency: How many handlers run at once: 1 to 1,000.
         drain_timeout: How long running handlers may continue after a stop. Then they are interrupted, and their jobs
             go to other workers without using an attempt. None is unlimited.
+        prefetch: The most jobs, 0 to 1,000, that the worker holds beyond `concurrency`: those that wait for a fast
+            handler, and those that are being reported. A crash uses an attempt of each.
     """
 
     def __init__(
@@ -67,10 +70,13 @@ class Worker:
         name: str | None = None,
         concurrency: int = 8,
         drain_timeout: Duration | None = "1h",
+        prefetch: int = _PREFETCH_MAX,
     ) -> None:
         if not isinstance(concurrency, int) or not 1 <= concurrency <= _CONCURRENCY_MAX:
             raise invalid("concurrency", f"expected 1 to {_CONCURRENCY_MAX}, got {concurrency!r}")
-        self._transport, self._name, self._concurrency = client._transport, name, concurrency
+        if not isinstance(prefetch, int) or not 0 <= prefetch <= _PREFETCH_MAX:
+            raise invalid("prefetch", f"expected 0 to {_PREFETCH_MAX}, got {prefetch!r}")
+        self._transport, self._name, self._concurrency, self._prefetch = client._transport, name, concurrency, prefetch
         self._drain_timeout = None if drain_timeout is None else in_seconds("drain_timeout", drain_timeout)
         self._handlers: dict[str, Callable[[Delivery], object]] = {}
         self._thread: threading.Thread | None = None
@@ -205,6 +211,7 @@ class Worker:
         name = self._name or f"{socket.gethostname()}-{os.getpid()}"
         self._poller = Poller(self._transport, name, list(self._handlers))
         self._leases = Leases(self._transport, name, self._is_stopping)
+        self._queue = Queue(self._leases, self._concurrency, self._prefetch, self._start_handler, self._is_stopping)
         self._runner = Runner(loop, self._interrupt)
         self._thread = spawn(self._work, "worker")
 
@@ -241,8 +248,7 @@ class Worker:
         while not self._is_stopping():
             if (abandoned := self._leases.abandoned) >= self._concurrency + _ABANDONED_EXTRA_MAX:
                 raise RuntimeError(f"{abandoned} handlers hang after losing their leases; restart the process")
-            # The worker asks only for jobs that it can start at once.
-            room = self._leases.wait_for(lambda held: max(self._concurrency - len(held), 0))
+            room = self._queue.wait_for_room()
             if not room or self._is_stopping():
                 continue
             try:
@@ -259,27 +265,30 @@ class Worker:
                 log.info("the worker has reached the cluster again")
             is_reached = True
             if time.monotonic() < self._give_up_at:
+                self._queue.polled(room, deliveries)
                 self._admit(deliveries)
 
     def _admit(self, deliveries: list[Delivery]) -> None:
-        alone = None
+        superseding = self._leases.supersede([delivery._lease for delivery in deliveries])
+        alone, ordinary = None, []
         for delivery in deliveries:
-            is_superseding = self._leases.supersede(delivery._lease)
             if delivery.run_alone and alone is None:
                 alone = delivery
             elif delivery.run_alone:
                 # Another worker can run it sooner, and a crash of the first job must not cost this one an attempt.
                 self._leases.finish(delivery._lease, RELEASE)
-            elif is_superseding:
+            elif delivery._lease not in superseding:
+                ordinary.append(delivery)
+        self._queue.add(ordinary)
+        for delivery in deliveries:
+            if delivery._lease in superseding and not delivery.run_alone:
                 self._run_later(delivery)
-            else:
-                self._start_job(delivery)
         if alone:
+            self._queue.release()
             self._run_alone(alone)
 
     def _run_later(self, delivery: Delivery) -> None:
         """Runs the job after the earlier handler of its trigger has ended or was abandoned. Polls continue."""
-        delivery._lease.is_waiting = True
         self._leases.hold(delivery._lease)
         with self._releasing_on_error(delivery._lease):
             spawn(lambda: self._start_after(delivery, lambda _: False), "wait")
@@ -291,13 +300,12 @@ class Worker:
         def is_recent(one: Lease) -> bool:
             return time.monotonic() < one.since + _ISOLATION_S
 
-        lease.is_waiting = True
         self._leases.hold(lease)
         self._start_after(delivery, is_recent)
         self._wait_unless_stopping(lambda held: lease not in held or not is_recent(lease))
 
     def _start_after(self, delivery: Delivery, is_awaited: Callable[[Lease], bool]) -> None:
-        """Starts a waiting job when the awaited jobs, and the other jobs of its trigger, are reported."""
+        """Queues a job when the awaited jobs, and the other jobs of its trigger, are reported."""
         lease = delivery._lease
 
         def can_start(held: Collection[Lease]) -> bool:
@@ -313,22 +321,15 @@ class Worker:
             # It must not run beside its earlier handler, even if an older server counts the release as an attempt.
             self._leases.finish(lease, RELEASE)
         else:
-            self._start_job(delivery)
+            self._queue.add([delivery])
 
     def _wait_unless_stopping(self, condition: Callable[[Collection[Lease]], bool]) -> None:
         while not self._is_stopping() and not self._leases.wait_for(condition):
             pass
 
-    def _start_job(self, delivery: Delivery) -> None:
-        lease = delivery._lease
-        # An older server cannot take work back without using an attempt, so its work runs even during a stop.
-        if self._is_stopping() and delivery._can_release:
-            self._leases.finish(lease, RELEASE)
-            return
-        lease.start(delivery.max_run_time)
-        self._leases.hold(lease)
-        with self._releasing_on_error(lease):
-            self._runner.start(self._handlers[delivery.topic], delivery, lambda one: self._leases.finish(lease, one))
+    def _start_handler(self, delivery: Delivery) -> None:
+        with self._releasing_on_error(delivery._lease):
+            self._runner.start(self._handlers[delivery.topic], delivery, lambda one: self._queue.finish(delivery, one))
 
     @contextlib.contextmanager
     def _releasing_on_error(self, lease: Lease) -> Iterator[None]:
@@ -340,9 +341,10 @@ class Worker:
             self._fail(error)
 
     def _drain(self, polls: threading.Thread | None) -> None:
-        """Waits until the polls have ended and all jobs are reported, or until the time for reports is over."""
+        """Advances the queue until the polls have ended and all jobs are reported, or the time for that is over."""
         timeout = math.inf if self._drain_timeout is None else self._drain_timeout
         while time.monotonic() < self._give_up_at:
+            self._queue.advance()
             if polls and polls.is_alive():
                 polls.join(PAUSE_S)
             elif self._leases.wait_for(lambda held: not held):

@@ -1,0 +1,164 @@
+"""Schedules many triggers with few calls."""
+
+import collections
+import copy
+import json
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Unpack
+
+from . import _requests
+from ._errors import BosingakError, InvalidError, PermissionDeniedError, UnavailableError, of_problem
+from ._log import log
+from ._models import Duration, LocalTime, Scheduled
+from ._requests import Content, IfExists
+from ._transport import BODY_BYTES_MAX, Transport, backoffs
+
+_ITEMS_MAX = 1000
+_ENVELOPE = b'{"items":[%b]}'
+
+
+class Schedule:
+    """An item for `Client.schedule_many`, with the arguments of `Client.schedule`. Invalid ones raise `InvalidError`.
+
+    It keeps its random ids, so sending the same object again is a retry, and creates no second trigger.
+    """
+
+    __slots__ = ("_body", "_id", "_request_id", "_topic")
+
+    def __init__(
+        self,
+        topic: str,
+        *,
+        id: str | None = None,
+        at: datetime | LocalTime | None = None,
+        after: Duration | None = None,
+        if_exists: IfExists = "same",
+        request_id: str | None = None,
+        **content: Unpack[Content],
+    ) -> None:
+        body = _requests.retryable_schedule(topic, id, at, after, if_exists, request_id, content)
+        self._topic, self._body = str(topic), json.dumps(body).encode()
+        self._id: str = body["id"]
+        self._request_id: str = body.get("requestId") or self._id
+
+    @property
+    def id(self) -> str:
+        """The id of the trigger."""
+        return self._id
+
+    def __repr__(self) -> str:
+        return f"Schedule({self._topic!r}, id={self._id!r})"
+
+
+@dataclass(slots=True)
+class _Item:
+    """A request with the result of its last attempt."""
+
+    request: Schedule
+    result: Scheduled | BosingakError
+    is_unknown: bool = False
+
+    @property
+    def is_open(self) -> bool:
+        return isinstance(self.result, UnavailableError)
+
+    def fail(self, error: BosingakError) -> None:
+        self.result = error
+        self.is_unknown |= isinstance(error, UnavailableError) and error.outcome_unknown
+
+    def final_result(self) -> Scheduled | BosingakError:
+        if not isinstance(self.result, UnavailableError):
+            return self.result
+        # The items of a call share its error.
+        error = copy.copy(self.result)
+        error.outcome_unknown, error.request_id = self.is_unknown, self.request._request_id
+        return error
+
+
+def schedule_many(transport: Transport, requests: Iterable[Schedule]) -> list[Scheduled | BosingakError]:
+    unsent = UnavailableError("the item was not sent, because the cluster was unavailable for an earlier one")
+    items = [_Item(request, unsent) for request in requests]
+    for place, item in enumerate(items):
+        if not isinstance(item.request, Schedule):
+            raise TypeError(f"item {place}: expected a bosingak.Schedule, got {type(item.request).__name__}")
+    for batch in _batches(items):
+        if not _decide(transport, batch):
+            break
+    results = [item.final_result() for item in items]
+    if failed := [item for item in items if isinstance(item.result, BosingakError)]:
+        first = failed[0]
+        log.warning("%d of %d schedules failed, first %s: %s", len(failed), len(items), first.request.id, first.result)
+    return results
+
+
+def _batches(items: list[_Item]) -> Iterator[list[_Item]]:
+    """Splits items by the limits of a call. Those of one id go into successive calls, so retries keep their order."""
+    seen: dict[str, int] = {}
+    rounds = collections.defaultdict(list)
+    for item in items:
+        seen[item.request._id] = number = seen.get(item.request._id, 0) + 1
+        rounds[number].append(item)
+    for distinct in rounds.values():
+        batch: list[_Item] = []
+        size = len(_ENVELOPE)
+        for item in distinct:
+            length = len(item.request._body) + 1
+            if batch and (len(batch) == _ITEMS_MAX or size + length > BODY_BYTES_MAX):
+                yield batch
+                batch, size = [], len(_ENVELOPE)
+            batch.append(item)
+            size += length
+        yield batch
+
+
+def _decide(transport: Transport, batch: list[_Item]) -> bool:
+    """Sends the items until all are decided. Returns False if the timeout has passed without any progress."""
+    deadline, pauses = time.monotonic() + transport.timeout, backoffs()
+    while True:
+        try:
+            _send(transport, batch, deadline - time.monotonic())
+        except BosingakError as error:
+            if len(parts := _split(batch, error)) > 1:
+                return all(_decide(transport, part) for part in parts)
+            for item in batch:
+                item.fail(error)
+        undecided = [item for item in batch if item.is_open]
+        if not undecided:
+            return True
+        if len(undecided) < len(batch):
+            # Under a rate quota, a batch can need longer than the timeout.
+            deadline = time.monotonic() + transport.timeout
+        batch = undecided
+        wait = min(item.result.retry_after or 0 for item in batch if isinstance(item.result, BosingakError))
+        pause = max(wait, next(pauses))
+        if time.monotonic() + pause >= deadline:
+            return False
+        time.sleep(pause)
+
+
+def _send(transport: Transport, batch: list[_Item], timeout: float) -> None:
+    body = _ENVELOPE % b",".join(item.request._body for item in batch)
+    node, answer = transport.post_once("batch/schedule", body, timeout, 0)
+    for item, result in zip(batch, answer["results"], strict=True):
+        if problem := result.get("problem"):
+            item.fail(of_problem(problem))
+        else:
+            item.result = Scheduled._read(item.request._id, result["response"])
+    if any(item.is_open for item in batch):
+        # The node may be cut off from some leaders.
+        transport.leave(node)
+
+
+def _split(batch: list[_Item], error: BosingakError) -> list[list[_Item]]:
+    """Returns the parts in which to send a rejected batch, so that one item does not fail the others."""
+    if isinstance(error, PermissionDeniedError):
+        by_topic = collections.defaultdict(list)
+        for item in batch:
+            by_topic[item.request._topic].append(item)
+        return list(by_topic.values())
+    if isinstance(error, InvalidError) and "namespace" not in error.fields and len(batch) > 1:
+        return [batch[: len(batch) // 2], batch[len(batch) // 2 :]]
+    return [batch]

@@ -1,0 +1,106 @@
+"""The jobs that wait for a free handler."""
+
+import collections
+import time
+from collections.abc import Callable
+
+from ._leases import PAUSE_S, Leases
+from ._models import Json
+from ._outcomes import RELEASE
+from ._prefetch import Prefetch
+from ._work import Delivery
+
+# Jobs are released when one of them has waited this long, so that other workers can take them.
+_WAIT_MAX_S = 0.25
+# The protocol's limit for one poll.
+_POLL_MAX = 1000
+
+
+class Queue:
+    """Passes jobs to `start` in the order of their arrival, and releases those that cannot start soon.
+
+    Every unfinished lease outside the queue takes one of the `concurrency` places. The worker holds at most `prefetch`
+    further leases. Half of them may wait here, which leaves room for those whose reports are in flight.
+    """
+
+    def __init__(
+        self,
+        leases: Leases,
+        concurrency: int,
+        prefetch: int,
+        start: Callable[[Delivery], None],
+        is_stopping: Callable[[], bool],
+    ) -> None:
+        self._leases, self._start, self._is_stopping = leases, start, is_stopping
+        self._concurrency, self._held_max = concurrency, concurrency + prefetch
+        # The lock of the leases also guards these two.
+        self._prefetch = Prefetch(concurrency, (prefetch + 1) // 2)
+        self._waiting: collections.deque[Delivery] = collections.deque()
+
+    def wait_for_room(self) -> int:
+        """Waits briefly until a poll is worth making, and returns the number of jobs to ask for, or 0."""
+        with self._leases.changed:
+            return self._leases.changed.wait_for(self._room, PAUSE_S)
+
+    def polled(self, asked: int, deliveries: list[Delivery]) -> None:
+        with self._leases.changed:
+            self._prefetch.polled(asked, deliveries)
+
+    def add(self, deliveries: list[Delivery]) -> None:
+        with self._leases.changed:
+            now = time.monotonic()
+            for delivery in deliveries:
+                delivery._lease.since = now
+                self._leases.hold(delivery._lease)
+            self._waiting.extend(deliveries)
+        self.advance()
+
+    def finish(self, delivery: Delivery, outcome: Json) -> None:
+        """Queues the outcome of a handler to be reported, and gives its place to the next job."""
+        with self._leases.changed:
+            self._prefetch.handler_ended(time.monotonic() - delivery._lease.since)
+            self._leases.finish(delivery._lease, outcome)
+            following = self._take()
+        if following:
+            self._start(following)
+
+    def advance(self) -> None:
+        """Starts or releases what it can. Call it regularly, because handlers that hang cause no other call."""
+        while True:
+            with self._leases.changed:
+                delivery = self._take()
+            if not delivery:
+                return
+            self._start(delivery)
+
+    def release(self) -> None:
+        """Releases all waiting jobs, except those of an older server, which would count that as an attempt."""
+        with self._leases.changed:
+            waiting, self._waiting = self._waiting, collections.deque()
+            for delivery in waiting:
+                if delivery._lease.lost.is_set():
+                    self._leases.forget(delivery._lease)
+                elif delivery._can_release:
+                    self._leases.finish(delivery._lease, RELEASE)
+                else:
+                    self._waiting.append(delivery)
+            self._prefetch.throttle()
+
+    def _room(self) -> int:
+        # Each poll has a fixed cost, so it should not replace only a few jobs.
+        if len(self._waiting) > self._prefetch.count // 2:
+            return 0
+        wanted = self._concurrency + self._prefetch.count - self._leases.unfinished
+        return max(min(wanted, self._held_max - self._leases.held, _POLL_MAX), 0)
+
+    def _take(self) -> Delivery | None:
+        """Returns the next job if it has a place, and marks it as started."""
+        if self._waiting and (self._is_stopping() or time.monotonic() >= self._waiting[0]._lease.since + _WAIT_MAX_S):
+            self.release()
+        while self._waiting and self._leases.unfinished - len(self._waiting) < self._concurrency:
+            delivery = self._waiting.popleft()
+            if not delivery._lease.lost.is_set():
+                self._leases.begin(delivery._lease, delivery.max_run_time)
+                return delivery
+            self._leases.forget(delivery._lease)
+        return None
