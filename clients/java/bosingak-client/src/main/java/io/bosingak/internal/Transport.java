@@ -82,17 +82,23 @@ public final class Transport {
         return send(request, timeout, false);
     }
 
+    /** Sends a request, and parses some fields of its response with their own readers. */
+    public Response send(Request request, Map<String, Json.Reader> readers) {
+        return send(request, timeout, false, false, readers);
+    }
+
     /** Sends a request for at most {@code limit}. {@code unknown} means that an earlier attempt may have applied it. */
     public Response send(Request request, Duration limit, boolean unknown) {
-        return send(request, limit, unknown, false);
+        return send(request, limit, unknown, false, Map.of());
     }
 
     /** Sends a request that has a fallback. The first 404 is an {@link UnavailableException} with that status. */
     public Response sendOptional(Request request, Duration limit) {
-        return send(request, limit, false, true);
+        return send(request, limit, false, true, Map.of());
     }
 
-    private Response send(Request request, Duration limit, boolean unknown, boolean optional) {
+    private Response send(
+            Request request, Duration limit, boolean unknown, boolean optional, Map<String, Json.Reader> readers) {
         byte[] body = request.body() == null ? new byte[0] : request.body().getBytes(UTF_8);
         // The node would close the connection during the upload, which looks like a node failure.
         Checks.require(body.length <= BODY_BYTES_MAX, "body", "at most 1 MiB", body.length);
@@ -114,7 +120,7 @@ public final class Transport {
                         Math.max(Math.min(limit.toMillis() / Math.min(nodes + 1, 3), millisUntil(deadline)), 50);
                 BosingakException failure;
                 try {
-                    return attempt(node, request, body, patienceMs);
+                    return attempt(node, request, body, patienceMs, readers);
                 } catch (BosingakException e) {
                     failure = e;
                 }
@@ -164,7 +170,8 @@ public final class Transport {
         return failure instanceof ConfigurationException || failure.reason().equals("NO_SUCH_CALL");
     }
 
-    private Response attempt(int node, Request request, byte[] body, long patienceMs) throws InterruptedException {
+    private Response attempt(int node, Request request, byte[] body, long patienceMs, Map<String, Json.Reader> readers)
+            throws InterruptedException {
         Duration wait = request.hold().plusMillis(patienceMs);
         HttpRequest.Builder builder = HttpRequest.newBuilder(URI.create(address(node) + request.path()))
                 .method(request.method(), HttpRequest.BodyPublishers.ofByteArray(body))
@@ -180,20 +187,21 @@ public final class Transport {
         }
         long deadline = System.nanoTime() + wait.toNanos();
         try {
-            return read(node, http.send(builder.build(), info -> new TimedBody(deadline)));
+            return read(node, http.send(builder.build(), info -> new TimedBody(deadline)), readers);
         } catch (IOException e) {
             throw notAnswered(address(node), e);
         }
     }
 
-    private Response read(int node, HttpResponse<byte[]> response) throws IOException {
+    private Response read(int node, HttpResponse<byte[]> response, Map<String, Json.Reader> readers)
+            throws IOException {
         String type = response.headers().firstValue("Content-Type").orElse("");
         int status = response.statusCode();
         try {
             if (status < 300 && type.startsWith("application/json")) {
                 return new Response(
                         node,
-                        Json.parse(response.body()),
+                        Json.parse(response.body(), readers),
                         response.headers().firstValue("bosingak-time").orElse(""));
             } else if (type.startsWith("application/problem+json")) {
                 throw Records.read(Problem.class, Json.parse(response.body())).toException();

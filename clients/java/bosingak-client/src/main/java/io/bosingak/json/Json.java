@@ -24,6 +24,17 @@ import tools.jackson.core.json.JsonFactory;
 
 /** Converts between JSON and maps, lists and scalars. */
 public final class Json {
+    /** A reader of the value at the parser's current token. It consumes the whole value. */
+    public interface Reader {
+        @Nullable
+        Object read(JsonParser parser);
+    }
+
+    /** A value that writes itself. */
+    public interface Writable {
+        void write(JsonGenerator out);
+    }
+
     private static final JsonFactory FACTORY = new JsonFactory();
 
     private Json() {}
@@ -52,11 +63,20 @@ public final class Json {
 
     /** Parses one object, or throws {@link IllegalArgumentException}. */
     public static Map<String, Object> parse(byte[] json) {
+        return parse(json, Map.of());
+    }
+
+    /** Like {@link #parse(byte[])}, with readers for some of the object's own fields. */
+    public static Map<String, Object> parse(byte[] json, Map<String, Reader> readers) {
         try (JsonParser parser = FACTORY.createParser(ObjectReadContext.empty(), json)) {
             if (parser.nextToken() == JsonToken.START_OBJECT) {
-                Object value = read(parser);
+                Map<String, Object> object = new LinkedHashMap<>();
+                for (String name = parser.nextName(); name != null; name = parser.nextName()) {
+                    parser.nextToken();
+                    object.put(name, readers.getOrDefault(name, Json::read).read(parser));
+                }
                 if (parser.nextToken() == null) {
-                    return asObject(value);
+                    return object;
                 }
             }
             throw new IllegalArgumentException("expected one JSON object");
@@ -119,9 +139,12 @@ public final class Json {
         };
     }
 
-    private static void write(JsonGenerator out, @Nullable Object value) {
+    /** Like {@link #write(Object)}, for a part of a {@link Writable}. */
+    public static void write(JsonGenerator out, @Nullable Object value) {
         if (value == null) {
             out.writeNull();
+        } else if (value instanceof Writable writable) {
+            writable.write(out);
         } else if (value instanceof Map<?, ?> object) {
             out.writeStartObject();
             object.forEach((name, field) -> {

@@ -94,6 +94,11 @@ public final class Records {
         return name == null ? component.getName() : name.value();
     }
 
+    /** Parses a timestamp of a response. */
+    public static Instant instant(String text) {
+        return Times.instant(text);
+    }
+
     /** Parses a duration of a response, such as {@code 0.250s}. */
     public static Duration duration(Object json) {
         return Times.duration(json.toString());

@@ -57,27 +57,30 @@ final class Jobs {
     }
 
     /** Starts the jobs of one poll. If one must run alone, returns only when it has ended. */
-    void admit(List<Lease> delivered) throws InterruptedException {
+    void admit(Slots pool, List<Lease> delivered) throws InterruptedException {
         Lease mine = null;
         synchronized (leases) {
             boolean isolating = isIsolating();
             for (Lease lease : delivered) {
+                leases.hold(lease);
                 if (!lease.job.runAlone()) {
-                    start(lease, isolating);
+                    enqueue(lease, isolating);
                 } else if (isIsolating()) {
                     // Another worker can run it sooner, and a crash of the first job must not cost this one an attempt.
                     leases.finish(lease, Outcome.RELEASE);
                 } else {
                     lease.waiting = true;
-                    leases.hold(lease);
                     alone = mine = lease;
                 }
             }
         }
-        if (mine != null) {
-            try {
+        try {
+            fill(pool);
+            if (mine != null) {
                 runAlone(mine);
-            } finally {
+            }
+        } finally {
+            if (mine != null) {
                 alone = null;
             }
         }
@@ -88,11 +91,12 @@ final class Jobs {
         // Renew now, so that the job gets the whole lease and the whole maximum run time.
         leases.renew(List.of(lease), true);
         if (lease.revoked) {
-            leases.forget(lease);
+            leases.forget(List.of(lease));
             return;
         }
         lease.since = System.nanoTime();
-        start(lease, false);
+        enqueue(lease, false);
+        fill(lease.pool);
         awaitUnlessStopping(() -> leases.count(other -> other == lease && isRecent(other)) == 0);
     }
 
@@ -107,23 +111,19 @@ final class Jobs {
         return System.nanoTime() - lease.since < ISOLATION_NANOS;
     }
 
-    private void start(Lease lease, boolean unwanted) {
+    private void enqueue(Lease lease, boolean unwanted) {
         lease.waiting = false;
         // An older server cannot take work back without using an attempt, so its work runs even during a stop.
         if ((unwanted || stopping.getAsBoolean()) && lease.canRelease()) {
             leases.finish(lease, Outcome.RELEASE);
-            return;
+        } else {
+            lease.pool.add(lease);
         }
-        leases.hold(lease);
-        lease.pool.add(lease);
-        fill(lease.pool);
     }
 
     /** Releases the jobs that must not wait for a slot any longer, and fills the slots of abandoned handlers. */
     void checkWaiting(Slots pool) {
-        long now = System.nanoTime();
-        pool.withdraw(lease -> isUnwanted(lease) || (lease.canRelease() && now - lease.since >= Slots.WAIT_MAX_NANOS))
-                .forEach(lease -> leases.finish(lease, Outcome.RELEASE));
+        leases.release(pool.withdraw(this::isUnwanted));
         fill(pool);
     }
 
@@ -131,35 +131,38 @@ final class Jobs {
         return lease.loss() != null || (stopping.getAsBoolean() && lease.canRelease());
     }
 
+    /** Gets threads for the jobs that have a free slot. The caller holds no lock, because those threads need it. */
     private void fill(Slots pool) {
-        for (Lease lease = pool.take(); lease != null; lease = pool.take()) {
-            Lease first = lease;
+        if (threads.isVirtual()) {
+            for (Lease lease = pool.take(); lease != null; lease = pool.take()) {
+                startVirtual(lease);
+            }
+            return;
+        }
+        while (pool.wake()) {
             try {
-                if (threads.isVirtual() && leases.claim(lease)) {
-                    startVirtual(lease);
-                } else {
-                    threads.execute(() -> runFrom(first));
-                }
+                threads.execute(() -> run(pool));
             } catch (OutOfMemoryError e) {
-                // The system has no more threads.
-                finish(lease, Outcome.RELEASE);
+                // The system has no more threads. The stop releases the waiting jobs.
+                pool.cancelWake();
                 failWorker.accept(e);
+                return;
             }
         }
     }
 
-    /** Runs a job, and then the jobs that wait for its slot. With virtual threads, it only starts them. */
-    private void runFrom(Lease first) {
-        for (Lease lease = first; lease != null; lease = first.pool.take()) {
+    /** Runs the pool's jobs on the current platform thread, until none has a free slot. */
+    private void run(Slots pool) {
+        Lease first = pool.awake();
+        fill(pool);
+        for (Lease lease = first; lease != null; lease = pool.take()) {
             if (!awaitTurn(lease)) {
                 finish(lease, Outcome.RELEASE);
-            } else if (threads.isVirtual()) {
-                startVirtual(lease);
             } else if (handle(lease, this::finish)) {
                 threads.resetCurrent();
             } else {
                 // The handler may have skipped its cleanup, and left a tenant or a user in a thread local.
-                fill(lease.pool);
+                fill(pool);
                 threads.retireCurrent();
             }
         }
@@ -170,7 +173,23 @@ final class Jobs {
      * busy, it would block the platform threads behind it, including the one that interrupts the busy handlers.
      */
     private void startVirtual(Lease lease) {
-        threads.startVirtual(() -> handle(lease, (same, outcome) -> ended.add(Map.entry(same, outcome))));
+        try {
+            if (leases.claim(lease)) {
+                threads.startVirtual(() -> handle(lease, (same, outcome) -> ended.add(Map.entry(same, outcome))));
+            } else {
+                threads.execute(() -> {
+                    if (awaitTurn(lease)) {
+                        startVirtual(lease);
+                    } else {
+                        ended.add(Map.entry(lease, Outcome.RELEASE));
+                    }
+                });
+            }
+        } catch (OutOfMemoryError e) {
+            // The system has no more threads.
+            finish(lease, Outcome.RELEASE);
+            failWorker.accept(e);
+        }
     }
 
     /** Waits for that time, and meanwhile finishes the jobs whose virtual threads end. */

@@ -18,10 +18,11 @@ final class Lease {
     // These wait for the worker's stop, so a handler that calls one cannot end before it.
     private static final Set<String> EXITS = Set.of(
             "java.lang.System.exit", "java.lang.Runtime.exit", "org.springframework.boot.SpringApplication.exit");
+    private static final byte[] NO_PAYLOAD = {};
 
-    final Delivery.Fields job;
     final Slots pool;
 
+    volatile Delivery.Fields job;
     volatile long renewed = System.nanoTime();
     /** The start of the handler. Until then, the arrival of the delivery. */
     volatile long since = renewed;
@@ -29,6 +30,8 @@ final class Lease {
     volatile boolean waiting;
     /** The server no longer knows the lease, so renewals are useless. */
     volatile boolean revoked;
+    /** The job has its outcome. The monitor of {@link Leases} guards this. */
+    boolean finished;
 
     // The system for which a step of Delivery.prepare is waiting.
     private volatile @Nullable String dependency;
@@ -51,31 +54,28 @@ final class Lease {
         return new Key(job.id(), job.token());
     }
 
-    /** Returns the fields that name the lease in a request. */
-    Map<String, Object> name() {
-        FencingToken token = job.token();
-        return Json.object(
-                "id",
-                job.id(),
-                "generation",
-                Long.toUnsignedString(job.generation()),
-                "attempt",
-                job.attempt(),
-                "token",
-                Json.object(
-                        "epoch",
-                        Long.toUnsignedString(token.epoch()),
-                        "term",
-                        Long.toUnsignedString(token.term()),
-                        "counter",
-                        Long.toUnsignedString(token.counter())));
-    }
-
-    /** Returns the report of an outcome. */
-    Map<String, Object> report(Outcome outcome) {
-        Map<String, Object> report = name();
-        report.putAll(Map.of("partition", job.partition(), outcome.kind(), outcome.fields()));
-        return report;
+    /** Frees the memory that only the handler needed, because many jobs may wait for their reports. */
+    void dropContent() {
+        Delivery.Fields full = job;
+        job = new Delivery.Fields(
+                full.namespace(),
+                full.id(),
+                full.topic(),
+                full.generation(),
+                full.attempt(),
+                full.partition(),
+                full.token(),
+                full.due(),
+                full.fired(),
+                null,
+                NO_PAYLOAD,
+                Map.of(),
+                "",
+                "",
+                full.idempotencyKey(),
+                full.runAlone(),
+                full.lease(),
+                full.maxRunTime());
     }
 
     /** The key and the outcome "release" were both added in 0.3.0. */

@@ -5,6 +5,7 @@ import io.bosingak.json.Json;
 import io.bosingak.json.Records;
 import io.bosingak.model.FencingToken;
 import java.time.Duration;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
@@ -33,10 +34,14 @@ final class Leases {
     static final long PAUSE_MS = 100;
     /** The time in which a handler must end after it has lost its lease. */
     static final Duration GRACE = Duration.ofSeconds(3);
+    /** This many waiting outcomes do not wait for the report in flight, but go in a second one. */
+    static final int BACKLOG = 250;
 
     private static final Logger LOG = LoggerFactory.getLogger(Worker.class);
     // A new leader waits 500 ms for workers to renew their leases.
     private static final long RENEW_EVERY_MS = 250;
+    // Most jobs of fast handlers are reported before this age. Other leases are first renewed within 350 ms.
+    private static final long RENEW_AGE_MIN_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
     private static final Duration RENEW_TIMEOUT = Duration.ofSeconds(3);
     private static final int RENEWALS_MAX = 1000;
     private static final int REPORTS_MAX = 1000;
@@ -50,10 +55,13 @@ final class Leases {
     private final Set<Lease> held = ConcurrentHashMap.newKeySet();
     // The lease whose handler is running, by trigger id. Abandoned handlers are not listed.
     private final Map<String, Lease> handling = new HashMap<>();
+    // The outcomes that are in no report yet.
     private final Map<Lease, Outcome> outcomes = new LinkedHashMap<>();
     private final Set<Lease> abandoned = new HashSet<>();
     private final CountDownLatch closed = new CountDownLatch(1);
     private long lastReport = System.nanoTime();
+    // The start of the first of the latest reports, if none of them has had an effect.
+    private @Nullable Long stuckSince;
 
     Leases(WorkCalls calls, BooleanSupplier stopping) {
         this.calls = calls;
@@ -80,6 +88,10 @@ final class Leases {
         return abandoned.size();
     }
 
+    int size() {
+        return held.size();
+    }
+
     synchronized int count(Predicate<Lease> filter) {
         return (int) held.stream().filter(filter).count();
     }
@@ -93,7 +105,9 @@ final class Leases {
     }
 
     synchronized void hold(Lease lease) {
-        held.add(lease);
+        if (held.add(lease)) {
+            lease.pool.addHeld(1);
+        }
     }
 
     /** Reserves the trigger for the lease's handler. Returns false while another handler runs for that trigger. */
@@ -105,17 +119,31 @@ final class Leases {
     synchronized void finish(Lease lease, Outcome outcome) {
         handling.remove(lease.job.id(), lease);
         if (!abandoned.remove(lease)) {
-            held.add(lease);
-            outcomes.put(lease, outcome);
-            // The reporting thread waits only while there are none.
-            if (outcomes.size() == 1) {
-                notifyAll();
-            }
+            lease.dropContent();
+            queue(lease, outcome);
         }
     }
 
-    synchronized void forget(Lease lease) {
-        held.remove(lease);
+    /** Queues the releases of jobs that have not started. They go in one report, which keeps their order. */
+    synchronized void release(List<Lease> leases) {
+        leases.forEach(lease -> finish(lease, Outcome.RELEASE));
+    }
+
+    private void queue(Lease lease, Outcome outcome) {
+        lease.finished = true;
+        outcomes.put(lease, outcome);
+        // The reporting threads wait for these numbers.
+        if (outcomes.size() == 1 || outcomes.size() == BACKLOG) {
+            notifyAll();
+        }
+    }
+
+    synchronized void forget(Collection<Lease> leases) {
+        for (Lease lease : leases) {
+            if (held.remove(lease)) {
+                lease.pool.addHeld(-1);
+            }
+        }
         notifyAll();
     }
 
@@ -136,7 +164,7 @@ final class Leases {
     synchronized void checkHandlers() {
         for (Lease lease : held) {
             lease.checkLimit();
-            if (lease.waiting || outcomes.containsKey(lease)) {
+            if (lease.waiting || lease.finished) {
                 continue;
             }
             if (lease.isLostToExit()) {
@@ -161,7 +189,7 @@ final class Leases {
         abandoned.add(lease);
         handling.remove(lease.job.id(), lease);
         lease.pool.free(lease);
-        outcomes.put(lease, lease.outcomeOfLoss());
+        queue(lease, lease.outcomeOfLoss());
         notifyAll();
         // The monitor is still held, so no other handler starts for the trigger before this is logged.
         lease.putMdc();
@@ -170,7 +198,7 @@ final class Leases {
     }
 
     private void dropUnreported(List<Lease> leases) {
-        leases.forEach(held::remove);
+        forget(leases);
         outcomes.clear();
         if (!leases.isEmpty()) {
             LOG.warn(
@@ -182,8 +210,9 @@ final class Leases {
 
     void keepRenewing() throws InterruptedException {
         while (!closed.await(RENEW_EVERY_MS, TimeUnit.MILLISECONDS)) {
+            long now = System.nanoTime();
             held.stream()
-                    .filter(lease -> !lease.revoked)
+                    .filter(lease -> !lease.revoked && now - lease.renewed >= RENEW_AGE_MIN_NANOS)
                     .collect(Collectors.partitioningBy(Lease::isNotStarted))
                     .forEach(this::renewAll);
         }
@@ -205,7 +234,7 @@ final class Leases {
                     "extend",
                     Json.object(
                             "leases",
-                            leases.stream().map(Lease::name).toList(),
+                            leases.stream().map(Wire::lease).toList(),
                             "notStarted",
                             notStarted ? true : null),
                     RENEW_TIMEOUT);
@@ -230,52 +259,59 @@ final class Leases {
         }
     }
 
-    void keepReporting() throws InterruptedException {
-        long progressed = System.nanoTime();
-        while (true) {
-            Map<Lease, Outcome> batch = new LinkedHashMap<>();
-            synchronized (this) {
-                while (outcomes.isEmpty()) {
-                    if (closed.getCount() == 0) {
-                        return;
-                    }
-                    wait();
-                    progressed = System.nanoTime();
-                }
-                int texts = 0;
-                for (Map.Entry<Lease, Outcome> entry : outcomes.entrySet()) {
-                    batch.put(entry.getKey(), entry.getValue());
-                    texts += entry.getValue().fields().isEmpty() ? 0 : 1;
-                    if (batch.size() == REPORTS_MAX || texts == TEXTS_MAX) {
-                        break;
-                    }
-                }
+    /** Sends one report after another, each as soon as {@code least} outcomes wait. */
+    void keepReporting(int least) throws InterruptedException {
+        for (Map<Lease, Outcome> batch = awaitBatch(least); !batch.isEmpty(); batch = awaitBatch(least)) {
+            long start = System.nanoTime();
+            Map<Lease, Outcome> again = batch;
+            try {
+                again = reporter.report(batch);
+            } finally {
+                afterReport(batch, again, start);
             }
-            Map<Lease, Outcome> again = reporter.report(batch);
-            boolean stuck = again.equals(batch);
-            progressed = stuck ? progressed : System.nanoTime();
-            synchronized (this) {
-                if (closed.getCount() == 0) {
-                    return;
-                }
-                // Those that are reported again move to the end, so that a partition without a leader delays no others.
-                outcomes.keySet().removeAll(batch.keySet());
-                outcomes.putAll(again);
-                lastReport = System.nanoTime();
-                batch.keySet().stream()
-                        .filter(lease -> !again.containsKey(lease))
-                        .forEach(held::remove);
-                if (stuck
-                        && stopping.getAsBoolean()
-                        && System.nanoTime() - progressed
-                                >= calls.transport().timeout().toNanos() / 2) {
-                    dropUnreported(List.copyOf(outcomes.keySet()));
-                }
-                notifyAll();
-            }
-            if (stuck) {
+            if (again.equals(batch)) {
                 Thread.sleep(PAUSE_MS);
             }
+        }
+    }
+
+    /** Takes the outcomes of the next report. Returns none after the close. */
+    private synchronized Map<Lease, Outcome> awaitBatch(int least) throws InterruptedException {
+        while (outcomes.size() < least && closed.getCount() > 0) {
+            wait();
+        }
+        Map<Lease, Outcome> batch = new LinkedHashMap<>();
+        int texts = 0;
+        for (Map.Entry<Lease, Outcome> entry : outcomes.entrySet()) {
+            batch.put(entry.getKey(), entry.getValue());
+            texts += entry.getValue().fields().isEmpty() ? 0 : 1;
+            if (batch.size() == REPORTS_MAX || texts == TEXTS_MAX) {
+                break;
+            }
+        }
+        batch.keySet().forEach(outcomes::remove);
+        return batch;
+    }
+
+    private synchronized void afterReport(Map<Lease, Outcome> batch, Map<Lease, Outcome> again, long start) {
+        if (closed.getCount() == 0) {
+            return;
+        }
+        // Those that are reported again go to the end, so that a partition without a leader delays no others.
+        outcomes.putAll(again);
+        lastReport = System.nanoTime();
+        forget(batch.keySet().stream()
+                .filter(lease -> !again.containsKey(lease))
+                .toList());
+        if (!again.equals(batch)) {
+            stuckSince = null;
+            return;
+        }
+        stuckSince = stuckSince == null ? start : stuckSince;
+        if (stopping.getAsBoolean()
+                && lastReport - stuckSince >= calls.transport().timeout().toNanos() / 2) {
+            dropUnreported(List.copyOf(outcomes.keySet()));
+            stuckSince = null;
         }
     }
 

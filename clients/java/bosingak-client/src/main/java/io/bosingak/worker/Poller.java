@@ -4,7 +4,6 @@ import io.bosingak.error.BosingakException;
 import io.bosingak.error.UnavailableException;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
-import io.bosingak.json.Records;
 import java.security.SecureRandom;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -49,9 +48,8 @@ final class Poller {
     List<Lease> poll(Slots pool, int count, Duration wait) throws InterruptedException {
         Transport.Response response = request(count, wait);
         int node = response.node();
-        List<Lease> leases = Json.asObjects(response.body().get("deliveries")).stream()
-                .map(job -> new Lease(Records.read(Delivery.Fields.class, job), pool))
-                .toList();
+        List<Lease> leases = ((List<?>) response.body().getOrDefault("deliveries", List.of()))
+                .stream().map(job -> new Lease((Delivery.Fields) job, pool)).toList();
         if (leases.isEmpty()) {
             search(node);
             return leases;
@@ -115,7 +113,7 @@ final class Poller {
                     Json.object(
                             "outcomes",
                             leases.stream()
-                                    .map(lease -> lease.report(Outcome.RELEASE))
+                                    .map(lease -> Wire.outcome(lease, Outcome.RELEASE))
                                     .toList()),
                     Duration.ofSeconds(1));
         } catch (BosingakException e) {

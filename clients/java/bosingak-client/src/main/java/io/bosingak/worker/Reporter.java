@@ -16,14 +16,14 @@ import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** Sends batches of outcomes for one thread. It adapts to older nodes, and isolates an outcome that a node rejects. */
+/** Sends batches of outcomes. It adapts to older nodes, and isolates an outcome that a node rejects. */
 final class Reporter {
     private static final Logger LOG = LoggerFactory.getLogger(Worker.class);
     private static final long PROBE_EVERY_NANOS = TimeUnit.MINUTES.toNanos(1);
     private static final Set<String> IN_TIME = Set.of("OUTCOME_VERDICT_ACCEPTED", "OUTCOME_VERDICT_ALREADY_DECIDED");
 
     private final WorkCalls calls;
-    private long omitReceiptsFrom = System.nanoTime();
+    private volatile long omitReceiptsFrom = System.nanoTime();
 
     Reporter(WorkCalls calls) {
         this.calls = calls;
@@ -54,8 +54,8 @@ final class Reporter {
     }
 
     private Map<String, Object> complete(Map<Lease, Outcome> batch) {
-        List<Map<String, Object>> reports = batch.entrySet().stream()
-                .map(entry -> entry.getKey().report(entry.getValue()))
+        List<Json.Writable> reports = batch.entrySet().stream()
+                .map(entry -> Wire.outcome(entry.getKey(), entry.getValue()))
                 .toList();
         Duration timeout = calls.transport().timeout();
         if (System.nanoTime() - omitReceiptsFrom < 0) {

@@ -8,8 +8,10 @@ import java.util.Map;
 
 /** The calls of one worker. */
 record WorkCalls(Transport transport, String namespace, String executor) {
+    /** The response's {@code deliveries} are a list of {@link Delivery.Fields}. */
     Transport.Response poll(Map<String, Object> body, Duration wait) {
-        return transport.send(new Request("POST", path("poll"), json(body), null, null, false, wait));
+        Request request = new Request("POST", path("poll"), json(body), null, null, false, wait);
+        return transport.send(request, Map.of("deliveries", Wire::readDeliveries));
     }
 
     Map<String, Object> call(String verb, Map<String, Object> body, Duration timeout) {

@@ -18,7 +18,6 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
-import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -141,7 +140,8 @@ public final class Worker implements AutoCloseable {
             throw new IllegalStateException("the worker was started or stopped before");
         }
         spawn("renew", true, leases::keepRenewing);
-        spawn("report", true, leases::keepReporting);
+        spawn("report", true, () -> leases.keepReporting(1));
+        spawn("report", true, () -> leases.keepReporting(Leases.BACKLOG));
         List<Thread> pollers = pools.stream()
                 .map(pool -> spawn("poll", true, () -> takeWork(pool)))
                 .toList();
@@ -193,12 +193,7 @@ public final class Worker implements AutoCloseable {
                 : ended.getCount() == 0
                         ? State.STOPPED
                         : isStopping() ? State.STOPPING : started.get() ? State.RUNNING : State.NEW;
-        return new Status(
-                state,
-                reachable,
-                error != null ? error : outage.get(),
-                leases.count(lease -> true),
-                leases.abandoned());
+        return new Status(state, reachable, error != null ? error : outage.get(), leases.size(), leases.abandoned());
     }
 
     /**
@@ -226,7 +221,7 @@ public final class Worker implements AutoCloseable {
 
     /** A job can schedule work for any pool, so each must have found nothing since the last job ended. */
     private boolean isIdleSince(long start) {
-        return leases.count(lease -> true) == 0
+        return leases.size() == 0
                 && pools.stream()
                         .map(pool -> pool.idleSince)
                         .allMatch(since -> since != null && since - start >= 0 && since - leases.lastReport() >= 0);
@@ -237,11 +232,11 @@ public final class Worker implements AutoCloseable {
     }
 
     private void takeWork(Pool pool) throws InterruptedException {
-        Supplier<Integer> room =
-                () -> jobs.isIsolating() ? 0 : pool.slots.capacity() - leases.count(lease -> lease.pool == pool.slots);
         while (!isStopping()) {
-            int count = leases.awaitBriefly(() -> room.get() > 0) ? room.get() : 0;
-            if (count > 0 && !isStopping()) {
+            int count = pool.slots.awaitRoom(Leases.PAUSE_MS);
+            if (jobs.isIsolating()) {
+                leases.awaitBriefly(() -> !jobs.isIsolating());
+            } else if (count > 0 && !isStopping()) {
                 poll(pool, Math.min(count, POLL_MAX));
             }
         }
@@ -274,7 +269,7 @@ public final class Worker implements AutoCloseable {
             pool.slots.reset();
         }
         if (ended.getCount() > 0) {
-            jobs.admit(delivered);
+            jobs.admit(pool.slots, delivered);
         }
         leases.signal();
     }
@@ -285,7 +280,7 @@ public final class Worker implements AutoCloseable {
                 pools.stream().mapToInt(pool -> pool.slots.concurrency()).sum() + ABANDONED_EXTRA_MAX;
         Long drainedAt = null;
         long exitsCheckedAt = System.nanoTime();
-        while (pollers.stream().anyMatch(Thread::isAlive) || leases.count(lease -> true) > 0) {
+        while (pollers.stream().anyMatch(Thread::isAlive) || leases.size() > 0) {
             jobs.collectFor(isStopping() ? 10 : Leases.PAUSE_MS);
             pools.forEach(pool -> jobs.checkWaiting(pool.slots));
             leases.checkHandlers();
@@ -439,7 +434,8 @@ public final class Worker implements AutoCloseable {
 
         /**
          * Sets how many jobs a poll may take in advance: 0 to 10,000, and 1,000 by default. The worker prefetches only
-         * for handlers that take less than 100 ms. A crash uses an attempt of each prefetched job.
+         * for handlers that take less than 100 ms. Unless this is 0, it also polls while outcomes wait for their
+         * report, until it holds three times the jobs that it can run and prefetch. A crash uses an attempt of each.
          */
         public Builder prefetch(int jobs) {
             prefetch = Checks.range("prefetch", jobs, 0, 10_000);

@@ -39,6 +39,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.UnaryOperator;
 import java.util.stream.IntStream;
@@ -67,6 +68,16 @@ class WorkerTest {
 
     private ScheduleBuilder<Scheduled> job(String topic, String id) {
         return client.schedule(topic, id).after(Duration.ZERO).backoff(Duration.ofMillis(1), Duration.ofMillis(1));
+    }
+
+    private void scheduleJobs(int count) {
+        client.sendAll(IntStream.range(0, count)
+                .mapToObj(number -> job("t", "j" + number).maxAttempts(1).build())
+                .toList());
+    }
+
+    private long completed() {
+        return client.list().state(Trigger.State.COMPLETED).stream().count();
     }
 
     private void block(Delivery delivery) throws InterruptedException {
@@ -101,9 +112,7 @@ class WorkerTest {
     @Test
     void fastHandlersGetPrefetchedJobsAndAStuckOneReleasesThemWithoutAnAttempt() throws Exception {
         int count = 300;
-        client.sendAll(IntStream.range(0, count)
-                .mapToObj(number -> job("t", "j" + number).maxAttempts(1).build())
-                .toList());
+        scheduleJobs(count);
         Set<String> handled = ConcurrentHashMap.newKeySet();
         AtomicReference<Worker> self = new AtomicReference<>();
         self.set(Worker.builder(client)
@@ -126,6 +135,71 @@ class WorkerTest {
         assertTrue(self.get().awaitIdle(PATIENCE));
         assertEquals(
                 0, client.list().state(Trigger.State.DEAD_LETTERED).stream().count());
+    }
+
+    @Test
+    void jobsThatWaitForTheirReportsMakeRoomUpToALimitUnlessPrefetchingIsOff() throws Exception {
+        // Each row has the setting, and the fewest and most jobs that the worker then takes.
+        for (int[] row : new int[][] {{0, 4, 4}, {4, 9, 16}}) {
+            CountDownLatch answers = new CountDownLatch(1);
+            try (Proxy proxy = new Proxy(call -> {
+                if (call.path().equals("work/complete")) {
+                    await(answers);
+                }
+                return call.forward();
+            })) {
+                client = proxy.client();
+                scheduleJobs(40);
+                Set<String> handled = ConcurrentHashMap.newKeySet();
+                start(worker ->
+                        worker.concurrency(4).prefetch(row[0]).handler("t", delivery -> handled.add(delivery.id())));
+                until("the jobs", () -> handled.size() >= row[1]);
+                int renewals = proxy.calls("work/extend").size();
+                until("two more renewals", () -> proxy.calls("work/extend").size() >= renewals + 2);
+                assertTrue(handled.size() <= row[2], handled::toString);
+                answers.countDown();
+                until("all completions", () -> completed() == 40);
+                stopWorkers();
+            }
+        }
+    }
+
+    @Test
+    void aBacklogOfOutcomesDoesNotWaitForTheReportInFlight() throws Exception {
+        try (Proxy proxy = new Proxy(call -> {
+            if (call.path().equals("work/complete") && call.body().contains("\"first\"")) {
+                block(null);
+            }
+            return call.forward();
+        })) {
+            // The first report must not time out, and thereby let the others pass.
+            client = Support.builder()
+                    .addresses(proxy.address())
+                    .timeout(Support.HOUR)
+                    .build();
+            job("t", "first").send();
+            start(worker -> worker.concurrency(100).handler("t", delivery -> {}));
+            await(started);
+            scheduleJobs(250);
+            until("the other completions", () -> completed() == 250);
+            stopWorkers();
+        }
+    }
+
+    @Test
+    void fastHandlersThatBeginToBlockGetAllThreads() throws Exception {
+        scheduleJobs(300);
+        AtomicInteger handled = new AtomicInteger();
+        start(worker -> worker.concurrency(20).handler("t", delivery -> {
+            if (handled.incrementAndGet() > 200) {
+                block(delivery);
+            }
+        }));
+        until("all threads to block", () -> finish.getQueueLength() == 20);
+        until("the other jobs to be released", () -> workers.get(0).status().running() == 20);
+        finish.release(100);
+        until("all completions", () -> completed() == 300);
+        assertEquals(300, handled.get());
     }
 
     @Test
