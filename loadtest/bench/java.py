@@ -15,6 +15,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -36,14 +37,15 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./dev bench java", description="Measures the Java client beside the Rust client and db-scheduler."
     )
-    names = [row.name for row in java_table.rows(java_table.FULL)]
+    names = ["workers", *(row.name for row in java_table.rows(java_table.FULL))]
     add = parser.add_argument
     add("reports", nargs="?", type=Path, metavar="DIR", help="where the reports go (default: bench-TIME)")
     add("--from", dest="programs", type=Path, metavar="FOLDER", help="measure its bosingakd, not ./dev build's")
     add("--generator", type=Path, metavar="FILE", help="bosingak-loadtest (default: ./dev build's, or that in FOLDER)")
     add("--only", action="append", choices=names, metavar="ROW", help=f"may be repeated: {', '.join(names)}")
+    add("--rounds", type=int, choices=range(1, 21), default=1, metavar="N", help="the table has medians (default: 1)")
     add("--smoke", action="store_true", help="do very little work, to check the setup")
-    add("--limit", type=int, default=240, metavar="SECONDS", help="for all rows together (default: 240)")
+    add("--limit", type=int, default=240, metavar="SECONDS", help="for all rows of a round (default: 240)")
     add("--data", type=Path, default="/var/tmp", metavar="DIR", help="a real disk for the servers (default: /var/tmp)")
     given = parser.parse_args()
     if not (given.programs or given.generator):
@@ -57,6 +59,8 @@ def arguments() -> argparse.Namespace:
         parser.error(f"--limit {given.limit}: expected at least 1")
     if not given.data.is_dir():
         parser.error(f"--data {given.data}: expected a directory")
+    if "workers" in (given.only or []):
+        given.only += java_table.WORKERS
     return given
 
 
@@ -133,25 +137,27 @@ def main() -> int:
     class_path = build()
     given.reports = (given.reports or Path(f"bench-{datetime.now(UTC):%Y%m%dT%H%M%SZ}")).resolve()
     given.reports.mkdir(parents=True, exist_ok=True)
-    reports: dict[str, Report] = {}
+    chosen = [row for row in java_table.rows(size) if not given.only or row.name in given.only]
+    rounds: dict[str, list[Report]] = {}
     problems = []
-    deadline = time.monotonic() + given.limit
     with tempfile.TemporaryDirectory(prefix="bosingak-bench-", dir=given.data.resolve()) as data:
         # PostgreSQL does not run as root.
         os.chmod(data, 0o711)
-        for row in java_table.rows(size):
-            if given.only and row.name not in given.only:
-                continue
-            print(f"==> {row.name}: ", end="", file=sys.stderr, flush=True)
-            began = time.monotonic()
-            try:
-                reports[row.name] = measure(row, given, class_path, Path(data), deadline)
-                result = java_table.figure(reports[row.name])
-            except FAILURES as error:
-                problems.append(f"{row.name}: {error}")
-                result = f"failed: {error}"
-            print(f"{result} [took {time.monotonic() - began:.0f} s]", file=sys.stderr, flush=True)
-    text = java_table.table(size, reports, problems)
+        for number in range(1, given.rounds + 1):
+            deadline = time.monotonic() + given.limit
+            for row in chosen:
+                name = f"{row.name}.{number}"
+                print(f"==> {name}: ", end="", file=sys.stderr, flush=True)
+                began = time.monotonic()
+                try:
+                    report = measure(replace(row, name=name), given, class_path, Path(data), deadline)
+                    rounds.setdefault(row.name, []).append(report)
+                    result = java_table.figure(report)
+                except FAILURES as error:
+                    problems.append(f"{name}: {error}")
+                    result = f"failed: {error}"
+                print(f"{result} [took {time.monotonic() - began:.0f} s]", file=sys.stderr, flush=True)
+    text = java_table.table(size, {name: java_table.middle(reports) for name, reports in rounds.items()}, problems)
     (given.reports / "table.md").write_text(text, encoding="utf-8")
     print(text)
     print(f"==> reports and table.md are in {given.reports}", file=sys.stderr)

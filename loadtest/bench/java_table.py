@@ -6,6 +6,8 @@ from rows import Report
 
 # Threads, and the fewest and most jobs per thread that db-scheduler holds. Its documentation's benchmark uses these.
 POOLS = ((100, 2, 6), (20, 4, 20))
+# The rows that compare the Java worker with the Rust executor.
+WORKERS = ("rust-burst", *(f"java-burst-{threads}" for threads, _, _ in POOLS))
 
 
 @dataclass(frozen=True)
@@ -67,6 +69,16 @@ def figure(report: Report | None) -> str:
 
 def speed(report: Report) -> float:
     return float(report["count"] / report["drain_s"] if report.get("drain_s") else report["throughput_per_s"])
+
+
+def middle(rounds: list[Report]) -> Report:
+    """Returns the round with the median result. Of two in the middle, it is the slower one."""
+
+    def merit(report: Report) -> float:
+        has_speed = report.get("drain_s") or "throughput_per_s" in report
+        return speed(report) if has_speed else -float(report["latency_ms"]["p50"])
+
+    return sorted(rounds, key=merit)[(len(rounds) - 1) // 2]
 
 
 def table(size: Size, reports: dict[str, Report], problems: list[str]) -> str:

@@ -28,3 +28,10 @@ class Table(unittest.TestCase):
             "- **Failed:** java-single: exit code 1",
         ):
             self.assertIn(line, lines)
+
+    def test_the_middle_round(self) -> None:
+        bursts: list[Report] = [{"drain_s": seconds, "count": 10} for seconds in (3.0, 1.0, 2.0)]
+        self.assertEqual(java_table.middle(bursts)["drain_s"], 2.0)
+        self.assertEqual(java_table.middle(bursts[:2])["drain_s"], 3.0)
+        delays: list[Report] = [{"latency_ms": {"p50": p50}} for p50 in (4.0, 5.0)]
+        self.assertEqual(java_table.middle(delays)["latency_ms"]["p50"], 5.0)
