@@ -30,7 +30,7 @@ def outcomes(handler, *deliveries, lost=()):
     """Runs the deliveries one after another, and returns the node that has their outcomes."""
     with Node(*[[one] for one in deliveries]) as node:
         node.lost.update(lost)
-        worker = Worker(node.client(), concurrency=1)
+        worker = Worker(node.client(), concurrency=1, prefetch=0)
         worker.handler("t")(handler)
         worker.start()
         try:

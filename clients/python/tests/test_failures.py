@@ -275,7 +275,7 @@ class Reports(unittest.TestCase):
         with Node([delivery("a")], [delivery("b")]) as node, self.assertLogs("bosingak"):
             node.extend = lambda body: node.extensions.append(body) or {"unexpected": True}
             node.complete = lambda body: Node.complete(node, body) and {"results": []}
-            worker = Worker(node.client(), concurrency=1)
+            worker = Worker(node.client(), concurrency=1, prefetch=0)
             worker.handler("t")(lambda _: until(lambda: len(node.extensions) >= 2))
             worker.start()
             self.addCleanup(worker.stop)
@@ -299,7 +299,7 @@ class Reports(unittest.TestCase):
                 node.complete = lambda body: {
                     "results": [{"verdict": "OUTCOME_VERDICT_SUPERSEDED"} for _ in Node.complete(node, body)["results"]]
                 }
-                worker = Worker(node.client(), concurrency=1)
+                worker = Worker(node.client(), concurrency=1, prefetch=0)
                 worker.handler("t")(handle)
                 worker.start()
                 self.addCleanup(worker.stop)

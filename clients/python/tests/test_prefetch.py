@@ -7,7 +7,7 @@ from unittest import mock
 
 from bosingak import Client, Delivery, InvalidError, RetryPolicy, Schedule, Worker
 from bosingak._prefetch import Prefetch
-from fake import Node, delivery
+from fake import Node, delivery, outcomes
 from support import PATIENCE, until
 from test_polling import Jobs, await_renewals
 
@@ -49,8 +49,8 @@ class Counts(unittest.TestCase):
             ([0.03] * 999, {}, 24),
             ([0.11] * 999, {}, 0),
             ([0] * 999 + [1], {}, 0),
-            ([0] * 999, {"payload": "AAAA" * 20_000}, 17),
-            ([0] * 999, {"labels": {"a": "x" * 20_000}}, 52),
+            ([0] * 999, {"payload": "AAAA" * 20_000}, 8),
+            ([0] * 999, {"labels": {"a": "x" * 20_000}}, 26),
             ([0] * 999, {"idempotencyKey": ""}, 0),
         ]:
             with self.subTest(run_times=run_times[-1:], more=list(more)):
@@ -80,6 +80,24 @@ class Waiting(unittest.TestCase):
         self.assertEqual(jobs.started, quick(2000))
 
     @patient
+    def test_async_handlers_need_no_thread_and_many_can_fail_at_their_call(self):
+        async def succeeds(_):
+            pass
+
+        async def takes_no_delivery():
+            pass
+
+        with mock.patch("bosingak._threads.Threads.run") as run:
+            self.assertEqual(outcomes(succeeds, delivery("a")).kinds(), {"a": "success"})
+        run.assert_not_called()
+        with Node([delivery(id) for id in quick(500)]) as node, self.assertLogs("bosingak"):
+            worker = Worker(node.client(), concurrency=1)
+            worker.handler("t")(takes_no_delivery)
+            with worker:
+                until(lambda: len(node.outcomes) == 500)
+        self.assertEqual(set(node.kinds().values()), {"retry"})
+
+    @patient
     def test_polls_continue_during_a_report_up_to_the_limit(self):
         for prefetch in (0, 50):
             with self.subTest(prefetch), Node() as node:
@@ -103,6 +121,26 @@ class Waiting(unittest.TestCase):
                 self.assertEqual(len(node.polls), polls)
                 self.assertEqual(sum(id.isdigit() for id in jobs.started), 2)
         self.assertFalse({id for id, kind in node.kinds().items() if kind == "release"} & set(jobs.started))
+
+    @patient
+    @mock.patch("bosingak._queue._RELEASE_WAIT_S", 3600)
+    def test_no_job_overtakes_a_released_one(self):
+        def release_during_the_poll():
+            until(lambda: "a" in jobs.started)
+            node.takes_reports.clear()
+            jobs.worker._queue.release()
+            jobs.finish.set()
+            return [delivery("c")]
+
+        with Node() as node, Jobs(node.client(), concurrency=1) as jobs:
+            node.responses.put([delivery(id) for id in [*quick(10), "a", "b"]])
+            node.responses.put(release_during_the_poll)
+            until(lambda: {lease.id for lease in list(jobs.worker._leases._outcomes)} >= {"a", "b", "c"})
+            polls = len(node.polls)
+            await_renewals(node)
+            polls_during_the_report = len(node.polls) - polls
+            node.takes_reports.set()
+        self.assertEqual((node.kinds()["b"], node.kinds()["c"], polls_during_the_report), ("release", "release", 0))
 
     @patient
     def test_a_stop_releases_them(self):
@@ -138,10 +176,11 @@ class Waiting(unittest.TestCase):
                 await_renewals(node)
             else:
                 node.extensions.clear()
-                until(lambda: any(not one.get("notStarted") and names(one) == ["b"] for one in node.extensions))
+                until(lambda: False in restarts("b"))
 
-        def names(extension):
-            return [lease["id"] for lease in extension["leases"]]
+        def restarts(id):
+            """Returns whether each renewal of the job has restarted its run time."""
+            return ["notStarted" in one for one in node.extensions if id in [lease["id"] for lease in one["leases"]]]
 
         with Node([delivery("a"), delivery("b", maxRunTime="3600s")]) as node:
             worker = Worker(node.client(), concurrency=1)
@@ -149,7 +188,7 @@ class Waiting(unittest.TestCase):
             with worker:
                 until(lambda: "b" in node.outcomes)
         self.assertEqual(node.kinds()["b"], "success")
-        self.assertTrue(any(one.get("notStarted") and "b" in names(one) for one in node.extensions))
+        self.assertEqual((restarts("b")[0], restarts("b")[-1]), (True, False))
 
 
 class Workers(unittest.TestCase):

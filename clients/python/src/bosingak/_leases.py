@@ -75,6 +75,9 @@ class Leases:
         """The number of held leases that have no outcome yet."""
         return len(self._held) - len(self._outcomes)
 
+    def holds_any(self, leases: Collection[Lease]) -> bool:
+        return not self._held.isdisjoint(leases)
+
     def wait_for(self, condition: Callable[[Collection[Lease]], Value]) -> Value:
         """Waits briefly for a condition on the held leases, and returns its last value."""
         with self.changed:

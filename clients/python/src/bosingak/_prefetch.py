@@ -4,7 +4,7 @@ from ._work import Delivery
 
 # A worker prefetches the work of this much time, and at most about this many bytes of payloads and labels.
 _HORIZON_S = 0.1
-_BYTES_MAX = 1 << 20
+_BYTES_MAX = 512 << 10
 
 
 class Prefetch:

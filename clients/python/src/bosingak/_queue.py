@@ -4,6 +4,7 @@ import collections
 import time
 from collections.abc import Callable
 
+from ._lease import Lease
 from ._leases import PAUSE_S, Leases
 from ._models import Json
 from ._outcomes import RELEASE
@@ -12,6 +13,8 @@ from ._work import Delivery
 
 # Jobs are released when one of them has waited this long, so that other workers can take them.
 _WAIT_MAX_S = 0.25
+# Polls wait at most this long for the report of released jobs, which later jobs should not overtake.
+_RELEASE_WAIT_S = 1.0
 # The protocol's limit for one poll.
 _POLL_MAX = 1000
 
@@ -33,45 +36,48 @@ class Queue:
     ) -> None:
         self._leases, self._start, self._is_stopping = leases, start, is_stopping
         self._concurrency, self._held_max = concurrency, concurrency + prefetch
-        # The lock of the leases also guards these two.
+        # The lock of the leases also guards the fields below.
         self._prefetch = Prefetch(concurrency, (prefetch + 1) // 2)
         self._waiting: collections.deque[Delivery] = collections.deque()
+        # The jobs that were released since the start of the last poll, and the time of the last release.
+        self._released: list[Lease] = []
+        self._released_at = 0.0
 
     def wait_for_room(self) -> int:
         """Waits briefly until a poll is worth making, and returns the number of jobs to ask for, or 0."""
         with self._leases.changed:
-            return self._leases.changed.wait_for(self._room, PAUSE_S)
+            if room := self._leases.changed.wait_for(self._room, PAUSE_S):
+                self._released.clear()
+            return room
 
-    def polled(self, asked: int, deliveries: list[Delivery]) -> None:
-        with self._leases.changed:
-            self._prefetch.polled(asked, deliveries)
-
-    def add(self, deliveries: list[Delivery]) -> None:
+    def add(self, deliveries: list[Delivery], *, asked: int = 0) -> None:
+        """Queues jobs. If they come from a poll, `asked` is its room."""
         with self._leases.changed:
             now = time.monotonic()
             for delivery in deliveries:
                 delivery._lease.since = now
                 self._leases.hold(delivery._lease)
             self._waiting.extend(deliveries)
-        self.advance()
+            if asked:
+                self._prefetch.polled(asked, deliveries)
+                # These jobs would overtake those that were released during their poll.
+                if self._released:
+                    self.release()
+            starting = self._take(now)
+        self._start_all(starting)
 
     def finish(self, delivery: Delivery, outcome: Json) -> None:
         """Queues the outcome of a handler to be reported, and gives its place to the next job."""
         with self._leases.changed:
-            self._prefetch.handler_ended(time.monotonic() - delivery._lease.since)
+            now = time.monotonic()
+            self._prefetch.handler_ended(now - delivery._lease.since)
             self._leases.finish(delivery._lease, outcome)
-            following = self._take()
-        if following:
-            self._start(following)
+            starting = self._take(now)
+        self._start_all(starting)
 
     def advance(self) -> None:
         """Starts or releases what it can. Call it regularly, because handlers that hang cause no other call."""
-        while True:
-            with self._leases.changed:
-                delivery = self._take()
-            if not delivery:
-                return
-            self._start(delivery)
+        self.add([])
 
     def release(self) -> None:
         """Releases all waiting jobs, except those of an older server, which would count that as an attempt."""
@@ -82,6 +88,8 @@ class Queue:
                     self._leases.forget(delivery._lease)
                 elif delivery._can_release:
                     self._leases.finish(delivery._lease, RELEASE)
+                    self._released.append(delivery._lease)
+                    self._released_at = time.monotonic()
                 else:
                     self._waiting.append(delivery)
             self._prefetch.throttle()
@@ -90,17 +98,26 @@ class Queue:
         # Each poll has a fixed cost, so it should not replace only a few jobs.
         if len(self._waiting) > self._prefetch.count // 2:
             return 0
+        if self._leases.holds_any(self._released) and time.monotonic() < self._released_at + _RELEASE_WAIT_S:
+            return 0
         wanted = self._concurrency + self._prefetch.count - self._leases.unfinished
         return max(min(wanted, self._held_max - self._leases.held, _POLL_MAX), 0)
 
-    def _take(self) -> Delivery | None:
-        """Returns the next job if it has a place, and marks it as started."""
-        if self._waiting and (self._is_stopping() or time.monotonic() >= self._waiting[0]._lease.since + _WAIT_MAX_S):
+    def _take(self, now: float) -> list[Delivery]:
+        """Returns the next jobs that have a place, and marks them as started."""
+        if self._waiting and (self._is_stopping() or now >= self._waiting[0]._lease.since + _WAIT_MAX_S):
             self.release()
+        starting = []
         while self._waiting and self._leases.unfinished - len(self._waiting) < self._concurrency:
             delivery = self._waiting.popleft()
-            if not delivery._lease.lost.is_set():
+            if delivery._lease.lost.is_set():
+                self._leases.forget(delivery._lease)
+            else:
                 self._leases.begin(delivery._lease, delivery.max_run_time)
-                return delivery
-            self._leases.forget(delivery._lease)
-        return None
+                starting.append(delivery)
+        return starting
+
+    def _start_all(self, deliveries: list[Delivery]) -> None:
+        # Outside the lock, because a new thread takes long to start.
+        for delivery in deliveries:
+            self._start(delivery)

@@ -60,8 +60,16 @@ class Runner:
 
     def start(self, handler: Callable[[Delivery], object], delivery: Delivery, finish: Finish) -> None:
         """Starts the handler, and calls `finish` with its outcome when it ends."""
-        # Threads are reused, so each job needs a context of its own.
-        self._threads.run(lambda: contextvars.Context().run(self._call, handler, delivery, finish))
+
+        def call() -> Callable[[], None] | None:
+            # Threads are reused, so each job needs a context of its own.
+            return contextvars.Context().run(self._call, handler, delivery, finish)
+
+        if not _is_async_def(handler):
+            self._threads.run(call)
+        elif report_failure := call():
+            # Not in this thread, because `finish` starts the next job, which may fail in the same way.
+            self._threads.run(lambda: report_failure)
 
     def close(self) -> None:
         self._threads.close()
@@ -192,6 +200,12 @@ class _OwnLoop:
                 # A task that a handler has created must not end the loop of all handlers.
                 with contextlib.suppress(SystemExit, KeyboardInterrupt):
                     self.loop.run_forever()
+
+
+def _is_async_def(handler: object) -> bool:
+    """Returns whether a call only creates a coroutine, and so cannot block. A mark or a wrapper does not prove that."""
+    function = handler.__func__ if inspect.ismethod(handler) else handler
+    return inspect.isfunction(function) and bool(function.__code__.co_flags & inspect.CO_COROUTINE)
 
 
 def _check_result(result: object) -> None:

@@ -265,10 +265,9 @@ class Worker:
                 log.info("the worker has reached the cluster again")
             is_reached = True
             if time.monotonic() < self._give_up_at:
-                self._queue.polled(room, deliveries)
-                self._admit(deliveries)
+                self._admit(deliveries, room)
 
-    def _admit(self, deliveries: list[Delivery]) -> None:
+    def _admit(self, deliveries: list[Delivery], asked: int) -> None:
         superseding = self._leases.supersede([delivery._lease for delivery in deliveries])
         alone, ordinary = None, []
         for delivery in deliveries:
@@ -279,7 +278,7 @@ class Worker:
                 self._leases.finish(delivery._lease, RELEASE)
             elif delivery._lease not in superseding:
                 ordinary.append(delivery)
-        self._queue.add(ordinary)
+        self._queue.add(ordinary, asked=asked)
         for delivery in deliveries:
             if delivery._lease in superseding and not delivery.run_alone:
                 self._run_later(delivery)
