@@ -18,9 +18,10 @@ import org.jspecify.annotations.Nullable;
  * trip. Jobs that have ended make room for the next poll while their outcomes are reported.
  */
 final class Slots {
-    // A job that has waited this long for a slot is released, so that other workers can take it.
+    // When a job has waited this long for a slot, the waiting jobs are released, so that other workers can take them.
     private static final long WAIT_MAX_NANOS = TimeUnit.MILLISECONDS.toNanos(250);
     private static final long HORIZON_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+    private static final int PREFETCH_BYTES_MAX = 16 << 20;
     // Handlers that take less time than this get their threads one after another.
     private static final long FAST_NANOS = TimeUnit.MILLISECONDS.toNanos(1);
 
@@ -35,6 +36,8 @@ final class Slots {
     private boolean pollWaits;
     // The moving average of the handlers' run times.
     private long runNanos;
+    // The moving average of the payloads' sizes.
+    private int payloadBytes;
     // The jobs that have ended since prefetching was last reset.
     private long ended;
 
@@ -59,7 +62,8 @@ final class Slots {
 
     private int room() {
         long soon = concurrency * (HORIZON_NANOS / Math.max(runNanos, 1));
-        int prefetch = (int) Math.min(Math.min(soon, ended), prefetchMax);
+        int fitting = PREFETCH_BYTES_MAX / Math.max(payloadBytes, 1);
+        int prefetch = (int) Math.min(Math.min(soon, ended), Math.min(fitting, prefetchMax));
         int capacity = concurrency + prefetch;
         // Two reports can be in flight. Without prefetching, a job keeps its place until it is reported.
         int unreportedMax = 2 * Math.min(capacity, prefetchMax);
@@ -87,6 +91,7 @@ final class Slots {
     }
 
     synchronized void add(Lease lease) {
+        payloadBytes += (lease.job.payload().length - payloadBytes) / 8;
         queued.add(lease);
     }
 
@@ -137,14 +142,20 @@ final class Slots {
         free(lease);
     }
 
-    /** Removes and returns the waiting jobs that are unwanted, or that have waited too long and have no free slot. */
+    /**
+     * Removes and returns the waiting jobs that are unwanted. If a job without a free slot has waited too long, it also
+     * removes that job and all later ones, which would overtake it.
+     */
     synchronized List<Lease> withdraw(Predicate<Lease> unwanted) {
         long now = System.nanoTime();
         int free = concurrency - running.size();
+        boolean isOverdue = false;
         List<Lease> withdrawn = new ArrayList<>();
         for (int left = queued.size(); left > 0; left--) {
             Lease lease = queued.remove();
-            if (unwanted.test(lease) || (free-- <= 0 && lease.canRelease() && now - lease.since >= WAIT_MAX_NANOS)) {
+            boolean isUnwanted = unwanted.test(lease);
+            isOverdue |= !isUnwanted && free-- <= 0 && now - lease.since >= WAIT_MAX_NANOS;
+            if (isUnwanted || (isOverdue && lease.canRelease())) {
                 withdrawn.add(lease);
             } else {
                 queued.add(lease);

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Records;
 import java.time.Duration;
+import java.util.Base64;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -21,10 +22,11 @@ class SlotsTest {
     private static final Duration SLOW = Duration.ofSeconds(1);
     private static final long HOUR_NANOS = TimeUnit.HOURS.toNanos(1);
 
-    private final Slots pool = new Slots(10, 100);
+    private Slots pool = new Slots(10, 100);
+    private String payload = "AAAA";
 
     private Lease lease(String id) {
-        Map<String, Object> job = Map.of("id", id, "idempotencyKey", id, "token", Map.of(), "payload", "AAAA");
+        Map<String, Object> job = Map.of("id", id, "idempotencyKey", id, "token", Map.of(), "payload", payload);
         return new Lease(Records.read(Delivery.Fields.class, job), pool);
     }
 
@@ -86,6 +88,14 @@ class SlotsTest {
     }
 
     @Test
+    void atMost16MiBOfPayloadsArePrefetched() throws InterruptedException {
+        pool = new Slots(10, 1000);
+        payload = Base64.getEncoder().encodeToString(new byte[64 << 10]);
+        runAndReport(300, FAST);
+        assertEquals(10 + 256, pool.awaitRoom(1));
+    }
+
+    @Test
     void aPollWaitsUntilHalfOfThePrefetchedJobsHaveStarted() throws InterruptedException {
         runAndReport(200, FAST);
         assertEquals(110, pool.awaitRoom(1));
@@ -97,12 +107,12 @@ class SlotsTest {
     }
 
     @Test
-    void onlyJobsWithoutAFreeSlotAreReleasedForWaiting() {
+    void anOverdueJobWithoutAFreeSlotIsReleasedWithAllLaterOnes() {
         List<Lease> leases = deliver(13);
         pool.take();
         leases.forEach(lease -> lease.since -= HOUR_NANOS);
         leases.get(12).since += 2 * HOUR_NANOS;
-        assertEquals(leases.subList(10, 12), pool.withdraw(lease -> false));
+        assertEquals(leases.subList(10, 13), pool.withdraw(lease -> false));
         assertEquals(leases.get(1), pool.take());
     }
 
