@@ -126,6 +126,18 @@ class Failures(unittest.TestCase):
         self.assertEqual((stored.id, kinds(failed)), ("a", [UnavailableError] * 2))
         self.assertEqual([(one.request_id, one.outcome_unknown) for one in failed], [("b", True), ("c", False)])
 
+    @mock.patch("bosingak._batch._ITEMS_MAX", 2)
+    @mock.patch("bosingak._batch.time")
+    def test_a_rate_quota_is_waited_out_once_after_each_progress(self, time):
+        time.monotonic = lambda: sum(call.args[0] for call in time.sleep.call_args_list)
+        quota = {"problem": {"status": 429, "reason": "QUOTA_EXCEEDED", "detail": "used", "retryAfter": "60s"}}
+        soon = {"problem": {**quota["problem"], "retryAfter": "1s"}}
+        stored = [("a", 1), ("b", 2), ("c", 4)]
+        with Node() as node, self.assertLogs("bosingak"):
+            answering(node, lambda id, call: STORED if (id, call) in stored else soon if id == "c" else quota)
+            results = node.client().schedule_many(map(item, "abcd"))
+        self.assertEqual((kinds(results), time.monotonic()), ([*[Scheduled] * 3, UnavailableError], 180))
+
     def test_a_forbidden_topic_fails_alone(self):
         def post(_path, body, *_):
             if b"secret" in body:

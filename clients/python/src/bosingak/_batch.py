@@ -117,9 +117,10 @@ def _batches(items: list[_Item]) -> Iterator[list[_Item]]:
 def _decide(transport: Transport, batch: list[_Item]) -> bool:
     """Sends the items until all are decided. Returns False if the timeout has passed without any progress."""
     deadline, pauses = time.monotonic() + transport.timeout, backoffs()
+    has_waited_for_quota = False
     while True:
         try:
-            _send(transport, batch, deadline - time.monotonic())
+            _send(transport, batch)
         except BosingakError as error:
             if len(parts := _split(batch, error)) > 1:
                 return all(_decide(transport, part) for part in parts)
@@ -129,19 +130,22 @@ def _decide(transport: Transport, batch: list[_Item]) -> bool:
         if not undecided:
             return True
         if len(undecided) < len(batch):
-            # Under a rate quota, a batch can need longer than the timeout.
-            deadline = time.monotonic() + transport.timeout
+            deadline, has_waited_for_quota = time.monotonic() + transport.timeout, False
         batch = undecided
-        wait = min(item.result.retry_after or 0 for item in batch if isinstance(item.result, BosingakError))
-        pause = max(wait, next(pauses))
+        errors = [item.result for item in batch if isinstance(item.result, BosingakError)]
+        pause = max(next(pauses), *(error.retry_after or 0 for error in errors))
+        if not has_waited_for_quota and any(error.reason == "QUOTA_EXCEEDED" for error in errors):
+            # Our own last call may have overdrawn the rate quota for longer than the timeout.
+            deadline, has_waited_for_quota = deadline + pause, True
         if time.monotonic() + pause >= deadline:
             return False
         time.sleep(pause)
 
 
-def _send(transport: Transport, batch: list[_Item], timeout: float) -> None:
+def _send(transport: Transport, batch: list[_Item]) -> None:
     body = _ENVELOPE % b",".join(item.request._body for item in batch)
-    node, answer = transport.post_once("batch/schedule", body, timeout, 0)
+    # A retry gets the whole timeout too, because a batch that has timed out once would not succeed in less.
+    node, answer = transport.post_once("batch/schedule", body, transport.timeout, 0)
     for item, result in zip(batch, answer["results"], strict=True):
         if problem := result.get("problem"):
             item.fail(of_problem(problem))
