@@ -171,14 +171,14 @@ class WorkerFailureTest {
         }
     }
 
-    /** The program of a child process. One handler exits while another runs. */
+    /** The program of a child process. One handler exits while another runs. Using Support would start a node. */
     static final class Exits {
         public static void main(String[] arguments) {
             CountDownLatch running = new CountDownLatch(1);
             Worker.builder(Bosingak.builder()
                             .addresses(arguments[0])
                             .namespace(arguments[1])
-                            .timeout(HOUR)
+                            .timeout(Duration.ofHours(1))
                             .build())
                     .drainTimeout(Duration.ZERO)
                     .handler("t", delivery -> {
