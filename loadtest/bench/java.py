@@ -145,7 +145,8 @@ def main() -> int:
         os.chmod(data, 0o711)
         for number in range(1, given.rounds + 1):
             deadline = time.monotonic() + given.limit
-            for row in chosen:
+            # The order alternates, so that neither row of a pair always runs second.
+            for row in chosen if number % 2 else chosen[::-1]:
                 name = f"{row.name}.{number}"
                 print(f"==> {name}: ", end="", file=sys.stderr, flush=True)
                 began = time.monotonic()
