@@ -52,6 +52,7 @@ pub(crate) fn router(
         .into_axum_router()
         .merge(reflection::router())
         .merge(grpc::router(&gateway))
+        .merge(rpc::forwarded::router(&gateway))
         .merge(admin::identity_route(node))
         .merge(scheduling.stream_routes())
         .merge(commerce.grpc())

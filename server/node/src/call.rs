@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use tonic::Request;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-use crate::cluster::forward;
+use crate::cluster::forward::{self, Item};
 use crate::deadline;
 use crate::error::Error;
 use crate::wire::trace::{self, TraceParent};
@@ -35,6 +36,12 @@ impl Call {
     /// Creates the context of one item of a stream. Each item gets the full timeout `cap`.
     pub fn of_item(metadata: &MetadataMap, cap: Duration) -> Call {
         Call { forwarded: forward::is_forwarded(metadata), ..Call::within(cap) }
+    }
+
+    /// Creates the context of a call on a stream of forwarded calls. Its timeout is at most `cap`.
+    pub fn of_forwarded(item: &Item, cap: Duration) -> Call {
+        let given: Duration = Duration::from_micros(item.timeout_us).min(cap);
+        Call { forwarded: true, trace: TraceParent::parse(&item.traceparent), ..Call::within(given) }
     }
 
     /// Returns whether the metadata marks the call as forwarded by another node.
@@ -91,9 +98,28 @@ impl Call {
         }
     }
 
-    /// Builds the forwarded request, with the call's remaining time, API key id and trace context.
+    /// Builds the item for a stream of forwarded calls, with the call's remaining time, API key id and trace context.
+    pub fn item(&self, path: &'static str, request: Bytes) -> Item {
+        Item {
+            path: path.into(),
+            request,
+            timeout_us: self.left().as_micros().try_into().unwrap_or(u64::MAX),
+            key_id: self.key_id.into(),
+            traceparent: self.trace.map(|trace| trace.to_string()).unwrap_or_default(),
+            ..Item::default()
+        }
+    }
+
+    /// Builds a forwarded unary request with the same context as an [item](Self::item), and counts it.
     pub fn passed_on<T>(&self, message: T) -> Request<T> {
-        let mut request = forward::forwarded(message, self.left());
+        crate::metrics::count(crate::metrics::FORWARDED);
+        self.request(message)
+    }
+
+    /// Like [`passed_on`](Self::passed_on), for a call that has been counted.
+    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = forward::marked(message);
+        request.set_timeout(self.left());
         if !self.key_id().is_empty() {
             request.metadata_mut().insert(forward::KEY_ID, MetadataValue::from_static(self.key_id()));
         }

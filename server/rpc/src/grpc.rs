@@ -2,19 +2,28 @@
 //! of triggers and of work.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request as HttpRequest;
+use axum::response::Response as HttpResponse;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, StreamExt, TryFutureExt, stream};
+use http::header::CONTENT_TYPE;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
+use node::call::Call;
 use node::cluster::forward::AsBytes;
 use node::error::Error;
 use node::ports::PREFIX_BYTES;
 use prost::Message;
 use tonic::codec::CompressionEncoding;
+use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Request, Response, Status, Streaming};
 use tower::service_fn;
 
@@ -24,11 +33,21 @@ use crate::calls::{Answers, Served};
 use crate::gateway::Gateway;
 use crate::{gzip, with_gzip};
 
+const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
+
 /// Returns a router with a route for each declared call.
 pub fn router(gateway: &Arc<Gateway>) -> Router {
     gateway.calls.iter().fold(Router::new(), |router, served| {
         let (path, gateway, served) = (served.call.path, gateway.clone(), served.clone());
-        router.route_service(path, service_fn(move |request| serve(gateway.clone(), served.clone(), request)))
+        let method = move |request: HttpRequest| {
+            let (gateway, served) = (gateway.clone(), served.clone());
+            async move {
+                Ok::<HttpResponse, Infallible>(
+                    serve(&gateway, &served, request).await.unwrap_or_else(Status::into_http),
+                )
+            }
+        };
+        router.route_service(path, service_fn(method))
     })
 }
 
@@ -104,30 +123,63 @@ fn messages<M: Message + Default + 'static>(body: Body) -> Answers<M> {
     }))
 }
 
-/// Serves one HTTP request of a declared call.
-async fn serve(
-    gateway: Arc<Gateway>,
-    served: Arc<Served>,
-    request: HttpRequest,
-) -> Result<http::Response<tonic::body::Body>, Infallible> {
-    let size = gateway.node.config().message_bytes_max;
-    let size = match request.headers().get("grpc-encoding") {
-        Some(coding) if coding == "gzip" => gzip::limit_for(&Caller::of(request.extensions()), size),
-        _ => size,
+/// Serves one HTTP request of a declared call. tonic's server would allocate 8 KiB for each direction, and copy the
+/// request once more.
+async fn serve(gateway: &Gateway, served: &Served, request: HttpRequest) -> Result<HttpResponse, Status> {
+    let (Parts { headers, extensions, .. }, body) = request.into_parts();
+    let (caller, config) = (Caller::of(&extensions), gateway.node.config());
+    let bytes_max: usize = match headers.get("grpc-encoding").map(HeaderValue::as_bytes) {
+        None | Some(b"identity") => config.message_bytes_max,
+        Some(b"gzip") => gzip::limit_for(&caller, config.message_bytes_max),
+        Some(other) => return Err(unsupported(other)),
     };
-    let mut grpc =
-        tonic::server::Grpc::new(AsBytes).accept_compressed(CompressionEncoding::Gzip).max_decoding_message_size(size);
-    Ok(grpc.unary(service_fn(move |request| answer(gateway.clone(), served.clone(), request).boxed()), request).await)
+    let message: Bytes = only_message(body, bytes_max).await?;
+    let address: Option<IpAddr> = address_of(&gateway.node, &extensions, &headers);
+    let call: Call = Call::new(&MetadataMap::from_headers(headers), config.call_timeout);
+    answer(gateway, served, caller, address, message, call).await.map(|message| response(&message))
 }
 
-/// Answers a call, after tonic has read its message and metadata.
-async fn answer(
-    gateway: Arc<Gateway>,
-    served: Arc<Served>,
-    request: Request<Bytes>,
-) -> Result<Response<Bytes>, Status> {
-    let caller = Caller::of(request.extensions());
-    let address = address_of(&gateway.node, request.extensions(), request.metadata().as_ref());
-    let answer = async |message, call| gateway.answer(&served, &caller, address, message, call).await;
-    crate::calls::answer(&gateway.node, served.call.name, request, answer).await
+/// Answers an encoded declared call within its deadline, and counts it.
+pub(crate) async fn answer(
+    gateway: &Gateway,
+    served: &Served,
+    caller: Caller,
+    address: Option<IpAddr>,
+    message: Bytes,
+    call: Call,
+) -> Result<Bytes, Status> {
+    let handle = async |message: Bytes, call: Call| gateway.answer(served, &caller, address, message, call).await;
+    crate::calls::answer_call(served.call.name, message, call, handle).await
+}
+
+/// Reads the message of a unary request. A [`node::ports::MeteredBody`] has decompressed it, and rejects a second one.
+async fn only_message(body: Body, bytes_max: usize) -> Result<Bytes, Status> {
+    let mut frames = body.into_data_stream();
+    let mut message: Option<Bytes> = None;
+    while let Some(frame) = frames.next().await {
+        message = Some(frame.map_err(|error| Status::from_error(error.into_inner()))?.slice(PREFIX_BYTES..));
+    }
+    let message: Bytes = message.ok_or_else(|| Status::internal("expected a message in the request"))?;
+    if message.len() > bytes_max {
+        let size: usize = message.len();
+        return Err(Status::out_of_range(format!("expected a message of at most {bytes_max} bytes, got {size}")));
+    }
+    Ok(message)
+}
+
+fn unsupported(encoding: &[u8]) -> Status {
+    let encoding = String::from_utf8_lossy(encoding);
+    let mut status: Status = Status::unimplemented(format!("expected the grpc-encoding gzip, got {encoding:.64}"));
+    status.metadata_mut().insert("grpc-accept-encoding", MetadataValue::from_static("gzip,identity"));
+    status
+}
+
+/// Returns the response of a unary call that has succeeded.
+fn response(message: &[u8]) -> HttpResponse {
+    let framed: Vec<u8> = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
+    let trailers: HeaderMap = HeaderMap::from_iter([(GRPC_STATUS, HeaderValue::from_static("0"))]);
+    let frames = [Frame::data(Bytes::from(framed)), Frame::trailers(trailers)].map(Ok::<Frame<Bytes>, Infallible>);
+    let mut response: HttpResponse = HttpResponse::new(Body::new(StreamBody::new(stream::iter(frames))));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    response
 }

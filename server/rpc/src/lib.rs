@@ -17,6 +17,7 @@
 //! - `audit`: the audit log.
 //! - [`gateway`]: the checks of a declared call. `old_clients` completes the requests of earlier releases.
 //! - [`grpc`], [`http`]: the two transports.
+//! - [`forwarded`]: the stream of calls from another node.
 //! - [`authenticate`]: the middleware that identifies the caller.
 //! - [`listener`]: the accept loop.
 
@@ -26,6 +27,7 @@ pub mod auth;
 pub mod authenticate;
 pub mod calls;
 pub mod codes;
+pub mod forwarded;
 pub mod gateway;
 pub mod grpc;
 pub mod gzip;

@@ -4,6 +4,7 @@ mod bulk;
 mod canary;
 mod clock;
 mod delivery;
+mod forwarding;
 pub mod keys;
 mod late;
 mod limits;

@@ -9,9 +9,13 @@
 pub mod gauges;
 pub mod lateness;
 
+use std::cell::RefCell;
+use std::collections::HashMap;
 use std::time::Duration;
 
-use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{
+    Counter, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use scheduler::dispatcher::{Delivery, LateCause, Noted, OutcomeResult, Verdict};
 use scheduler::reply::Outcome;
@@ -289,8 +293,17 @@ pub fn outcomes(results: &[OutcomeResult]) {
 
 /// Counts a finished unary call, and records its duration.
 pub fn called(method: &'static str, code: tonic::Code, took: Duration) {
-    counter!(CALLS, "method" => method, "code" => code_text(code)).increment(1);
-    histogram!(CALL_SECONDS, "method" => method).record(took);
+    type Handles = HashMap<(&'static str, tonic::Code), (Counter, Histogram)>;
+    // A lookup in the recorder allocates the labels, and takes a lock that all threads share.
+    thread_local!(static HANDLES: RefCell<Handles> = RefCell::default());
+    HANDLES.with_borrow_mut(|handles| {
+        let (calls, seconds) = handles.entry((method, code)).or_insert_with(|| {
+            let calls: Counter = counter!(CALLS, "method" => method, "code" => code_text(code));
+            (calls, histogram!(CALL_SECONDS, "method" => method))
+        });
+        calls.increment(1);
+        seconds.record(took);
+    });
 }
 
 /// Counts a call of a user that was rejected by the limit on `calls` or on `purchases`.

@@ -1,5 +1,8 @@
 //! Finds the partition of a request, and runs the request on the node that can answer it.
 
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use prost::Message;
 
 use super::Node;
@@ -96,10 +99,32 @@ impl Node {
         message: &R,
         call: Call,
     ) -> Result<R::Response, Error> {
-        let request = call.passed_on(message.encode_to_vec().into());
-        let answer = forward::pass_on(self.forwarder().channel(endpoint)?, R::CALL.path, request).await?;
+        let answer = self.forward_encoded(endpoint, R::CALL.path, message.encode_to_vec().into(), call).await?;
         R::Response::decode(answer).map_err(|error| {
             Error::Internal(format!("cannot decode another node's response to {}: {error}", R::CALL.name))
+        })
+    }
+
+    /// Forwards an encoded request on the stream to a node, or else as a unary call.
+    ///
+    /// The future is boxed, because the compiler would otherwise prove it `Send` again for every call that may be
+    /// forwarded. That of the unary call takes kilobytes.
+    fn forward_encoded<'a>(
+        &'a self,
+        endpoint: &'a str,
+        path: &'static str,
+        request: Bytes,
+        call: Call,
+    ) -> BoxFuture<'a, Result<Bytes, Error>> {
+        Box::pin(async move {
+            crate::metrics::count(crate::metrics::FORWARDED);
+            if let Some(stream) = self.forwarder().stream(endpoint)
+                && let Some(result) = stream.call(call.item(path, request.clone())).await
+            {
+                return result;
+            }
+            let channel = self.forwarder().channel(endpoint)?;
+            forward::pass_on(channel, path, move || call.request(request.clone())).boxed().await
         })
     }
 }

@@ -12,6 +12,8 @@ use tonic::Status;
 use super::Meter;
 use crate::error::Error;
 
+/// The method of the stream on which a node forwards calls. It is not a part of the public API.
+pub const FORWARD_PATH: &str = "/bosingak.internal.ForwardService/Forward";
 /// A gRPC message begins with a compression flag and its length.
 pub const PREFIX_BYTES: usize = 5;
 /// A message up to this size is not counted, because it takes little memory. Its handler checks the lists.
@@ -30,7 +32,7 @@ pub fn exceeded(limit: Exceeded) -> Error {
 
 /// The messages of one request.
 pub(super) struct Messages {
-    /// `None` for the methods of other packages, such as health checks and reflection. Their requests have no lists.
+    /// `None` for health checks, reflection and the methods between nodes. Their requests have no lists.
     method: Option<&'static Method>,
     /// `limits.message_bytes_max`.
     bytes_max: usize,
@@ -52,7 +54,8 @@ impl Messages {
             return None;
         }
         let method = limits::method(path);
-        let is_stream = method.map_or_else(|| path.starts_with("/grpc.reflection."), |method| method.is_stream);
+        let is_other_stream = || path == FORWARD_PATH || path.starts_with("/grpc.reflection.");
+        let is_stream = method.map_or_else(is_other_stream, |method| method.is_stream);
         let (unread, partial) = (Bytes::new(), Vec::new());
         Some(Messages { method, bytes_max, is_stream, has_passed_one: false, unread, partial, announced: None })
     }

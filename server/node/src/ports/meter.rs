@@ -143,6 +143,16 @@ impl Meter {
         Retained { meter: self.clone(), bytes }
     }
 
+    /// Moves the newest message of a stream to a meter of its own, and adds the memory of its decoded form. Unlike a
+    /// [retained](Self::retain) message, it does not hold up the stream.
+    pub fn detach(&self, decoded_bytes: usize) -> Result<Meter, Rejection> {
+        self.add_decoded(decoded_bytes)?;
+        let bytes: usize = std::mem::take(&mut self.0.state.lock().budgeted_bytes);
+        let detached: Meter = Meter::new(self.0.connection.clone());
+        detached.0.state.lock().budgeted_bytes = bytes;
+        Ok(detached)
+    }
+
     /// Returns the reason if a limit ended the body.
     pub fn rejection(&self) -> Option<Rejection> {
         self.0.state.lock().rejection

@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 pub(crate) use connections::Port;
 pub use connections::Slot;
-pub use messages::{PREFIX_BYTES, count, exceeded};
+pub use messages::{FORWARD_PATH, PREFIX_BYTES, count, exceeded};
 pub use meter::{Meter, Retained};
 pub(crate) use peers::PeerTransport;
 pub use request::MeteredBody;

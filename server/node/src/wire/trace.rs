@@ -21,7 +21,7 @@ pub struct TraceParent {
 
 impl TraceParent {
     /// Reads `VERSION-TRACE-SPAN-FLAGS`. Versions after 00 may have further parts, which are dropped.
-    fn parse(text: &str) -> Option<TraceParent> {
+    pub(crate) fn parse(text: &str) -> Option<TraceParent> {
         let mut parts = text.trim().splitn(5, '-');
         let [version] = <[u8; 1]>::from_hex(parts.next()?).ok()?;
         let trace = <[u8; 16]>::from_hex(parts.next()?).ok()?;

@@ -54,6 +54,12 @@ pub fn is_open(path: &str) -> bool {
 
 /// Returns whether a path matches a pattern. `{name}` matches one segment, and `{*rest}` all remaining ones.
 fn fits(pattern: &str, path: &str) -> bool {
+    // A request is compared with every route, and most of them already differ before or after their parameters.
+    let start: usize = pattern.bytes().position(|byte| byte == b'{').unwrap_or(pattern.len());
+    let end: usize = pattern.bytes().rposition(|byte| byte == b'}').map_or(0, |last| last + 1);
+    if !path.starts_with(&pattern[..start]) || !path.ends_with(&pattern[end..]) {
+        return false;
+    }
     let mut path = path.split('/');
     for part in pattern.split('/') {
         if part.starts_with("{*") {

@@ -14,7 +14,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use node::Node;
 use node::error::Error;
-use node::ports::{GuardedStream, Limit, Meter, MeteredBody, Slot};
+use node::ports::{FORWARD_PATH, GuardedStream, Limit, Meter, MeteredBody, Slot};
 use node::security::tls::Arrival;
 use node::time::clock::sleep_until_some;
 use tokio::net::{TcpListener, TcpStream};
@@ -23,6 +23,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected;
 use tower::Service;
+
+use crate::forwarded::Drain;
 
 const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_HEADER);
 /// The time that calls have to finish when their connection closes, unless `shutdown.grace` is longer.
@@ -102,15 +104,18 @@ async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, s
         Some(Arrival::Refused) => (Router::new().fallback(needs_tls), Some(REFUSED_AGE_MAX), None),
     };
     let grace = GRACE.max(node.config().shutdown_grace);
-    let (watched, handlers) = (connection.clone(), TaskTracker::new());
-    let running = handlers.clone();
+    let (watched, drain) = (connection.clone(), Drain::default());
+    let running: Drain = drain.clone();
     let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
         if let Some(missing) = missing {
             request.extensions_mut().insert(missing);
         }
+        if request.uri().path() == FORWARD_PATH {
+            request.extensions_mut().insert(running.clone());
+        }
         let (mut router, node, connection) = (router.clone(), node.clone(), connection.clone());
-        let handler = running.token();
+        let handler = running.calls.token();
         // Boxed, because every layer below moves it.
         Box::pin(async move {
             let _handler = handler;
@@ -149,9 +154,10 @@ async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, s
         }),
         _ = closing.run_until_cancelled(expired) => {
             served.as_mut().graceful_shutdown();
+            drain.begun.cancel();
             tokio::select! {
                 ended = tokio::time::timeout(grace, served) => ended.unwrap_or(Ok(())),
-                () = abandoned(&closing, &handlers) => Ok(()),
+                () = abandoned(&closing, &drain.calls) => Ok(()),
             }
         }
     };

@@ -1,12 +1,17 @@
 //! Forwards calls to the node that leads a partition. A call is forwarded at most once.
+//!
+//! Declared calls share one [`CallStream`] to each node. A call that the stream does not take is a unary gRPC call on
+//! the same connection: a large request, a batch, and any call while no stream is open. Release 0.3.0 opens none.
+
+mod messages;
+mod stream;
 
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, BufMut, Bytes};
-use futures::future::BoxFuture;
 use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
@@ -17,10 +22,14 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
+pub use messages::{CALLS_MAX, Item, Reply};
+pub use stream::CallStream;
+
 use crate::error::Error;
 use crate::replica::machine::Adapter;
 use crate::security::api_keys::{Credential, Keys};
 use crate::security::tls::Tls;
+use stream::Phase;
 
 /// The metadata that marks a forwarded call. Its receiver does not forward it again.
 const MARKER: &str = "bosingak-forwarded";
@@ -31,12 +40,22 @@ pub const KEY_ID: &str = "bosingak-key-id";
 /// The size limit of another node's response. It is above the largest response that a node sends.
 pub const ANSWER_BYTES_MAX: usize = 80 << 20;
 
+/// The shortest time between two attempts to open a stream to one node.
+const OPEN_EVERY: Duration = Duration::from_millis(250);
+
 /// Connections to the client ports of other nodes, opened when needed.
 pub struct Forwarder {
     tls: Arc<Tls>,
     raft: raft::Node<Adapter>,
-    channels: Mutex<HashMap<String, Channel>>,
+    peers: Mutex<HashMap<String, Peer>>,
     keys: Keys,
+}
+
+/// The connection to one address.
+struct Peer {
+    channel: Passage,
+    /// The newest stream on the connection, and the time when it began to open.
+    stream: Option<(Arc<CallStream>, Instant)>,
 }
 
 /// A channel that adds this node's credential to each call.
@@ -44,18 +63,23 @@ pub(crate) type Passage = InterceptedService<Channel, Credential>;
 
 impl Forwarder {
     pub fn new(keys: Keys, tls: Arc<Tls>, raft: raft::Node<Adapter>) -> Forwarder {
-        Forwarder { tls, raft, channels: Mutex::default(), keys }
+        Forwarder { tls, raft, peers: Mutex::default(), keys }
     }
 
     /// Returns the channel to a node. Fails if the address is invalid.
     pub fn channel(&self, endpoint: &str) -> Result<Passage, Error> {
-        Ok(InterceptedService::new(self.open(endpoint)?, Credential(self.keys.clone())))
+        self.with_peer(endpoint, |peer| peer.channel.clone())
     }
 
-    fn open(&self, endpoint: &str) -> Result<Channel, Error> {
-        let mut channels = self.channels.lock();
-        if let Some(channel) = channels.get(endpoint) {
-            return Ok(channel.clone());
+    /// Returns the stream to a node if it is open. Otherwise it starts to open one for later calls.
+    pub fn stream(&self, endpoint: &str) -> Option<Arc<CallStream>> {
+        self.with_peer(endpoint, Peer::stream).ok()?
+    }
+
+    fn with_peer<T>(&self, endpoint: &str, use_peer: impl FnOnce(&mut Peer) -> T) -> Result<T, Error> {
+        let mut peers = self.peers.lock();
+        if let Some(peer) = peers.get_mut(endpoint) {
+            return Ok(use_peer(peer));
         }
         let (tls, raft, address) = (self.tls.clone(), self.raft.clone(), endpoint.to_owned());
         let connector = tower::service_fn(move |_| connect(tls.clone(), raft.members(), address.clone()));
@@ -65,8 +89,30 @@ impl Forwarder {
             .http2_keep_alive_interval(Duration::from_secs(10))
             .keep_alive_timeout(Duration::from_secs(5))
             .connect_with_connector_lazy(connector);
-        channels.insert(endpoint.to_string(), channel.clone());
-        Ok(channel)
+        let channel: Passage = InterceptedService::new(channel, Credential(self.keys.clone()));
+        Ok(use_peer(peers.entry(endpoint.to_owned()).or_insert(Peer { channel, stream: None })))
+    }
+}
+
+impl Peer {
+    fn stream(&mut self) -> Option<Arc<CallStream>> {
+        if let Some((stream, began)) = &self.stream {
+            match stream.phase() {
+                Phase::Open => return Some(stream.clone()),
+                Phase::Closing | Phase::Ended if began.elapsed() >= OPEN_EVERY => {}
+                _ => return None,
+            }
+        }
+        self.stream = Some((CallStream::open(self.channel.clone()), Instant::now()));
+        None
+    }
+}
+
+impl Drop for Peer {
+    fn drop(&mut self) {
+        if let Some((stream, _)) = &self.stream {
+            stream.end("this node has stopped");
+        }
     }
 }
 
@@ -93,13 +139,6 @@ pub fn is_forwarded(metadata: &MetadataMap) -> bool {
     metadata.contains_key(MARKER)
 }
 
-/// Builds a forwarded request with the timeout `left`.
-pub fn forwarded<T>(message: T, left: Duration) -> Request<T> {
-    let mut request = forwarded_stream(message);
-    request.set_timeout(left);
-    request
-}
-
 /// Builds a forwarded request without a timeout, for a stream.
 pub fn forwarded_stream<T>(messages: T) -> Request<T> {
     crate::metrics::count(crate::metrics::FORWARDED);
@@ -121,10 +160,14 @@ pub fn failed(status: Status) -> Error {
     }
     match status.code() {
         tonic::Code::Unavailable | tonic::Code::Cancelled | tonic::Code::DeadlineExceeded | tonic::Code::Unknown => {
-            Error::OutcomeUnknown { reason: format!("the leader's node did not answer: {}", status.message()) }
+            unanswered(status.message())
         }
         _ => Error::Passed(Box::new(status)),
     }
+}
+
+fn unanswered(reason: &str) -> Error {
+    Error::OutcomeUnknown { reason: format!("the leader's node did not answer: {reason}") }
 }
 
 /// Returns the timeout of a call: the caller's `grpc-timeout`, but at most `cap`.
@@ -151,19 +194,26 @@ fn parse_timeout(text: &str) -> Option<Duration> {
     })
 }
 
-/// Sends an encoded request to the leader, and returns the encoded response.
-///
-/// The future is boxed because it takes kilobytes, and because the compiler would otherwise prove it `Send` again for
-/// every call that may be forwarded.
-pub(crate) fn pass_on(
+/// Makes a unary call with an encoded request, and returns the encoded response. The request is built and sent a second
+/// time if its connection was closing, and did not take it.
+pub(crate) async fn pass_on(
     channel: Passage,
     path: &'static str,
-    request: Request<Bytes>,
-) -> BoxFuture<'static, Result<Bytes, Error>> {
-    Box::pin(async move { send(channel, path, request).await.map_err(failed) })
+    request: impl Fn() -> Request<Bytes>,
+) -> Result<Bytes, Error> {
+    let result: Result<Bytes, Status> = match send(channel.clone(), path, request()).await {
+        Err(status) if was_not_sent(&status) => send(channel, path, request()).await,
+        result => result,
+    };
+    result.map_err(failed)
 }
 
-/// Like [`pass_on`], and returns a failure unchanged.
+fn was_not_sent(status: &Status) -> bool {
+    let mut causes = std::iter::successors(std::error::Error::source(status), |cause| cause.source());
+    causes.any(|cause| cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled))
+}
+
+/// Makes a unary call once, and returns a failure unchanged.
 pub(crate) async fn send(channel: Passage, path: &'static str, request: Request<Bytes>) -> Result<Bytes, Status> {
     let mut leader = tonic::client::Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
     leader.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -228,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_forwarded_call_is_marked() {
-        let request = forwarded((), Duration::from_secs(1));
+        let request = forwarded_stream(());
         assert!(is_forwarded(request.metadata()));
         assert!(!is_forwarded(&MetadataMap::new()));
     }

@@ -1,0 +1,72 @@
+//! The messages on a stream of forwarded calls. Their field numbers are a protocol between nodes.
+
+use bytes::Bytes;
+use tonic::Status;
+use tonic_types::pb;
+
+use crate::error::Error;
+use crate::wire::status;
+
+/// The size limit of a request on the stream, and of one part of a response. Other calls wait for at most this much.
+pub const PART_BYTES_MAX: usize = 16 << 10;
+
+/// The most calls in flight on one stream.
+pub const CALLS_MAX: usize = 16_384;
+
+/// A forwarded call, or its cancellation.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Item {
+    /// The number of the call. Calls are sent in ascending order, from 1.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// The gRPC path of a declared call.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub path: Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub request: Bytes,
+    #[prost(uint64, tag = "4")]
+    pub timeout_us: u64,
+    /// The API key that made the call. It is trusted only on a stream that was opened with a node secret.
+    #[prost(string, tag = "5")]
+    pub key_id: String,
+    #[prost(string, tag = "6")]
+    pub traceparent: String,
+    /// The sender has stopped waiting for the call `id`. No other field is set.
+    #[prost(bool, tag = "7")]
+    pub is_cancelled: bool,
+}
+
+/// The result of a forwarded call, a part of it, or the notice that the stream is closing.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Reply {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub response: Bytes,
+    #[prost(message, optional, tag = "3")]
+    pub error: Option<pb::Status>,
+    /// A later reply continues `response`.
+    #[prost(bool, tag = "4")]
+    pub has_more: bool,
+    /// The receiver starts no call after the call `id`. It still answers the earlier ones, and then ends the stream.
+    #[prost(bool, tag = "5")]
+    pub is_closing: bool,
+}
+
+impl Reply {
+    /// Returns the reply with the whole result of a call.
+    pub fn new(id: u64, result: Result<Bytes, Status>) -> Reply {
+        match result {
+            Ok(response) => Reply { id, response, ..Reply::default() },
+            Err(error) => {
+                Reply { id, error: Some(status::rpc_status(Error::Passed(Box::new(error)))), ..Reply::default() }
+            }
+        }
+    }
+
+    /// Removes and returns the first part of the response, unless the rest fits into one part.
+    pub fn split_part(&mut self) -> Option<Reply> {
+        let response: Bytes = (self.response.len() > PART_BYTES_MAX).then(|| self.response.split_to(PART_BYTES_MAX))?;
+        Some(Reply { id: self.id, response, has_more: true, ..Reply::default() })
+    }
+}

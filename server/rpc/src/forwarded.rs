@@ -1,0 +1,226 @@
+//! Answers the stream on which another node forwards its calls. [`node::cluster::forward`] is the sending side.
+//!
+//! Each call runs in a task of its own, with the checks and limits of a unary call. If this node cannot start a call,
+//! it closes the stream. The sender then makes that call as a unary one, and gets the usual error.
+
+use std::collections::{HashMap, VecDeque};
+use std::future::{pending, ready};
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use axum::Router;
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use http::HeaderValue;
+use http::header::AUTHORIZATION;
+use node::Node;
+use node::call::Call;
+use node::cluster::forward::{CALLS_MAX, Item, Reply};
+use node::error::Error;
+use node::ports::{FORWARD_PATH, Meter};
+use node::security::api_keys::{Identity, intern};
+use prost::Message;
+use tokio::task::{AbortHandle, JoinError, JoinSet};
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
+use tokio_util::task::TaskTracker;
+use tonic::{Request, Status};
+
+use crate::address::address_of;
+use crate::auth::caller::Caller;
+use crate::calls::{Answers, Served};
+use crate::gateway::Gateway;
+use crate::grpc;
+
+/// With this many calls still running, a reply waits for those that are ready at the same time.
+const BUSY_CALLS: usize = 4;
+
+/// The declared calls, by path.
+type Methods = HashMap<&'static [u8], Arc<Served>>;
+
+/// A request extension with which a stream takes part in the graceful shutdown of its connection.
+#[derive(Clone, Default)]
+pub(crate) struct Drain {
+    /// Cancelled when the connection begins to close.
+    pub begun: CancellationToken,
+    /// The calls for which the connection waits.
+    pub calls: TaskTracker,
+}
+
+/// Returns the route of the stream.
+pub fn router(gateway: &Arc<Gateway>) -> Router {
+    let methods: Arc<Methods> =
+        Arc::new(gateway.calls.iter().map(|served| (served.call.path.as_bytes(), served.clone())).collect());
+    let gateway: Arc<Gateway> = gateway.clone();
+    grpc::stream_router(FORWARD_PATH, move |request: Request<Answers<Item>>| {
+        ready(Session::open(gateway.clone(), methods.clone(), request).map(Session::replies).map_err(Status::from))
+    })
+}
+
+/// One stream. Dropping it cancels its calls.
+struct Session {
+    gateway: Arc<Gateway>,
+    methods: Arc<Methods>,
+    /// The header with the sender's node secret. `None` if the sender needs no key.
+    secret: Option<HeaderValue>,
+    address: Option<IpAddr>,
+    meter: Meter,
+    drain_begun: Pin<Box<WaitForCancellationFutureOwned>>,
+    connection_calls: TaskTracker,
+    /// `None` after the last item.
+    items: Option<Answers<Item>>,
+    /// The id of the newest call that was started.
+    last_id: u64,
+    is_closing: bool,
+    running: JoinSet<Reply>,
+    tasks: HashMap<u64, AbortHandle>,
+    /// The remainders of large responses. They take turns, after the small ones.
+    large: VecDeque<Reply>,
+}
+
+impl Session {
+    fn open(gateway: Arc<Gateway>, methods: Arc<Methods>, request: Request<Answers<Item>>) -> Result<Session, Error> {
+        let (metadata, mut extensions, items) = request.into_parts();
+        let mut headers: http::HeaderMap = metadata.into_headers();
+        let secret: Option<HeaderValue> = match Caller::of(&extensions) {
+            Caller::Node(_) => headers.remove(AUTHORIZATION),
+            Caller::Anonymous => None,
+            // The calls on the stream are not authorized or audited again, so not even an operator may send them.
+            _ => return Err(Error::Forbidden { why: "only a node may forward calls".into() }),
+        };
+        let (Some(meter), Some(drain)) = (extensions.remove::<Meter>(), extensions.remove::<Drain>()) else {
+            return Err(Error::Internal("a stream of forwarded calls has not passed the listener".into()));
+        };
+        Ok(Session {
+            address: address_of(&gateway.node, &extensions, &headers),
+            gateway,
+            methods,
+            secret,
+            meter,
+            drain_begun: Box::pin(drain.begun.cancelled_owned()),
+            connection_calls: drain.calls,
+            items: Some(items),
+            last_id: 0,
+            is_closing: false,
+            running: JoinSet::new(),
+            tasks: HashMap::new(),
+            large: VecDeque::new(),
+        })
+    }
+
+    fn replies(self) -> Answers<Bytes> {
+        Box::pin(stream::unfold(Box::new(self), |mut session: Box<Session>| async move {
+            let reply: Reply = session.next_reply().await?;
+            Some((Ok::<Bytes, Status>(reply.encode_to_vec().into()), session))
+        }))
+    }
+
+    /// Starts and cancels calls until there is a reply. Returns `None` after the last one.
+    async fn next_reply(&mut self) -> Option<Reply> {
+        while !(self.is_closing && self.running.is_empty() && self.large.is_empty()) {
+            let reply: Option<Reply> = match self.running.try_join_next() {
+                Some(ended) => self.finish(ended),
+                None => tokio::select! {
+                    biased;
+                    () = self.drain_begun.as_mut(), if !self.is_closing => self.close(),
+                    item = next_item(&mut self.items) => self.receive(item),
+                    Some(ended) = self.running.join_next() => {
+                        if self.running.len() >= BUSY_CALLS {
+                            tokio::task::yield_now().await;
+                        }
+                        self.finish(ended)
+                    }
+                    () = ready(()), if !self.large.is_empty() => self.large.pop_front().map(|rest| self.part_of(rest)),
+                },
+            };
+            if reply.is_some() {
+                return reply;
+            }
+        }
+        None
+    }
+
+    fn receive(&mut self, item: Option<Item>) -> Option<Reply> {
+        let Some(item) = item else {
+            self.items = None;
+            return self.close();
+        };
+        if item.is_cancelled {
+            match self.tasks.remove(&item.id) {
+                Some(task) => task.abort(),
+                None => self.large.retain(|rest| rest.id != item.id),
+            }
+        } else if !self.is_closing && self.start(item).is_none() {
+            return self.close();
+        }
+        None
+    }
+
+    /// Starts a call, or returns `None` if this stream cannot take it.
+    fn start(&mut self, item: Item) -> Option<()> {
+        let node: &Node = &self.gateway.node;
+        if !node.is_member() || self.running.len() + self.large.len() >= CALLS_MAX {
+            return None;
+        }
+        let served: Arc<Served> = self.methods.get(&item.path[..])?.clone();
+        // The gateway rejects a request whose lists are too long.
+        let meter: Meter =
+            self.meter.detach(node::ports::count(served.call.request, &item.request).unwrap_or(0)).ok()?;
+        let caller: Caller = self.caller_of(&item)?;
+        let call: Call = Call::of_forwarded(&item, node.config().call_timeout);
+        let held = (meter, self.connection_calls.token());
+        let (gateway, address, Item { id, request, .. }) = (self.gateway.clone(), self.address, item);
+        let task: AbortHandle = self.running.spawn(async move {
+            let _held = held;
+            Reply::new(id, grpc::answer(&gateway, &served, caller, address, request, call).await)
+        });
+        self.tasks.insert(id, task);
+        self.last_id = id;
+        Some(())
+    }
+
+    /// Returns the caller of an item, or `None` if the stream's secret has been removed from the keys file.
+    fn caller_of(&self, item: &Item) -> Option<Caller> {
+        let keys = self.gateway.node.keys();
+        let Some(secret) = &self.secret else {
+            if keys.are_asked_for() {
+                node::metrics::count(node::metrics::CALLS_WITHOUT_KEY);
+            }
+            return Some(Caller::Anonymous);
+        };
+        matches!(keys.caller(Some(secret.as_bytes())), Ok(Identity::Node)).then(|| Caller::Node(intern(&item.key_id)))
+    }
+
+    /// Returns the first reply of a call that has ended, unless the call was cancelled.
+    fn finish(&mut self, ended: Result<Reply, JoinError>) -> Option<Reply> {
+        let reply: Reply = match ended {
+            Ok(reply) => reply,
+            Err(error) if error.is_panic() => {
+                let (id, _) = self.tasks.iter().find(|(_, task)| task.id() == error.id())?;
+                Reply::new(*id, Err(Error::OutcomeUnknown { reason: "the leader's handler failed".into() }.into()))
+            }
+            Err(_) => return None,
+        };
+        self.tasks.remove(&reply.id)?;
+        Some(self.part_of(reply))
+    }
+
+    /// Returns the next part of a reply, and queues the rest.
+    fn part_of(&mut self, mut reply: Reply) -> Reply {
+        let Some(part) = reply.split_part() else { return reply };
+        self.large.push_back(reply);
+        part
+    }
+
+    /// Stops starting calls. Returns the notice for the sender, unless it has been sent.
+    fn close(&mut self) -> Option<Reply> {
+        let was_closing: bool = std::mem::replace(&mut self.is_closing, true);
+        (!was_closing).then(|| Reply { id: self.last_id, is_closing: true, ..Reply::default() })
+    }
+}
+
+/// Returns the next item, or `None` when the items end or hit a limit. It never resolves once they have been dropped.
+async fn next_item(items: &mut Option<Answers<Item>>) -> Option<Item> {
+    let Some(items) = items else { return pending().await };
+    items.next().await?.ok()
+}
