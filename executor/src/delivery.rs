@@ -97,7 +97,7 @@ impl Delivery {
     }
 
     /// Returns `true` if no earlier delivery of the trigger can have had an effect: this is the first one, or the
-    /// previous one called [`Delivery::mark_no_effect`]. `false` implies nothing.
+    /// earlier ones were released before they started or called [`Delivery::mark_no_effect`]. `false` implies nothing.
     pub fn has_no_earlier_effect(&self) -> bool {
         self.facts.first || self.facts.no_earlier_effect
     }

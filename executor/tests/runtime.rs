@@ -261,7 +261,7 @@ async fn by_default_a_shutdown_waits_for_a_long_job_and_releases_the_rest() {
     tokio::time::sleep(Duration::from_millis(100)).await;
     let stopping = tokio::spawn(running.stop());
     let released = session.outcomes().await;
-    assert!(matches!(released[0].outcome, Some(delivery_outcome::Outcome::Release(_))), "{released:?}");
+    assert_eq!(released[0].outcome, Some(delivery_outcome::Outcome::Release(proto::v1::Release { no_effect: true })));
     session.accept(&released);
     let finished = session.outcomes().await;
     assert!(matches!(finished[0].outcome, Some(delivery_outcome::Outcome::Success(_))), "{finished:?}");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{Counter, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 
 use crate::store::Backlog;
 
@@ -69,9 +69,18 @@ fn labels(partition: u32, key: &'static str, value: &'static str) -> [(&'static 
     [("partition", partition.to_string()), (key, value.to_owned())]
 }
 
-pub(crate) fn applied(partition: u32, entries: usize, took: Duration) {
-    counter!(APPLIED_TOTAL, &label(partition)).increment(entries as u64);
-    histogram!(APPLY_SECONDS, &label(partition)).record(took.as_secs_f64());
+/// The metrics of a partition's applies, which are too frequent to look them up each time.
+pub(crate) struct Applies(Counter, Histogram);
+
+impl Applies {
+    pub(crate) fn of(partition: u32) -> Applies {
+        Applies(counter!(APPLIED_TOTAL, &label(partition)), histogram!(APPLY_SECONDS, &label(partition)))
+    }
+
+    pub(crate) fn record(&self, entries: usize, took: Duration) {
+        self.0.increment(entries as u64);
+        self.1.record(took.as_secs_f64());
+    }
 }
 
 pub(crate) fn checkpointed(partition: u32, index: u64, took: Duration) {

@@ -62,7 +62,7 @@ async fn requests_queued_during_a_sync_share_the_next_one() {
     let before = io.faults.syncs.load(Ordering::SeqCst);
     let (callback, mut first) = flushed();
     groups[0].append([entry(1, 2, "a")], callback).await.expect("appends");
-    io.wait_for_sync(before + 1);
+    io.wait_for_sync(before + 1).await;
     let mut waiting = Vec::new();
     for group in &mut groups[1..] {
         let (callback, told) = flushed();
@@ -91,7 +91,7 @@ async fn appends_wait_while_the_queue_is_full() {
     let gate = io.close_gate();
     let before = io.faults.syncs.load(Ordering::SeqCst);
     group.append([entry(1, 1, vec![1; 5000])], IOFlushed::noop()).await.expect("appends");
-    io.wait_for_sync(before + 1);
+    io.wait_for_sync(before + 1).await;
     group.append([entry(1, 2, vec![2; 5000])], IOFlushed::noop()).await.expect("appends");
     {
         let third = group.append([entry(1, 3, vec![3; 5000])], IOFlushed::noop());

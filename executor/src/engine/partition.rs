@@ -37,9 +37,9 @@ impl Partition {
         self.outbox.report(delivery, outcome);
     }
 
-    /// Returns a delivery that has not started to the server.
+    /// Returns a delivery that has not started to the server. The caller must not start it afterwards.
     pub fn release(&mut self, delivery: Arc<Delivery>) {
-        self.report(delivery, delivery_outcome::Outcome::Release(Release {}));
+        self.report(delivery, delivery_outcome::Outcome::Release(Release { no_effect: true }));
     }
 
     /// Returns whether credit can be granted. Credit waits for the results of releases: work that arrived before them

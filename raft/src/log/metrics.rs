@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{
+    Counter, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+};
 
 const SYNC_SECONDS: &str = "bosingak_log_sync_seconds";
 const BATCH_BYTES: &str = "bosingak_log_batch_bytes";
@@ -24,17 +26,36 @@ pub fn describe() {
     counter!(REWRITTEN).increment(0);
 }
 
-pub(super) fn wrote(bytes: usize) {
-    histogram!(BATCH_BYTES).record(bytes as f64);
-    counter!(BYTES).increment(bytes as u64);
+/// The metrics of writes, which are too frequent to look them up each time.
+pub(super) struct Writes {
+    batch_bytes: Histogram,
+    bytes: Counter,
+    batch_requests: Histogram,
+    sync_seconds: Histogram,
 }
 
-pub(super) fn batch(requests: usize) {
-    histogram!(BATCH_REQUESTS).record(requests as f64);
-}
+impl Writes {
+    pub(super) fn new() -> Writes {
+        Writes {
+            batch_bytes: histogram!(BATCH_BYTES),
+            bytes: counter!(BYTES),
+            batch_requests: histogram!(BATCH_REQUESTS),
+            sync_seconds: histogram!(SYNC_SECONDS),
+        }
+    }
 
-pub(super) fn synced(took: Duration) {
-    histogram!(SYNC_SECONDS).record(took.as_secs_f64());
+    pub(super) fn wrote(&self, bytes: usize) {
+        self.batch_bytes.record(bytes as f64);
+        self.bytes.increment(bytes as u64);
+    }
+
+    pub(super) fn batch(&self, requests: usize) {
+        self.batch_requests.record(requests as f64);
+    }
+
+    pub(super) fn synced(&self, took: Duration) {
+        self.sync_seconds.record(took.as_secs_f64());
+    }
 }
 
 pub(super) fn rewrote(bytes: u64) {

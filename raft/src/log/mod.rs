@@ -130,7 +130,7 @@ pub struct Stats {
     pub bytes: u64,
     /// Bytes of live entries per group. These keep segments from being deleted.
     pub pinned_bytes: BTreeMap<u32, u64>,
-    /// Size of the entry cache after the last write.
+    /// Size of the entry cache after a recent write.
     pub cached_bytes: usize,
     pub queued_bytes: usize,
     /// How long the running sync has taken so far. A hung disk reports no error, so this is how a node notices that it

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use openraft::storage::IOFlushed;
 use parking_lot::{Condvar, Mutex};
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 
 use super::group::entry_bytes;
@@ -74,7 +75,7 @@ impl Op {
 
 pub struct Queue {
     inner: Mutex<Inner>,
-    ready: Condvar,
+    ready: Arc<Condvar>,
     space: Notify,
     bytes_max: usize,
 }
@@ -88,10 +89,19 @@ struct Inner {
     closed: Option<Arc<Error>>,
 }
 
+/// Wakes the writer when it is dropped, so also if its task never runs.
+struct Wake(Arc<Condvar>);
+
+impl Drop for Wake {
+    fn drop(&mut self) {
+        self.0.notify_one();
+    }
+}
+
 impl Queue {
     /// Creates a queue that is full at `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Queue {
-        Queue { inner: Mutex::default(), ready: Condvar::new(), space: Notify::new(), bytes_max }
+        Queue { inner: Mutex::default(), ready: Arc::default(), space: Notify::new(), bytes_max }
     }
 
     /// Waits until the queue is not full. Each caller may then add one request of any size.
@@ -114,6 +124,7 @@ impl Queue {
 
     /// Adds a request. Fails if the queue is closed.
     pub fn push(&self, gid: u32, op: Op) -> Result<(), Arc<Error>> {
+        let is_append = matches!(op, Op::Append(..));
         let mut inner = self.inner.lock();
         if let Some(error) = &inner.closed {
             return Err(error.clone());
@@ -125,7 +136,14 @@ impl Queue {
         inner.requests.push_back(Request { gid, op });
         drop(inner);
         if wake {
-            self.ready.notify_one();
+            let wake = Wake(self.ready.clone());
+            if is_append && let Ok(runtime) = Handle::try_current() {
+                // Let the other groups of this round append first, so that one sync serves them all.
+                runtime.spawn(async move {
+                    tokio::task::yield_now().await;
+                    drop(wake);
+                });
+            }
         }
         Ok(())
     }

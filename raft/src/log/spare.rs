@@ -1,14 +1,24 @@
 //! Preallocated files for future segments, created in the background or recycled from old segments.
+//!
+//! Creating a file takes processor time, and slows the syncs of the log. So it is done ahead of time while the log is
+//! quiet, and under load only when half of the current segment is used.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use super::io::{LogFile, LogIo};
 use super::recover::SPARE;
 use super::segment::Segment;
 use crate::error::log::Error;
+
+/// The log is quiet if it grows by less than [`QUIET_BYTES`] in this time.
+const QUIET_FOR: Duration = Duration::from_millis(200);
+const QUIET_BYTES: u64 = 64 << 10;
 
 /// An unused file, open, and its path.
 pub type Spare = (PathBuf, Box<dyn LogFile>);
@@ -19,8 +29,17 @@ pub struct Spares {
     dir: PathBuf,
     bytes: u64,
     ready: Option<Spare>,
-    coming: Option<JoinHandle<io::Result<Spare>>>,
+    coming: Option<Coming>,
     made: u64,
+}
+
+/// A thread that creates a file when the log is quiet.
+struct Coming {
+    thread: JoinHandle<io::Result<Spare>>,
+    /// The used bytes of the current segment.
+    used: Arc<AtomicU64>,
+    /// Ends the thread's wait. Dropping it cancels a creation that has not begun.
+    hurry: SyncSender<()>,
 }
 
 impl Spares {
@@ -29,15 +48,30 @@ impl Spares {
         Spares { io, dir: dir.to_owned(), bytes, ready, coming: None, made: 0 }
     }
 
-    /// Starts creating a file in the background, unless one is ready or being created.
-    pub fn prepare(&mut self) {
-        if self.ready.is_some() || self.coming.is_some() {
-            return;
+    /// Has the next file created in time. Call it after each write, when `used` of the segment's `size` bytes are used.
+    pub fn prepare(&mut self, used: u64, size: u64) {
+        if used > size / 4 && self.ready.is_none() && self.coming.is_none() {
+            // If the thread cannot start, `take` creates the file.
+            self.coming = self.start().ok();
         }
+        if let Some(coming) = &self.coming {
+            coming.used.store(used, Ordering::Relaxed);
+            if used > size / 2 {
+                let _ = coming.hurry.try_send(());
+            }
+        }
+    }
+
+    fn start(&mut self) -> io::Result<Coming> {
         let (io, path, bytes) = (self.io.clone(), self.fresh_path(), self.bytes);
-        let make = move || io.create(&path, bytes).map(|file| (path, file));
-        // If the thread cannot start, `take` creates the file.
-        self.coming = std::thread::Builder::new().name("log-spare".to_owned()).spawn(make).ok();
+        let (used, (hurry, hurried)) = (Arc::new(AtomicU64::new(0)), mpsc::sync_channel(1));
+        let watched = used.clone();
+        let make = move || {
+            wait_until_quiet(|| watched.load(Ordering::Relaxed), &hurried)?;
+            io.create(&path, bytes).map(|file| (path, file))
+        };
+        let thread = std::thread::Builder::new().name("log-spare".to_owned()).spawn(make)?;
+        Ok(Coming { thread, used, hurry })
     }
 
     /// Returns a spare file, and creates one if necessary.
@@ -45,10 +79,11 @@ impl Spares {
         if let Some(spare) = self.ready.take() {
             return Ok(spare);
         }
-        if let Some(coming) = self.coming.take()
-            && let Ok(Ok(spare)) = coming.join()
-        {
-            return Ok(spare);
+        if let Some(Coming { thread, hurry, .. }) = self.coming.take() {
+            let _ = hurry.try_send(());
+            if let Ok(Ok(spare)) = thread.join() {
+                return Ok(spare);
+            }
         }
         let path = self.fresh_path();
         let file = self.io.create(&path, self.bytes).map_err(Error::io("create", &path))?;
@@ -97,8 +132,60 @@ impl Spares {
 impl Drop for Spares {
     fn drop(&mut self) {
         // Finish creating the file before another process can lock the directory.
-        if let Some(coming) = self.coming.take() {
-            drop(coming.join());
+        if let Some(Coming { thread, hurry, .. }) = self.coming.take() {
+            drop(hurry);
+            drop(thread.join());
         }
+    }
+}
+
+/// Waits until the `used` bytes of the segment hardly change, or until it is `hurried`. Fails if it is cancelled.
+fn wait_until_quiet(mut used: impl FnMut() -> u64, hurried: &Receiver<()>) -> io::Result<()> {
+    let mut before = used();
+    loop {
+        match hurried.recv_timeout(QUIET_FOR) {
+            Ok(()) => return Ok(()),
+            Err(RecvTimeoutError::Disconnected) => return Err(io::ErrorKind::Interrupted.into()),
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+        let now = used();
+        if now.abs_diff(std::mem::replace(&mut before, now)) < QUIET_BYTES {
+            return Ok(());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::io::FileIo;
+    use super::*;
+
+    #[test]
+    fn a_quiet_log_gets_its_next_file_after_a_quarter_of_the_segment() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut spares = Spares::new(Arc::new(FileIo), dir.path(), 4_096, None);
+        spares.prepare(1_024, 4_096);
+        assert!(spares.coming.is_none());
+        spares.prepare(1_025, 4_096);
+        let Coming { thread, hurry: _hurry, .. } = spares.coming.take().unwrap();
+        let (path, _) = thread.join().unwrap().unwrap();
+        assert_eq!(path.metadata().unwrap().len(), 4_096);
+    }
+
+    #[test]
+    fn a_busy_log_postpones_the_file_until_it_is_needed() {
+        let (hurry, hurried) = mpsc::sync_channel(1);
+        let mut looks: u64 = 0;
+        let growing = || {
+            looks += 1;
+            if looks == 3 {
+                hurry.send(()).unwrap();
+            }
+            looks * QUIET_BYTES
+        };
+        wait_until_quiet(growing, &hurried).unwrap();
+        assert_eq!(looks, 3);
+        drop(hurry);
+        assert!(wait_until_quiet(|| 0, &hurried).is_err());
     }
 }

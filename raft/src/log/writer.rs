@@ -23,6 +23,8 @@ use crate::error::log::Error;
 const BATCH_BYTES_MAX: usize = 8 << 20;
 /// Bytes copied for one [`Op::Evacuate`], which delays the next write.
 const EVACUATE_BYTES: u64 = 1 << 20;
+/// How often the entry cache is checked while as many bytes are written as it holds.
+const CACHE_CHECKS: usize = 1024;
 /// A sync that takes longer is logged.
 const SLOW_SYNC: Duration = Duration::from_secs(1);
 
@@ -50,6 +52,9 @@ pub struct Writer {
     handled: u64,
     /// The oldest segment, if it is unused, and the value of `handled` from which it can be deleted.
     condemned: Option<(u32, u64)>,
+    /// Bytes written since the size of the entry cache was checked.
+    unchecked_bytes: usize,
+    metrics: metrics::Writes,
 }
 
 impl Writer {
@@ -71,6 +76,8 @@ impl Writer {
             voting: false,
             handled: 0,
             condemned: None,
+            unchecked_bytes: 0,
+            metrics: metrics::Writes::new(),
         }
     }
 
@@ -97,7 +104,7 @@ impl Writer {
             sync |= self.encode(request)?;
         }
         self.flush(sync)?;
-        metrics::batch(batch.len());
+        self.metrics.batch(batch.len());
         self.handled += batch.len() as u64;
         for group in self.places.chunk_by(|a, b| a.0 == b.0) {
             let shared = self.shared.group(group[0].0);
@@ -112,7 +119,11 @@ impl Writer {
         let evacuates = batch.iter().any(|request| matches!(request.op, Op::Evacuate(_)));
         tell(batch);
         crash::point("log-told");
-        self.evict();
+        // The check locks every group, so most small writes skip it.
+        if freed || self.unchecked_bytes >= self.shared.config.cache_bytes / CACHE_CHECKS {
+            self.unchecked_bytes = 0;
+            self.evict();
+        }
         if freed || evacuates || self.condemned.is_some() || self.sealed.len() > self.shared.config.segments_max {
             self.collect(evacuates)?;
         }
@@ -197,7 +208,8 @@ impl Writer {
                 crash::point("log-half-written");
             }
             self.segment.file.write_all_at(&self.buf, self.end).map_err(Error::io("write", &self.segment.path))?;
-            metrics::wrote(self.buf.len());
+            self.metrics.wrote(self.buf.len());
+            self.unchecked_bytes += self.buf.len();
             self.end += self.buf.len() as u64;
             self.buf.clear();
             self.buf.shrink_to(2 * BATCH_BYTES_MAX);
@@ -212,7 +224,7 @@ impl Writer {
             self.segment.file.sync().map_err(Error::io("sync", &self.segment.path))?;
             *self.shared.sync_began.lock() = None;
             let took = began.elapsed();
-            metrics::synced(took);
+            self.metrics.synced(took);
             if took > SLOW_SYNC {
                 tracing::warn!(milliseconds = took.as_millis() as u64, "slow sync of the log");
             }
@@ -222,9 +234,7 @@ impl Writer {
                 crash::point("vote-synced");
             }
         }
-        if 2 * self.end > self.segment.bytes {
-            self.spares.prepare();
-        }
+        self.spares.prepare(self.end, self.segment.bytes);
         Ok(())
     }
 

@@ -221,7 +221,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
             // Connect on the first request, so that an unreachable peer fails that request and not this call. openraft
             // backs off only before it yields a request, and would otherwise retry in a busy loop.
             let mut session: Option<Session> = None;
-            let answers = batch_commits(input)
+            let answers = batch_commits(input, self.appends.beat.clone())
                 .map(move |request| {
                     let (prev, term) = (request.prev_log_id, request.vote.leader_id.term);
                     let last = request.entries.last().map(|e| e.log_id).or(prev);

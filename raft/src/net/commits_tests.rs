@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
 use tokio::sync::mpsc;
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use crate::types::{Entry, TypeConfig, Vote, log_id};
-use raft_tuning::commits::{COMMIT_INTERVAL, batch_commits};
+use raft_tuning::commits::{Beat, COMMIT_INTERVAL, QUIET_FOR, batch_commits};
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
@@ -31,11 +31,60 @@ fn seen(append: Append) -> (u64, u64) {
     (last.map_or(0, |id| id.index), append.leader_commit.map_or(0, |id| id.index))
 }
 
+/// Returns a beat on which another group has just sent its commit index.
+async fn just_beaten() -> Beat<TypeConfig> {
+    let beat = Beat::default();
+    let appends = stream::iter([append(0, 1, 0), append(1, 1, 1)]).chain(stream::pending());
+    let begun = Instant::now();
+    assert_eq!(batch_commits(appends, beat.clone()).skip(1).next().await.map(seen), Some((1, 1)));
+    assert_eq!(begun.elapsed(), Duration::ZERO, "an idle node sends a commit at once");
+    tokio::time::advance(Duration::from_millis(1)).await;
+    beat
+}
+
+/// Fails if a lightly loaded group sends its commit at once, although its node is busy.
+#[tokio::test(start_paused = true)]
+async fn the_groups_of_a_node_send_their_commits_on_the_same_beat() {
+    let (begun, beat) = (Instant::now(), just_beaten().await);
+    let groups = [0, 3, 11].map(|after_ms| {
+        let commit = stream::once(async move {
+            tokio::time::sleep(Duration::from_millis(after_ms)).await;
+            append(1, 1, 1)
+        });
+        let appends = stream::iter([append(0, 1, 0)]).chain(commit).chain(stream::pending());
+        let mut sent = batch_commits(Box::pin(appends), beat.clone()).skip(1);
+        async move { (sent.next().await.map(seen), begun.elapsed()) }
+    });
+    assert_eq!(futures::future::join_all(groups).await, [(Some((1, 1)), COMMIT_INTERVAL); 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_does_not_wait_for_the_beat_if_a_read_needs_it_or_its_group_was_quiet() {
+    let beat = just_beaten().await;
+    let (send, appends) = mpsc::unbounded_channel();
+    let mut sent = batch_commits(UnboundedReceiverStream::new(appends), beat.clone()).skip(1);
+    let begun = Instant::now();
+    send.send(append(0, 3, 0)).unwrap();
+    send.send(append(3, 3, 1)).unwrap();
+    assert!(sent.next().now_or_never().is_none());
+    beat.hurry();
+    assert_eq!((sent.next().await.map(seen), begun.elapsed()), (Some((3, 1)), Duration::ZERO));
+
+    tokio::time::advance(QUIET_FOR).await;
+    let other = stream::iter([append(0, 1, 0), append(1, 1, 1)]).chain(stream::pending());
+    batch_commits(other, beat).skip(1).next().await;
+    tokio::time::advance(Duration::from_millis(1)).await;
+    send.send(append(3, 3, 2)).unwrap();
+    assert_eq!(sent.next().now_or_never().flatten().map(seen), Some((3, 2)));
+    send.send(append(3, 3, 3)).unwrap();
+    assert!(sent.next().now_or_never().is_none());
+}
+
 /// Fails if each commit is sent separately, or the last one is never sent.
 #[tokio::test(start_paused = true)]
 async fn commits_travel_together_and_the_last_one_arrives() {
     let (send, appends) = mpsc::unbounded_channel();
-    let mut sent = batch_commits(UnboundedReceiverStream::new(appends));
+    let mut sent = batch_commits(UnboundedReceiverStream::new(appends), just_beaten().await);
     let begun = Instant::now();
     for number in 1..=100 {
         send.send(append(number - 1, number, number - 1)).unwrap();
@@ -46,11 +95,11 @@ async fn commits_travel_together_and_the_last_one_arrives() {
     }
     assert_eq!(begun.elapsed(), Duration::ZERO, "entries do not wait");
     assert_eq!(seen(sent.next().await.unwrap()), (100, 100));
-    assert!(begun.elapsed() >= COMMIT_INTERVAL);
+    assert!(begun.elapsed() >= COMMIT_INTERVAL / 2);
     // After the interval, the next append carries the new commit index.
     tokio::time::advance(COMMIT_INTERVAL).await;
-    send.send(append(100, 101, 100)).unwrap();
-    assert_eq!(seen(sent.next().await.unwrap()), (101, 100));
+    send.send(append(101, 102, 101)).unwrap();
+    assert_eq!(seen(sent.next().await.unwrap()), (102, 101));
 }
 
 /// Fails if the first append is delayed, or if a delayed append is lost when the stream ends.
@@ -59,7 +108,7 @@ async fn nothing_is_held_at_either_end() {
     let begun = Instant::now();
     // Like openraft's stream, this one panics if it is polled after its end.
     let appends = stream::unfold(5, |commit| async move { (commit < 7).then(|| (append(5, 5, commit), commit + 1)) });
-    let mut sent = batch_commits(Box::pin(appends));
+    let mut sent = batch_commits(Box::pin(appends), Beat::default());
     assert_eq!(seen(sent.next().await.unwrap()), (5, 5));
     assert_eq!(seen(sent.next().await.unwrap()), (5, 6));
     assert!(sent.next().await.is_none());
@@ -70,7 +119,7 @@ async fn nothing_is_held_at_either_end() {
 #[tokio::test(start_paused = true)]
 async fn committed_entries_are_sent_with_their_commit_index() {
     let (send, appends) = mpsc::unbounded_channel();
-    let mut sent = batch_commits(UnboundedReceiverStream::new(appends));
+    let mut sent = batch_commits(UnboundedReceiverStream::new(appends), Beat::default());
     send.send(append(0, 1, 0)).unwrap();
     send.send(append(1, 9, 9)).unwrap();
     assert_eq!(seen(sent.next().await.unwrap()), (1, 0));

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use raft_tuning::commits::Beat;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -18,13 +19,14 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request};
 
 use super::admission::Admission;
+use super::gather::gather;
 use super::throttle::Throttle;
 use super::transport::{Connection, Transport};
 use super::{Lane, MESSAGE_BYTES_MAX};
 use crate::error::CallError;
 use crate::identity::cluster_id::ClusterId;
 use crate::net::addresses::Addresses;
-use crate::types::Member;
+use crate::types::{Member, TypeConfig};
 use crate::wire::frame::Body;
 use crate::wire::peer_client::PeerClient;
 use crate::wire::{Call, CallReply, Frame, call_reply};
@@ -162,6 +164,7 @@ impl Links {
                     lane,
                     dialer: self.dialer.clone(),
                     state: Mutex::default(),
+                    beat: Beat::default(),
                     answered: Arc::new(Mutex::new(Instant::now())),
                     stop: self.stop.clone(),
                 })
@@ -174,6 +177,11 @@ impl Links {
         let links = self.links.lock();
         let lanes = [Lane::Log, Lane::Control].map(|lane| links.get(&(node, address.to_owned(), lane)));
         lanes.into_iter().flatten().map(|link| link.answered.lock().elapsed()).min().unwrap_or_default()
+    }
+
+    /// See [`Node::send_commits`](crate::Node::send_commits).
+    pub(crate) fn send_commits(&self) {
+        self.links.lock().values().for_each(|link| link.beat.hurry());
     }
 
     /// Returns the query lane to a node at an address. It connects on demand.
@@ -208,6 +216,8 @@ pub(crate) struct Link {
     lane: Lane,
     dialer: Dialer,
     state: Mutex<State>,
+    /// When the groups send their commit indexes to this peer.
+    pub(super) beat: Beat<TypeConfig>,
     /// When the last reply arrived, or the link was created.
     answered: Arc<Mutex<Instant>>,
     stop: CancellationToken,
@@ -469,7 +479,7 @@ async fn run(
     let mut client = connected?;
     let request = dialer.request(node, UnboundedReceiverStream::new(frames));
     let response = match lane {
-        Lane::Log => client.log(request).await,
+        Lane::Log => client.log(request.map(gather)).await,
         Lane::Control => client.control(request).await,
     };
     let mut answers = response.map_err(|e| e.message().to_owned())?.into_inner();

@@ -7,6 +7,7 @@ pub(crate) mod admission;
 pub(crate) mod client;
 #[cfg(test)]
 mod commits_tests;
+mod gather;
 pub(crate) mod incoming;
 pub(crate) mod link;
 pub(crate) mod pacer;

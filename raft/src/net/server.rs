@@ -15,6 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::gather::gather;
 use super::incoming::Proven;
 use super::throttle::Throttle;
 use super::{Caller, Host, MESSAGE_BYTES_MAX, check_sender, link};
@@ -115,7 +116,7 @@ impl<H: Host> Peer for Server<H> {
         let caller = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(256);
         let work = log(self.host.clone(), caller, request.into_inner(), out, self.stop.clone());
-        Ok(self.run(outgoing, work))
+        Ok(self.run(outgoing, work).map(|replies| gather(replies).boxed()))
     }
 
     async fn control(&self, request: Request<Streaming<Frame>>) -> Result<Response<Self::ControlStream>, Status> {

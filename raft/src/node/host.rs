@@ -147,6 +147,7 @@ impl NodeInner {
             votes_from: self.votes_from,
             lease: self.config.timing.lease(),
             ticker: self.ticker,
+            pool: self.threads.pool.clone(),
         };
         let replica = Arc::new(RunningReplica::start(rows, start).await?);
         replica.stand(&self.config.timing, self.avoids_leadership());
@@ -176,7 +177,7 @@ impl NodeInner {
                 Ok(())
             }
             Err(halt @ Error::Halt(_)) => {
-                // The apply thread closes the store, and a shutdown waits only for the stores of running replicas.
+                // Another thread may close the store, and a shutdown waits only for the stores of running replicas.
                 let _ = tokio::time::timeout(CLOSE_WITHIN, closed).await;
                 supervisor::end(self, group, halt);
                 Ok(())

@@ -330,6 +330,17 @@ impl<M: StateMachine> Node<M> {
         self.within(self.inner.shutdown()).await;
     }
 
+    /// Tells the followers at once what this node has committed. Otherwise a busy leader tells them up to
+    /// [`COMMIT_INTERVAL`](raft_tuning::commits::COMMIT_INTERVAL) later.
+    pub fn send_commits(&self) {
+        self.inner.links.send_commits();
+    }
+
+    /// Returns the runtime of the Raft cores, for tasks that propose entries. A slow task there delays heartbeats.
+    pub fn runtime(&self) -> &tokio::runtime::Handle {
+        self.inner.threads.handle()
+    }
+
     /// Makes the tasks and sockets that `call` creates belong to the node's own runtime.
     fn within<F: Future>(&self, call: F) -> impl Future<Output = F::Output> {
         self.inner.threads.within(call)

@@ -298,7 +298,7 @@ mod tests {
         node.shutdown().await;
     }
 
-    /// Fails if a replica is reopened while its previous apply thread still writes the rows.
+    /// Fails if a replica is reopened while its previous apply still writes the rows.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_replica_is_opened_again_after_its_last_apply() {
         let (hold, applies) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicBool::new(false)));

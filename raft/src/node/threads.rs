@@ -1,14 +1,22 @@
-//! The node's own tokio runtime, which runs the peer network and the Raft cores.
+//! The node's own threads: a runtime for the peer network and the Raft cores, and the pool that applies entries.
 //!
-//! It is separate from the caller's runtime, so that load there never delays heartbeats or votes.
+//! The runtime is separate from the caller's runtime, so that load there never delays heartbeats or votes.
 
 use std::io;
+use std::sync::Arc;
 use std::thread::available_parallelism;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::context::TokioContext;
 
-pub(crate) struct Threads(Option<Runtime>);
+use crate::replica::pool::Pool;
+use crate::types::PARTITIONS_MAX;
+
+pub(crate) struct Threads {
+    handle: Handle,
+    pub(crate) pool: Arc<Pool>,
+    runtimes: Vec<Runtime>,
+}
 
 impl Threads {
     /// Starts half as many threads as there are CPUs (2 to 8), because the cores offload slow work. It starts no more
@@ -18,7 +26,11 @@ impl Threads {
         let caller = Handle::try_current().ok().filter(|caller| caller.runtime_flavor() == RuntimeFlavor::MultiThread);
         let count = caller.map_or(count, |caller| count.min(caller.metrics().num_workers()));
         let runtime = Builder::new_multi_thread().worker_threads(count).thread_name("raft").enable_all().build()?;
-        Ok(Threads(Some(runtime)))
+        // Only its blocking threads are used. A group runs one job at a time, so none waits for a thread.
+        let appliers =
+            Builder::new_current_thread().max_blocking_threads(PARTITIONS_MAX as usize).thread_name("apply").build()?;
+        let (handle, pool) = (runtime.handle().clone(), Pool::new(appliers.handle().clone()));
+        Ok(Threads { handle, pool, runtimes: vec![runtime, appliers] })
     }
 
     /// Wraps a future so that the tasks and sockets it creates belong to this runtime, wherever it is polled.
@@ -26,17 +38,15 @@ impl Threads {
         TokioContext::new(future, self.handle().clone())
     }
 
-    fn handle(&self) -> &Handle {
-        self.0.as_ref().expect("there until dropped").handle()
+    pub(crate) fn handle(&self) -> &Handle {
+        &self.handle
     }
 }
 
 impl Drop for Threads {
     fn drop(&mut self) {
         // This may run on one of the runtime's own threads, which cannot wait for itself.
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
-        }
+        self.runtimes.drain(..).for_each(Runtime::shutdown_background);
     }
 }
 

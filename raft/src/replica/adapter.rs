@@ -1,4 +1,4 @@
-//! Implements openraft's `RaftStateMachine` on top of the apply thread. The store also serves as the snapshot.
+//! Implements openraft's `RaftStateMachine` on top of the [`Applier`]. The store also serves as the snapshot.
 
 use std::io;
 use std::path::PathBuf;
@@ -209,13 +209,12 @@ impl RaftStateMachine<TypeConfig> for Adapter {
             }
             chunk.push(item);
             if chunk.len() >= CHUNK_ENTRIES || bytes >= CHUNK_BYTES {
-                let full = std::mem::take(&mut chunk);
-                bytes = 0;
-                self.applier.apply(full).await.map_err(|e| self.failed(e))?;
+                let (full, size) = (std::mem::take(&mut chunk), std::mem::take(&mut bytes));
+                self.applier.apply(full, size).await.map_err(|e| self.failed(e))?;
             }
         }
         if !chunk.is_empty() {
-            self.applier.apply(chunk).await.map_err(|e| self.failed(e))?;
+            self.applier.apply(chunk, bytes).await.map_err(|e| self.failed(e))?;
         }
         Ok(())
     }

@@ -1,19 +1,20 @@
-//! The thread that owns one group's state machine and applies its entries.
+//! Owns one group's state machine, and applies its entries.
 //!
-//! Applying is CPU and RocksDB work. A separate thread keeps it from blocking the Raft core, the log and the network.
+//! Applying is CPU and RocksDB work. It runs in the node's [`Pool`], so that it blocks neither the Raft core nor the
+//! network.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
 
 use openraft::EntryPayload;
 use openraft::storage::EntryResponder;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Mutex, watch};
 
 use crate::error::Halt;
 use crate::log::skipped::{self, Poison, Skipped};
 use crate::machine::{Committed, StateMachine};
+use crate::replica::pool::{Pool, Size};
 use crate::replica::progress::Progress;
 use crate::store::{Batch, CompactionFilter, Snapshot, Store};
 use crate::types::{AnyReply, StoredMembership, TypeConfig};
@@ -66,53 +67,48 @@ pub(crate) enum Failure {
     Store(#[from] crate::error::StoreError),
 }
 
-type Done = oneshot::Sender<Result<(), Failure>>;
+/// Entries of this many bytes take so long to apply that they get a thread of their own.
+const LARGE_BYTES: usize = 16 << 10;
 
-enum Job {
-    Apply(Vec<EntryResponder<TypeConfig>>, Done),
-    Restored(Store, Done),
-    Flushed(Snapshot),
-}
-
-/// A handle that sends work to the apply thread. The thread ends when the last handle is dropped.
+/// A handle to a group's state machine. Clones share it, and run one job at a time.
 #[derive(Clone)]
 pub(crate) struct Applier {
-    jobs: Sender<Job>,
+    pool: Arc<Pool>,
+    worker: Arc<Mutex<Worker>>,
     applied: watch::Sender<u64>,
 }
 
 impl Applier {
-    /// Starts the thread. Call [`restored`](Self::restored) first. The returned receiver closes when the thread ends.
-    pub(crate) fn spawn(
+    /// Call [`restored`](Self::restored) first. The returned receiver closes when all handles are dropped and the last
+    /// job has ended.
+    pub(crate) fn new(
+        pool: Arc<Pool>,
         partition: u32,
         machine: Box<dyn Machine>,
         store: Store,
         progress: Arc<Progress>,
         applied: watch::Sender<u64>,
         skipped: Arc<Skipped>,
-    ) -> std::io::Result<(Applier, watch::Receiver<()>)> {
-        let (jobs, inbox) = channel();
-        let applier = Applier { jobs, applied: applied.clone() };
-        let worker = Worker { partition, machine, store, progress, applied, skipped };
-        let (runs, ends) = watch::channel(());
-        std::thread::Builder::new().name(format!("apply-{partition}")).spawn(move || {
-            // Dropped after the worker, so after the last write.
-            let _runs = runs;
-            worker.run(inbox);
-        })?;
-        Ok((applier, ends))
+    ) -> (Applier, watch::Receiver<()>) {
+        let ((runs, ends), metrics) = (watch::channel(()), metrics::Applies::of(partition));
+        let worker = Worker { machine, store, progress, applied: applied.clone(), skipped, metrics, _runs: runs };
+        (Applier { pool, worker: Arc::new(Mutex::new(worker)), applied }, ends)
     }
 
-    async fn ask(&self, job: impl FnOnce(Done) -> Job) -> Result<(), Failure> {
-        let (done, outcome) = oneshot::channel();
-        let gone = || Halt { index: 0, reason: "the apply thread has stopped".into() };
-        self.jobs.send(job(done)).map_err(|_| gone())?;
-        outcome.await.map_err(|_| gone())?
+    async fn run(
+        &self,
+        size: Size,
+        job: impl FnOnce(&mut Worker) -> Result<(), Failure> + Send + 'static,
+    ) -> Result<(), Failure> {
+        let mut worker = self.worker.clone().lock_owned().await;
+        let outcome = self.pool.run(size, move || job(&mut worker)).await;
+        outcome.ok_or_else(|| Halt { index: 0, reason: "applying entries has panicked".into() })?
     }
 
-    /// Applies entries in order, in one write.
-    pub(crate) async fn apply(&self, entries: Vec<EntryResponder<TypeConfig>>) -> Result<(), Failure> {
-        self.ask(|done| Job::Apply(entries, done)).await
+    /// Applies entries in order, in one write. `bytes` is the size of their payloads.
+    pub(crate) async fn apply(&self, entries: Vec<EntryResponder<TypeConfig>>, bytes: usize) -> Result<(), Failure> {
+        let size = if bytes < LARGE_BYTES { Size::Small } else { Size::Large };
+        self.run(size, |worker| worker.apply(entries)).await
     }
 
     /// Publishes the applied index of the store that readers see.
@@ -122,42 +118,36 @@ impl Applier {
 
     /// Switches to another store. The caller then exposes it to readers and publishes its applied index.
     pub(crate) async fn restored(&self, store: Store) -> Result<(), Failure> {
-        self.ask(|done| Job::Restored(store, done)).await
+        self.run(Size::Large, |worker| worker.restored(store)).await
     }
 
-    /// Notifies the state machine that everything in `durable` is on disk.
+    /// Notifies the state machine that everything in `durable` is on disk. Does not wait for a running apply.
     pub(crate) fn flushed(&self, durable: Snapshot) {
-        // The thread may have ended.
-        let _ = self.jobs.send(Job::Flushed(durable));
+        let (pool, worker) = (self.pool.clone(), self.worker.clone());
+        tokio::spawn(async move {
+            let mut worker = worker.lock_owned().await;
+            pool.run(Size::Large, move || {
+                worker.machine.flushed(&durable);
+                // The snapshot keeps the store open, so it must not outlive the worker.
+                drop(durable);
+            })
+            .await
+        });
     }
 }
 
 struct Worker {
-    partition: u32,
     machine: Box<dyn Machine>,
     store: Store,
     progress: Arc<Progress>,
     applied: watch::Sender<u64>,
     skipped: Arc<Skipped>,
+    metrics: metrics::Applies,
+    /// Dropped after the state machine and the store.
+    _runs: watch::Sender<()>,
 }
 
 impl Worker {
-    fn run(mut self, inbox: Receiver<Job>) {
-        while let Ok(job) = inbox.recv() {
-            match job {
-                Job::Apply(entries, done) => {
-                    let outcome = self.apply(entries);
-                    let _ = done.send(outcome);
-                }
-                Job::Restored(store, done) => {
-                    let outcome = self.restored(store);
-                    let _ = done.send(outcome);
-                }
-                Job::Flushed(durable) => self.machine.flushed(&durable),
-            }
-        }
-    }
-
     fn restored(&mut self, store: Store) -> Result<(), Failure> {
         let mark = store.mark()?;
         let index = mark.applied.map_or(0, |id| id.index);
@@ -246,7 +236,7 @@ impl Worker {
         }
         self.progress.applied(bytes);
         self.applied.send_replace(last.index);
-        metrics::applied(self.partition, responders.len(), started.elapsed());
+        self.metrics.record(responders.len(), started.elapsed());
 
         let mut replies = replies.into_iter();
         for (is_command, responder) in responders {

@@ -1,4 +1,4 @@
-//! One running replica of a group: its Raft core, apply thread and rows.
+//! One running replica of a group: its Raft core, state machine and rows.
 
 pub(crate) mod acks;
 pub(crate) mod adapter;
@@ -9,6 +9,7 @@ pub(crate) mod copies;
 pub(crate) mod gate;
 pub(crate) mod lag;
 pub(crate) mod lease;
+pub(crate) mod pool;
 pub(crate) mod progress;
 
 use std::sync::Arc;
@@ -34,6 +35,7 @@ use crate::replica::contact::Contact;
 use crate::replica::copies::Copies;
 use crate::replica::gate::Gate;
 use crate::replica::lag::Lag;
+use crate::replica::pool::Pool;
 use crate::ticker::Ticker;
 use crate::types::{FOUNDING, LogId, StoredMembership, TypeConfig, Vote, leads, log_group, node_of, replica_id};
 
@@ -59,6 +61,7 @@ pub(crate) struct Start<'a, N> {
     /// How long a follower grants no votes after a message from its leader.
     pub(crate) lease: Duration,
     pub(crate) ticker: Ticker,
+    pub(crate) pool: Arc<Pool>,
 }
 
 pub(crate) struct RunningReplica {
@@ -82,7 +85,7 @@ pub(crate) struct RunningReplica {
     pub(crate) is_removed: AtomicBool,
     /// Whether it may have been removed while the node was down. It stays so until a leader contacts it.
     pub(crate) is_in_doubt: AtomicBool,
-    /// Closes when the apply thread ends.
+    /// Closes after the last apply.
     applies: watch::Receiver<()>,
     votes_from: Instant,
     lease: Duration,
@@ -98,15 +101,15 @@ impl RunningReplica {
     {
         rows.filter.set(start.machine.compaction_filter());
         let store = rows.slot.get();
-        let (applier, applies) = Applier::spawn(
+        let (applier, applies) = Applier::new(
+            start.pool,
             start.partition,
             start.machine,
             store.clone(),
             rows.progress.clone(),
             start.applied,
             start.skipped.clone(),
-        )
-        .map_err(|e| Error::io("start an apply thread", e))?;
+        );
         applier.restored(store).await.map_err(|failure| {
             rows.progress.fail(&failure);
             Error::from(failure)
@@ -295,7 +298,7 @@ fn is_full_member(membership: &StoredMembership, partition: u32, id: u64) -> boo
     if partition == 0 { membership.get_node(&id).is_some() } else { membership.voter_ids().any(|voter| voter == id) }
 }
 
-/// Waits for an apply thread to end. That happens when openraft's worker drops it, after the core has ended.
+/// Waits until a replica's [`Applier`] is gone. openraft's worker drops it after the core has ended.
 async fn ended(partition: u32, mut applies: watch::Receiver<()>) {
     // Nothing is ever sent, so `changed` returns only when the channel closes.
     while tokio::time::timeout(APPLY_TIMEOUT, applies.changed()).await.is_err() {

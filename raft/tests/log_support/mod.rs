@@ -137,11 +137,16 @@ impl Faulty {
     }
 
     /// Waits until `count` syncs have started.
-    pub fn wait_for_sync(&self, count: u64) {
-        let mut closed = self.faults.closed.lock().expect("a gate");
-        while self.faults.syncs.load(Ordering::SeqCst) < count {
-            closed = self.faults.changed.wait(closed).expect("a gate");
-        }
+    pub async fn wait_for_sync(&self, count: u64) {
+        // A task wakes the writer, so this must not block the runtime.
+        let faults = self.faults.clone();
+        let wait = move || {
+            let mut closed = faults.closed.lock().expect("a gate");
+            while faults.syncs.load(Ordering::SeqCst) < count {
+                closed = faults.changed.wait(closed).expect("a gate");
+            }
+        };
+        tokio::task::spawn_blocking(wait).await.expect("waits");
     }
 }
 

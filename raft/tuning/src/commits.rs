@@ -2,40 +2,89 @@
 //!
 //! openraft notifies every follower of every commit at once, with an empty append if it has no entries to send. That
 //! costs a second round trip per entry, and a separate apply whose rows lie far apart in memory, although no request
-//! waits for a follower to apply. Here the commit index rides on regular appends and advances at most once per
-//! [`COMMIT_INTERVAL`]. It is sent alone only when no entries follow.
+//! waits for a follower to apply. Here all groups of a node advance a follower's commit index on a common [`Beat`], so
+//! that their notifications share a write, and their applies a wake-up.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::channel::oneshot;
+use futures::future::{FutureExt, Shared};
 use futures::stream::{self, BoxStream, Stream, StreamExt};
 use openraft::RaftTypeConfig;
 use openraft::entry::RaftEntry;
 use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::{InstantOf, LogIdOf};
-use openraft_rt::{Instant as _, Select2};
+use openraft_rt::{Instant as _, Select3};
+use parking_lot::Mutex;
 
 /// How far a follower's commit index may lag, not counting network delay. A new leader must apply this backlog before
 /// it serves, which takes less time than this.
-pub const COMMIT_INTERVAL: Duration = Duration::from_millis(20);
+pub const COMMIT_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A group that has sent no commit index for this long does not wait for the beat. So a rare change, such as one of
+/// settings, reaches the followers at once.
+pub const QUIET_FOR: Duration = Duration::from_millis(500);
+
+/// The times at which a node sends commit indexes to one peer. Clones share them.
+#[derive(Clone)]
+pub struct Beat<C: RaftTypeConfig>(Arc<Mutex<Option<Latest<C>>>>);
+
+/// The beat that was planned last. Dropping the sender makes it happen at once.
+type Latest<C> = (Due<C>, oneshot::Sender<()>);
+
+#[derive(Clone)]
+struct Due<C: RaftTypeConfig> {
+    at: InstantOf<C>,
+    hurried: Shared<oneshot::Receiver<()>>,
+}
+
+impl<C: RaftTypeConfig> Default for Beat<C> {
+    fn default() -> Self {
+        Beat(Arc::default())
+    }
+}
+
+impl<C: RaftTypeConfig> Beat<C> {
+    /// Sends the waiting commit indexes at once, because a read on the peer waits for them.
+    pub fn hurry(&self) {
+        self.0.lock().take();
+    }
+
+    /// Returns the next beat. After a whole interval without one, that is the present.
+    fn next(&self) -> Due<C> {
+        let (mut latest, now) = (self.0.lock(), C::now());
+        let at = match &*latest {
+            Some((planned, _)) if planned.at >= now => return planned.clone(),
+            Some((past, _)) => now.max(past.at + COMMIT_INTERVAL),
+            None => now,
+        };
+        let (hurry, hurried) = oneshot::channel();
+        latest.insert((Due { at, hurried: hurried.shared() }, hurry)).0.clone()
+    }
+}
 
 struct Batcher<C: RaftTypeConfig, S> {
     appends: S,
-    sent_commit: Option<LogIdOf<C>>,
-    sent_at: Option<InstantOf<C>>,
+    beat: Beat<C>,
+    /// The commit index of the previous append, and when it was first sent.
+    sent: Option<(Option<LogIdOf<C>>, InstantOf<C>)>,
+    /// The beat on which a newer commit index is sent.
+    due: Option<Due<C>>,
 }
 
-/// Drops each empty append that is followed by another append within [`COMMIT_INTERVAL`]. The reply to the later append
-/// covers it. An append may keep the previous append's commit index.
+/// Holds each empty append until the next beat, and drops it if another append follows first. The reply to the later
+/// append covers it. Between beats, an append keeps the previous append's commit index.
 ///
 /// The first append passes unchanged, because it probes the follower's position.
-pub fn batch_commits<C, S>(appends: S) -> BoxStream<'static, AppendEntriesRequest<C>>
+pub fn batch_commits<C, S>(appends: S, beat: Beat<C>) -> BoxStream<'static, AppendEntriesRequest<C>>
 where
     C: RaftTypeConfig,
     S: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin + 'static,
 {
     // openraft's stream panics if it is polled after its end, which would happen when the last append is delayed.
-    let batcher = Batcher { appends: appends.fuse(), sent_commit: None, sent_at: None };
+    let batcher = Batcher { appends: appends.fuse(), beat, sent: None, due: None };
     Box::pin(stream::unfold(batcher, |mut batcher| async move {
         let append = batcher.next().await?;
         Some((append, batcher))
@@ -49,27 +98,32 @@ where
 {
     async fn next(&mut self) -> Option<AppendEntriesRequest<C>> {
         let mut append = self.appends.next().await?;
-        let Some(sent_at) = self.sent_at else { return Some(self.send(append)) };
-        let due = sent_at + COMMIT_INTERVAL;
+        let Some((sent_commit, sent_at)) = self.sent.clone() else { return Some(self.send(append)) };
+        if !append.entries.is_empty() && append.leader_commit == sent_commit {
+            return Some(append);
+        }
+        if C::now() >= sent_at + QUIET_FOR {
+            return Some(self.send(append));
+        }
+        let Due { at, mut hurried } = self.due.get_or_insert_with(|| self.beat.next()).clone();
         while append.entries.is_empty() {
-            let wait = due.saturating_duration_since(C::now());
-            match C::select2(self.appends.next(), C::sleep(wait)).await {
-                Select2::First(Some(next)) => append = next,
-                Select2::First(None) | Select2::Second(()) => return Some(self.send(append)),
+            let wait = at.saturating_duration_since(C::now());
+            match C::select3(self.appends.next(), &mut hurried, C::sleep(wait)).await {
+                Select3::First(Some(next)) => append = next,
+                _ => return Some(self.send(append)),
             }
         }
         // If these entries are already committed, no later append will carry their commit index.
         let ends = append.entries.last().is_none_or(|last| append.leader_commit >= Some(last.log_id()));
-        if ends || C::now() >= due {
+        if ends || C::now() >= at {
             return Some(self.send(append));
         }
-        append.leader_commit = self.sent_commit.clone();
+        append.leader_commit = sent_commit;
         Some(append)
     }
 
     fn send(&mut self, append: AppendEntriesRequest<C>) -> AppendEntriesRequest<C> {
-        self.sent_commit = append.leader_commit.clone();
-        self.sent_at = Some(C::now());
+        (self.sent, self.due) = (Some((append.leader_commit.clone(), C::now())), None);
         append
     }
 }

@@ -18,10 +18,10 @@ use scheduler::time::{Now, Timestamp};
 use crate::dues::Fed;
 use crate::rows::Source;
 
-/// Delay from the end of a trigger to the raising of floors. It is short, so that a partition becomes idle soon after
-/// its last completion.
+/// Floors are raised when no trigger has ended for this long, so that a burst finishes first. It is short, so that a
+/// partition becomes idle soon after its last completion.
 const FLOORS_AFTER: Duration = Duration::from_millis(300);
-/// Minimum interval between two raisings of all floors.
+/// Minimum interval between two raisings of all floors, and the longest time for which further work postpones one.
 const FLOORS_EVERY: Duration = Duration::from_secs(10);
 /// Pause before checking again whether a majority has renewed the leader's expired lease.
 pub const LEASE_PAUSE: Duration = Duration::from_millis(5);
@@ -49,6 +49,8 @@ pub struct Driver {
     pub dispatcher: Dispatcher,
     known: BTreeSet<TopicId>,
     floors_at: Option<Duration>,
+    /// The time beyond which `floors_at` is not postponed.
+    floors_by: Duration,
     raised: Option<Duration>,
 }
 
@@ -56,8 +58,9 @@ impl Driver {
     /// Creates the driver of a term. It knows no topics until [`begin`](Self::begin).
     pub fn new(config: Config, term: Term, now: Now, elapsed: Duration) -> Driver {
         // An earlier leader may have left ended rows above the floors.
-        let floors_at = Some(elapsed + FLOORS_AFTER);
-        Driver { dispatcher: Dispatcher::new(config, term, now), known: BTreeSet::new(), floors_at, raised: None }
+        let floors_by = elapsed + FLOORS_AFTER;
+        let dispatcher = Dispatcher::new(config, term, now);
+        Driver { dispatcher, known: BTreeSet::new(), floors_at: Some(floors_by), floors_by, raised: None }
     }
 
     /// Starts from the replica's current watermark and topics. Entries applied earlier need not be passed in, because
@@ -72,10 +75,14 @@ impl Driver {
     pub fn take_in(
         &mut self,
         now: Now,
-        Fed { index, watermark, lanes, effects }: Fed,
+        fed: Fed,
         mut read_topic: impl FnMut(TopicId) -> Result<Option<record::Topic>, StoreError>,
     ) -> Result<(), StoreError> {
-        self.dispatcher.entry_decided(now, index, watermark);
+        // An entry that can wait has fired nothing, and may have been decided long ago.
+        if !fed.can_wait() {
+            self.dispatcher.entry_decided(now, fed.index, fed.watermark);
+        }
+        let Fed { watermark, lanes, effects, .. } = fed;
         let changed = effects.iter().filter_map(|effect| match effect {
             Effect::LaneChanged { lane } => Some(lane.topic()),
             Effect::Inserted { lane, .. } if !self.known.contains(&lane.topic()) => Some(lane.topic()),
@@ -95,8 +102,11 @@ impl Driver {
     /// Passes the result of a proposal to the dispatcher. Call it after [`take_in`](Self::take_in) for the entry that
     /// contained the proposal.
     pub fn decided(&mut self, now: Now, elapsed: Duration, proposal: Proposal, decision: Decision) {
-        if proposal.may_end && self.floors_at.is_none() {
-            let soon = elapsed + FLOORS_AFTER;
+        if proposal.may_end {
+            if self.floors_at.is_none() {
+                self.floors_by = elapsed + FLOORS_EVERY;
+            }
+            let soon = self.floors_by.min(elapsed + FLOORS_AFTER);
             self.floors_at = Some(self.raised.map_or(soon, |raised| soon.max(raised + FLOORS_EVERY)));
         }
         self.dispatcher.decided(now, proposal.ticket, decision);
@@ -149,7 +159,7 @@ impl Driver {
     ) -> Result<(), StoreError> {
         for outcomes in outcomes.chunk_by(|one, next| one.lease.namespace == next.lease.namespace) {
             // The earlier leader may have reused the slot of released work, because a release is not logged.
-            let started = outcomes.iter().filter(|outcome| outcome.result != Done::Release);
+            let started = outcomes.iter().filter(|outcome| !matches!(outcome.result, Done::Release { .. }));
             let leases = started.map(|outcome| outcome.lease.clone()).collect();
             self.extend_by_call(now, executor.clone(), outcomes[0].lease.namespace.clone(), leases, rows)?;
         }
@@ -166,5 +176,27 @@ impl Driver {
             let marks = lanes[class as usize];
             self.dispatcher.set_lane(LaneId::new(id, class), Marks { floor: marks.floor, released: marks.released });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use scheduler::time::Uptime;
+
+    use super::*;
+
+    /// Fails if floors are raised in the middle of a burst, or if endless work postpones that for ever.
+    #[test]
+    fn work_postpones_the_raising_of_floors_up_to_a_limit() {
+        let now = Now { time: Timestamp::MIN, up: Uptime::default() };
+        let term = Term { epoch: 0, term: 1, first_index: 1, watermark: Timestamp::MIN };
+        let mut driver = Driver::new(Config::default(), term, now, Duration::ZERO);
+        driver.raise_floors(FLOORS_AFTER, 0);
+        let mut end_at = |ms: u64| {
+            let proposal = Proposal { ticket: Ticket(1), may_end: true };
+            driver.decided(now, Duration::from_millis(ms), proposal, Decision::Again);
+            driver.floors_at().map(|at| at.as_millis())
+        };
+        assert_eq!([60_000, 60_200, 69_900].map(&mut end_at), [60_300, 60_500, 70_000].map(Some));
     }
 }

@@ -26,6 +26,17 @@ pub struct Fed {
     pub effects: Vec<Effect>,
 }
 
+impl Fed {
+    /// Returns whether the entry gives the dispatcher nothing to do, because it only stored triggers for later.
+    pub fn can_wait(&self) -> bool {
+        let is_for_later = |effect: &Effect| match *effect {
+            Effect::Inserted { lane, position } => waits(lane, position, self.watermark),
+            _ => false,
+        };
+        self.lanes.is_empty() && self.effects.iter().all(is_for_later)
+    }
+}
+
 /// When the leader must propose an entry even if there are no commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextEntry {
@@ -88,27 +99,29 @@ impl Dues {
     pub fn take_in(&mut self, applied: Applied, mut changed: impl FnMut(Arc<str>, String)) -> Fed {
         self.owed = applied.owed;
         let lanes = self.advance(applied.watermark);
-        let waits = |lane: LaneId, position: Position| position.due > applied.watermark && lane.class() != Class::Dead;
-        let mut effects = Vec::new();
-        for effect in applied.effects {
-            match effect {
-                Effect::Inserted { lane, position } => {
-                    if waits(lane, position) {
-                        self.wheel.insert(lane, position.due);
-                    }
-                    // From this effect the dispatcher learns of new topics, and of triggers that were already due when
-                    // inserted.
-                    effects.push(effect);
+        let for_dispatcher = |effect: Effect| match effect {
+            Effect::Inserted { lane, position } => {
+                if waits(lane, position, applied.watermark) {
+                    self.wheel.insert(lane, position.due);
                 }
-                Effect::Removed { lane, position } => {
-                    if waits(lane, position) {
-                        self.wheel.remove(lane, position.due);
-                    }
-                }
-                Effect::Changed { namespace, id } => changed(namespace, id),
-                effect => effects.push(effect),
+                // From this effect the dispatcher learns of new topics, and of triggers that were already due when
+                // inserted.
+                Some(effect)
             }
-        }
+            Effect::Removed { lane, position } => {
+                if waits(lane, position, applied.watermark) {
+                    self.wheel.remove(lane, position.due);
+                }
+                None
+            }
+            Effect::Changed { namespace, id } => {
+                changed(namespace, id);
+                None
+            }
+            effect => Some(effect),
+        };
+        // This reuses the memory of the list.
+        let effects: Vec<Effect> = applied.effects.into_iter().filter_map(for_dispatcher).collect();
         Fed { index: applied.index, watermark: applied.watermark, lanes, effects }
     }
 
@@ -172,6 +185,11 @@ impl Counting {
             read::count_dues(rows, from, to)?.into_iter().map(|(due, lane, count)| (lane, due, signed(count))).collect()
         })
     }
+}
+
+/// Returns whether the wheel counts the row at this position.
+fn waits(lane: LaneId, position: Position, watermark: Timestamp) -> bool {
+    position.due > watermark && lane.class() != Class::Dead
 }
 
 fn signed(count: u64) -> i64 {

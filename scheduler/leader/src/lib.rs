@@ -12,21 +12,23 @@
 //!   than the monotonic clock.
 //! - Commands are proposed in the order in which they were queued. The queue is bounded in bytes. An entry is bounded
 //!   in bytes and in generation numbers.
-//! - A due trigger never waits for a batch of commands to fill.
+//! - A due trigger never waits for a batch of commands to fill, or for a round.
 //! - The dispatcher sees an entry's effects before the replies to the commands of that entry.
 //!
 //! # Modules, in reading order
 //!
 //! 1. [`entry`] encodes commands into a log entry.
 //! 2. [`queue`] batches waiting commands, and decides when to propose the next entry.
-//! 3. [`time_rules`] chooses the time of an entry, and guards against wrong clocks.
-//! 4. [`dues`] updates the timing wheel from applied entries, and finds the next due time.
-//! 5. [`driver`] passes applied entries and replies to the dispatcher.
-//! 6. [`rows`] gives the dispatcher read access to the store.
+//! 3. [`rounds`] makes the partitions of a node propose together.
+//! 4. [`time_rules`] chooses the time of an entry, and guards against wrong clocks.
+//! 5. [`dues`] updates the timing wheel from applied entries, and finds the next due time.
+//! 6. [`driver`] passes applied entries and replies to the dispatcher.
+//! 7. [`rows`] gives the dispatcher read access to the store.
 
 pub mod driver;
 pub mod dues;
 pub mod entry;
 pub mod queue;
+pub mod rounds;
 pub mod rows;
 pub mod time_rules;

@@ -1,8 +1,7 @@
 //! Queues commands, and decides when to propose them as an entry.
 //!
-//! Commands accumulate while entries are in flight, and then form the next entry. A single command on an idle partition
-//! is proposed at once. After a busy entry, the next one lingers: it waits briefly for further commands from the
-//! callers that were just answered, so that they share one Raft round (docs/adr/0030).
+//! Commands accumulate while entries are in flight. Then the partition joins the node's next [round](crate::rounds),
+//! and they form its entry. A full batch waits neither for a round nor for the entry in flight (docs/adr/0030).
 
 #[cfg(test)]
 mod tests;
@@ -20,10 +19,6 @@ const BATCH_COMMANDS: usize = 128;
 pub const BATCH_BYTES: usize = 32 * 1024;
 /// Minimum time between an entry and an empty entry that follows it.
 const EMPTY_ENTRY_PAUSE: Duration = Duration::from_millis(2);
-/// Number of commands from which an entry counts as busy, so that the next one lingers.
-pub const BUSY_COMMANDS: usize = 4;
-/// Maximum time for which an entry lingers.
-const LINGER_MAX: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -33,8 +28,6 @@ pub struct Limits {
     pub outstanding_max: usize,
     /// Maximum size of all waiting commands.
     pub queue_bytes_max: usize,
-    /// [`BUSY_COMMANDS`], or fewer to test lingering under light load.
-    pub busy_commands: usize,
 }
 
 /// A group of waiting commands, and the receiver of their replies.
@@ -53,24 +46,28 @@ pub struct Queue<R> {
     waiting: VecDeque<Waiting<R>>,
     count: usize,
     bytes: usize,
-    /// Number of waiting commands at which to wake the proposer; `None` while it is busy and will check again by
-    /// itself. Waking it for every command would cost more than the command.
-    wanted: Option<usize>,
-    linger: Option<Linger>,
+    /// Whether a full batch must wake the proposer. Otherwise it is busy, and will check again by itself.
+    wakes: bool,
+    turn: Turn,
     /// When the latest entry was created.
     newest: Option<Duration>,
 }
 
-/// Delays the next entry until `until`, or until `count` commands are waiting.
-#[derive(Clone, Copy, Debug)]
-struct Linger {
-    until: Duration,
-    count: usize,
+/// The place of a partition in the rounds of its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Turn {
+    /// It has an entry in flight, or its proposer has not started.
+    Busy,
+    /// Its next command makes it join a round.
+    Idle,
+    Joined,
+    /// Its round has begun.
+    Admitted,
 }
 
 impl<R> Queue<R> {
     pub fn new(limits: Limits) -> Queue<R> {
-        Queue { limits, waiting: VecDeque::new(), count: 0, bytes: 0, wanted: None, linger: None, newest: None }
+        Queue { limits, waiting: VecDeque::new(), count: 0, bytes: 0, wakes: false, turn: Turn::Busy, newest: None }
     }
 
     /// Returns the size of all waiting commands.
@@ -89,11 +86,26 @@ impl<R> Queue<R> {
         self.count += commands.count();
         self.bytes += commands.bytes();
         self.waiting.push_back(Waiting { commands, reply });
-        let wake = self.wanted.is_some_and(|wanted| self.has(wanted));
-        if wake {
-            self.wanted = None;
+        self.has_batch() && std::mem::take(&mut self.wakes)
+    }
+
+    /// Returns whether the caller must add this partition to the next round. Call it after [`push`](Self::push), and
+    /// after [`next`](Self::next) returned `None`.
+    pub fn joins(&mut self) -> bool {
+        let joins = self.turn == Turn::Idle && !self.waiting.is_empty();
+        if joins {
+            self.turn = Turn::Joined;
         }
-        wake
+        joins
+    }
+
+    /// Lets the partition propose, because its round begins. Returns the number of calls that it brings to the round.
+    pub fn admit(&mut self) -> usize {
+        if self.turn != Turn::Joined {
+            return 0;
+        }
+        self.turn = Turn::Admitted;
+        self.waiting.len()
     }
 
     /// Empties the queue after leadership is lost. The caller must reject the returned commands.
@@ -113,26 +125,23 @@ impl<R> Queue<R> {
 
     /// Returns the commands of the next entry, if one should be proposed now with `in_flight` entries in flight.
     ///
-    /// After `None`, call it again when [`push`](Self::push) returns true, when an entry is decided, and at
-    /// [`lingers_until`](Self::lingers_until).
+    /// After `None`, call it again when [`push`](Self::push) returns true, when an entry is decided, and after
+    /// [`admit`](Self::admit).
     pub fn next(&mut self, now: Duration, in_flight: usize) -> Option<Vec<Waiting<R>>> {
-        self.linger = self.linger.filter(|linger| now < linger.until);
-        if in_flight >= self.limits.outstanding_max {
-            self.wanted = None;
-            return None;
+        self.wakes = in_flight < self.limits.outstanding_max;
+        if self.wakes && (self.has_batch() || (self.turn == Turn::Admitted && !self.waiting.is_empty())) {
+            return Some(self.take(now));
         }
-        let wanted = if in_flight > 0 { BATCH_COMMANDS } else { self.linger.map_or(1, |linger| linger.count) };
-        if !self.has(wanted) {
-            self.wanted = Some(wanted);
-            return None;
+        if in_flight == 0 && self.turn != Turn::Joined {
+            self.turn = Turn::Idle;
         }
-        Some(self.take(now))
+        None
     }
 
     /// Takes as many commands as fit in an entry, even if there are few or none. Use it when the watermark must
     /// advance: a due trigger never waits for a batch to fill.
     pub fn take(&mut self, now: Duration) -> Vec<Waiting<R>> {
-        (self.wanted, self.linger, self.newest) = (None, None, Some(now));
+        (self.wakes, self.turn, self.newest) = (false, Turn::Busy, Some(now));
         let (mut batch, mut bytes, mut places) = (Vec::with_capacity(self.waiting.len().min(BATCH_COMMANDS)), 0, 0);
         while let Some(Waiting { commands, .. }) = self.waiting.front() {
             bytes += commands.bytes();
@@ -146,29 +155,13 @@ impl<R> Queue<R> {
         batch
     }
 
-    /// Records that an entry with this many commands, created at `began`, was applied.
-    ///
-    /// After a busy entry, the next one lingers for half as long as this one took. A caller that just misses the next
-    /// entry would wait twice that time.
-    pub fn decided(&mut self, now: Duration, began: Duration, commands: usize) {
-        if commands >= self.limits.busy_commands {
-            let until = now + (now.saturating_sub(began) / 2).min(LINGER_MAX);
-            self.linger = Some(Linger { until, count: (self.count + commands).min(BATCH_COMMANDS) });
-        }
-    }
-
-    /// Returns until when the next entry lingers, if it does.
-    pub fn lingers_until(&self) -> Option<Duration> {
-        self.linger.map(|linger| linger.until)
-    }
-
     /// Returns the earliest time for an empty entry, which only advances the watermark.
     pub fn empty_entry_from(&self) -> Duration {
         self.newest.map_or(Duration::ZERO, |newest| newest + EMPTY_ENTRY_PAUSE)
     }
 
-    fn has(&self, wanted: usize) -> bool {
-        self.count >= wanted || self.bytes >= BATCH_BYTES
+    fn has_batch(&self) -> bool {
+        self.count >= BATCH_COMMANDS || self.bytes >= BATCH_BYTES
     }
 
     fn pop(&mut self) -> Option<Waiting<R>> {

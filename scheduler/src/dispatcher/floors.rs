@@ -19,9 +19,9 @@ const OPEN_MAX: usize = 64;
 /// Shorter stretches of ended rows stay until the floor passes them.
 const TOGETHER_MIN: u32 = 64;
 
-/// A busy lane keeps this many times more ended rows. To remove a row, every replica reads it again, which takes a
-/// tenth of a burst's time.
-const BUSY_FACTOR: u64 = 8;
+/// A lane whose floor can rise keeps this many times more ended rows, until the caller raises the floors. To remove a
+/// row, every replica reads it again, which would delay a burst that other lanes or partitions have not finished.
+const WAIT_FACTOR: u64 = 8;
 
 /// A proposed removal of rows from a lane.
 #[derive(Clone, Copy, Debug)]
@@ -51,9 +51,8 @@ impl Lane {
     /// Returns how many rows must end before a removal starts by itself. Removal behind a slow attempt is never
     /// postponed, because one Clear covers too few rows to catch up later.
     fn ended_max(&self, floor_rows: u64, watermark: Timestamp) -> u64 {
-        let is_busy = self.backlog() || self.held.len() > OPEN_MAX;
-        let waits = is_busy && self.ended_before(watermark) > self.marks.floor;
-        if waits { floor_rows.saturating_mul(BUSY_FACTOR) } else { floor_rows }
+        let waits = self.ended_before(watermark) > self.marks.floor;
+        if waits { floor_rows.saturating_mul(WAIT_FACTOR) } else { floor_rows }
     }
 
     /// Returns the next range to remove, of at most `rows_max` rows.
@@ -160,7 +159,7 @@ impl Dispatcher {
         }
         if removal.more {
             // Continue at the next poll.
-            lane.ended = lane.ended.max(rows.saturating_mul(BUSY_FACTOR));
+            lane.ended = lane.ended.max(rows.saturating_mul(WAIT_FACTOR));
             self.ended_lanes.insert(id);
         }
     }

@@ -19,6 +19,14 @@ const CHUNK_ROWS_MAX: usize = 1_024;
 /// Number of rows that a lane without ready rows may read even if the other lanes use all the memory.
 const CHUNK_ROWS_MIN: usize = 16;
 
+/// The effect of the deliveries that were taken back from a row, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum TakenBack {
+    /// Their executors have guaranteed that they had none.
+    NoEffect,
+    InDoubt,
+}
+
 #[derive(Debug)]
 pub(super) struct Lane {
     pub id: LaneId,
@@ -29,8 +37,9 @@ pub(super) struct Lane {
     pub unread: bool,
     /// A row before this position may already be ready or held, because the cursor was set back or a lease was adopted.
     known_until: Position,
-    /// The last position whose row was dispatched and then taken back.
-    taken_back_until: Option<Position>,
+    /// Rows that were dispatched, were taken back, and have not ended. They precede the other rows of their shards, so
+    /// their number depends on the executors' credit, and not on the backlog.
+    taken_back: BTreeMap<Position, TakenBack>,
     /// The ready rows of each member of the topic, in order of position.
     queues: Vec<VecDeque<Row>>,
     pub ready: usize,
@@ -73,7 +82,7 @@ impl Lane {
             cursor: Position::MIN,
             unread: true,
             known_until: Position::MIN,
-            taken_back_until: None,
+            taken_back: BTreeMap::new(),
             queues: Vec::new(),
             ready: 0,
             ready_bytes: 0,
@@ -124,7 +133,7 @@ impl Lane {
     }
 
     /// Puts a dispatched row back. The rows that are ready are dropped and read again, so that it keeps its place.
-    pub fn rewind(&mut self, position: Position) {
+    pub fn rewind(&mut self, position: Position, effect: TakenBack) {
         let first = self.first_waiting().map_or(position, |first| first.min(position));
         self.queues.iter_mut().for_each(VecDeque::clear);
         self.hot.clear();
@@ -132,17 +141,24 @@ impl Lane {
         self.set_back(first);
         self.unread = true;
         self.counted = None;
-        self.taken_back_until = self.taken_back_until.max(Some(position));
+        let worst = self.taken_back.entry(position).or_insert(effect);
+        *worst = effect.max(*worst);
     }
 
     /// Returns true only if this term has never dispatched the row at this position, provided that it is not held.
     pub fn is_first_delivery(&self, position: Position) -> bool {
-        !self.id.class().is_retry() && !self.may_be_taken_back(position)
+        !self.id.class().is_retry() && self.taken_back(position).is_none()
     }
 
-    /// Returns false only if the row at this position has certainly not been dispatched and taken back.
-    pub fn may_be_taken_back(&self, position: Position) -> bool {
-        self.taken_back_until >= Some(position) && !planted::is(Bug::ForgetsTakeBack)
+    /// Returns `None` if this term has never taken back the row at this position.
+    pub fn taken_back(&self, position: Position) -> Option<TakenBack> {
+        self.taken_back.get(&position).copied().filter(|_| !planted::is(Bug::ForgetsTakeBack))
+    }
+
+    /// Records that a row has ended or left the lane.
+    pub fn note_end(&mut self, position: Position) {
+        self.taken_back.remove(&position);
+        self.ended += 1;
     }
 
     /// Marks a row as dispatched. If an earlier leader dispatched it, it may lie ahead of the cursor.
@@ -195,7 +211,9 @@ impl Lane {
     /// Removes a ready row. Returns false if the row is not ready.
     pub fn remove_ready(&mut self, position: Position) -> bool {
         for queue in &mut self.queues {
-            if let Ok(place) = queue.binary_search_by_key(&position, |row| row.position)
+            // A row that ends was nearly always dispatched, and so precedes the ready ones.
+            if queue.front().is_some_and(|first| first.position <= position)
+                && let Ok(place) = queue.binary_search_by_key(&position, |row| row.position)
                 && let Some(row) = queue.remove(place)
             {
                 self.uncount_ready(&row);

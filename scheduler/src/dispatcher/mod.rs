@@ -385,7 +385,7 @@ impl Dispatcher {
                         let before = lane.ready_bytes;
                         lane.remove_ready(position);
                         freed = before - lane.ready_bytes;
-                        lane.ended += 1;
+                        lane.note_end(position);
                         lane.counted = None;
                     }
                     self.ready_bytes -= freed;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::Dispatcher;
 use super::floors::Removal;
+use super::lanes::TakenBack;
 use super::late::AttemptInfo;
 use super::leases::{Held, Phase};
 use super::types::{Action, Decision, Done, Hints, Origin, Outcome, OutcomeResult, Ticket, Verdict};
@@ -69,10 +70,10 @@ impl Dispatcher {
     fn report_one(&mut self, now: Now, from: Origin, executor: &Arc<str>, outcome: Outcome) {
         let Outcome { sequence, lease, result } = outcome;
         let generation = lease.generation;
-        if result == Done::Release {
+        if let Done::Release { no_effect } = result {
             let is_current = self.working(&lease).is_some();
             if is_current {
-                self.take_back(now, generation);
+                self.take_back(now, generation, if no_effect { TakenBack::NoEffect } else { TakenBack::InDoubt });
             }
             return self.answer(from, sequence, if is_current { Verdict::Accepted } else { Verdict::Superseded }, None);
         }
@@ -87,7 +88,7 @@ impl Dispatcher {
         // have done it. So dispatch it again, and let that handler check.
         if matches!(result, Done::Nothing { .. }) && lease.token.term + 1 < self.term.term {
             if self.working(&lease).is_some() {
-                self.take_back(now, generation);
+                self.take_back(now, generation, TakenBack::InDoubt);
             }
             return self.answer(from, sequence, Verdict::Superseded, None);
         }
@@ -132,7 +133,7 @@ impl Dispatcher {
             Done::Success { business } | Done::Nothing { business } => Kind::Complete(Complete { report, business }),
             Done::Retry { error, after, hints } => retry(report, error, after, false, believed(hints)),
             Done::Snooze { reason, after, hints } => retry(report, reason, after, true, believed(hints)),
-            Done::Release => unreachable!("a release was answered above"),
+            Done::Release { .. } => unreachable!("a release was answered above"),
             Done::Fail { error } => Kind::Fail(Fail { report, error: shortened(error) }),
         };
         self.propose_single(command, held, Some((from, sequence)));
@@ -171,7 +172,7 @@ impl Dispatcher {
                     } else if ended {
                         self.forget(now, generation);
                     } else {
-                        self.take_back(now, generation);
+                        self.take_back(now, generation, TakenBack::InDoubt);
                     }
                 }
                 if let Some((to, sequence)) = to {
@@ -221,7 +222,7 @@ impl Dispatcher {
                     // Positions listed in the entry's effects were already removed and counted.
                     if self.leases.remove_at(id, *position).is_some() {
                         lane.held.remove(position);
-                        lane.ended += 1;
+                        lane.note_end(*position);
                     }
                     if !late
                         && self.lateness.is_late(time.since(position.due))
@@ -266,7 +267,7 @@ impl Dispatcher {
         };
         for Reported { success, to, sequence, .. } in successes {
             if self.leases.at(id, success.position).is_some() {
-                self.take_back(now, success.position.generation);
+                self.take_back(now, success.position.generation, TakenBack::InDoubt);
             }
             self.answer(to, sequence, Verdict::Refused(refusal.clone()), None);
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Dispatcher;
+use super::lanes::TakenBack;
 use super::leases::{Held, Loss, Phase};
 use super::types::{Cause, Delivery, HeldLease, Hello, Located, Origin, RowSource, SessionId, Welcome};
 use crate::lane::{Generation, TopicId};
@@ -130,7 +131,7 @@ impl Dispatcher {
                 let of_tenant = |held: &Held| self.namespace_of(held.lane).is_some_and(|n| *n == namespace);
                 let Some(held) = self.leases.get(generation).filter(|held| of_tenant(held)) else { continue };
                 if hello.instance != 0 && held.instance == hello.instance && !listed.contains(&generation) {
-                    self.take_back(now, generation);
+                    self.take_back(now, generation, TakenBack::InDoubt);
                 } else {
                     self.give_up(now, generation, Loss::Restarted);
                 }

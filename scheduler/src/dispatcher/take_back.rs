@@ -1,6 +1,10 @@
 //! Work that was dispatched and never started goes back into its lane. That needs no log entry and uses no attempt.
+//!
+//! Its next delivery is not the first. It is free of doubt only if the holder of the lease has guaranteed that: a
+//! connection that seems to have lost a delivery may still have carried it.
 
 use super::Dispatcher;
+use super::lanes::TakenBack;
 use super::leases::Phase;
 use super::types::{Cause, SessionId};
 use crate::lane::Generation;
@@ -11,7 +15,7 @@ impl Dispatcher {
     pub fn abandon(&mut self, now: Now, session: SessionId) {
         self.close(session);
         for generation in self.leases.select(|held| held.phase == Phase::Working && held.session == session) {
-            self.take_back(now, generation);
+            self.take_back(now, generation, TakenBack::InDoubt);
         }
     }
 
@@ -29,19 +33,19 @@ impl Dispatcher {
                 && self.namespace_of(held.lane).is_some_and(|own| **own == *namespace)
         });
         for generation in lost {
-            self.take_back(now, generation);
+            self.take_back(now, generation, TakenBack::InDoubt);
         }
     }
 
     /// Ends a lease, and makes the lane read its row again before dispatching any later row.
-    pub(super) fn take_back(&mut self, now: Now, generation: Generation) {
+    pub(super) fn take_back(&mut self, now: Now, generation: Generation, effect: TakenBack) {
         let Some((id, position)) = self.leases.get(generation).map(|held| (held.lane, held.position)) else {
             return;
         };
         self.forget(now, generation);
         if let Some(lane) = self.lane_mut(id) {
             let freed = lane.ready_bytes;
-            lane.rewind(position);
+            lane.rewind(position, effect);
             lane.cause = Some(Cause::Queued);
             self.ready_bytes -= freed;
         }

@@ -43,7 +43,7 @@ pub struct Config {
     /// flight. Default 65,536.
     pub undecided_max: usize,
     /// Number of rows that must end in a lane before its floor is raised automatically, and the most that one command
-    /// removes. A busy lane waits for eight times as many. Default 4,096.
+    /// removes. Unless a slow attempt holds its floor back, a lane waits for eight times as many. Default 4,096.
     pub floor_rows: u64,
     /// How long rows wait for an executor without credit before their shards move to one that has credit. Default 1 s.
     pub stall: Delay,
@@ -294,7 +294,10 @@ pub enum Done {
         hints: Hints,
     },
     /// The work has not started: dispatch it again, with the same attempt number.
-    Release,
+    Release {
+        /// The executor guarantees that this delivery had no effect. Without that, it may have had one.
+        no_effect: bool,
+    },
     /// Postpone the work without using an attempt.
     Snooze { reason: String, after: Delay, hints: Hints },
     /// The work failed permanently.
@@ -356,17 +359,21 @@ pub struct Delivery {
     pub waited: Option<Cause>,
     /// True if this is certainly the first delivery: it is the first attempt, and the trigger was created in this term.
     pub first: bool,
-    /// True if this term may have dispatched the row before, and taken it back.
-    pub taken_back: bool,
+    /// True if an earlier delivery of the row, in its present lane, may have had an effect.
+    pub in_doubt: bool,
 }
 
 impl Delivery {
-    /// Returns true only if no earlier delivery of this retry had an effect. `progress` is that of its row.
+    /// Returns true only if there were earlier deliveries, and none had an effect. `progress` is that of its row.
     ///
-    /// The report must be from this term, because another leader may have delivered the retry since.
-    pub fn has_no_earlier_effect(&self, progress: &Progress) -> bool {
+    /// The report of a retry must be from this term, because another leader may have delivered the retry since.
+    pub fn has_no_earlier_effect(&self, progress: Option<&Progress>) -> bool {
+        if !self.lane.class().is_retry() {
+            return !self.first && !self.in_doubt;
+        }
         let is_of_this_term = |token: Token| (token.epoch, token.term) == (self.token.epoch, self.token.term);
-        progress.no_effect && !self.taken_back && progress.token.is_some_and(is_of_this_term)
+        let is_reported = |progress: &Progress| progress.no_effect && progress.token.is_some_and(is_of_this_term);
+        !self.in_doubt && progress.is_some_and(is_reported)
     }
 }
 

@@ -84,9 +84,14 @@ impl ApplyContext<'_, '_> {
                 };
                 let fired = fire_records.at(self.overlay, position)?;
                 if last.is_none_or(|(before, _)| before != fired) {
+                    // Only a rate-limited lane has further groups.
+                    let expected = if last.is_none() { successes.len() } else { 0 };
                     run.groups.push(RunGroup {
                         fired_time: fired.time.as_millis(),
                         fired_index: fired.index,
+                        places: Vec::with_capacity(expected),
+                        ids: Vec::with_capacity(expected),
+                        counter_deltas: Vec::with_capacity(expected),
                         epoch: success.token.epoch,
                         term: success.token.term,
                         ..RunGroup::default()
@@ -99,12 +104,17 @@ impl ApplyContext<'_, '_> {
                     *counter_before = counter;
                 }
                 accepted += 1;
-                self.effect(Effect::Ended { lane, position });
-                self.effect(Effect::Changed { namespace: namespace.clone(), id: id.into_owned() });
             }
             if run.groups.len() > groups_before {
                 self.overlay.put(&keys::run(lane, due, scheduling, self.index), run.encode());
                 self.cache.record_run(lane);
+            }
+            for RunGroup { places, ids, .. } in run.groups.drain(groups_before..) {
+                for (place, id) in places.into_iter().zip(ids) {
+                    let position = Position { due, generation: Generation::new(scheduling, place as usize) };
+                    self.effect(Effect::Ended { lane, position });
+                    self.effect(Effect::Changed { namespace: namespace.clone(), id });
+                }
             }
         }
         if accepted > 0 {

@@ -1,6 +1,7 @@
 //! Runs: the stored form of merged successes. A run holds triggers that one entry created and one entry completed.
 
 use prost::Message;
+use prost::encoding::{WireType, encode_key, encode_varint};
 
 use crate::command::Token;
 use crate::lane::Generation;
@@ -65,7 +66,11 @@ impl Run {
         value.extend_from_slice(&self.visible_until.as_millis().to_be_bytes());
         value.extend_from_slice(&self.decided.as_millis().to_be_bytes());
         for group in &self.groups {
-            prost::encoding::message::encode(1, group, &mut value);
+            let length = group.encoded_len();
+            value.reserve(1 + prost::length_delimiter_len(length) + length);
+            encode_key(1, WireType::LengthDelimited, &mut value);
+            encode_varint(length as u64, &mut value);
+            group.encode_raw(&mut value);
         }
         value
     }

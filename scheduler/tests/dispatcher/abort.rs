@@ -66,7 +66,7 @@ fn released_work_may_have_run() {
     let session = w.open("e", "shop", &["send"], 1);
     let delivered = w.poll();
     assert_eq!(ids(&delivered), ["a"]);
-    w.report(session, &of(&delivered, session), Done::Release);
+    w.report(session, &of(&delivered, session), Done::Release { no_effect: false });
     abort(&mut w, generation);
     w.settle();
     assert!(!is_never_delivered(&w));

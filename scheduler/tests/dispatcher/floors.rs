@@ -69,7 +69,7 @@ fn a_new_leader_reads_few_ended_rows_behind_a_slow_attempt() {
     assert!(w.store.ended.is_empty() && w.store.rows.is_empty(), "{} rows are left", w.store.ended.len());
 }
 
-/// Fails if a busy lane removes its rows at once, never removes them, or keeps them after the burst.
+/// Fails if a lane removes its rows at once or with its last completion, or never removes them.
 #[test]
 fn in_a_burst_removal_waits_up_to_a_bound() {
     let mut w = World::new(Config { floor_rows: 100, ..Config::default() });
@@ -86,7 +86,10 @@ fn in_a_burst_removal_waits_up_to_a_bound() {
         delivered = of(&w.settle(), a);
         kept.push(w.store.ended.len());
     }
-    assert_eq!(kept, [200, 400, 600, 0, 200, 0]);
+    assert_eq!(kept, [200, 400, 600, 0, 200, 400]);
+    w.d.raise_floors();
+    w.settle();
+    assert!(w.store.ended.is_empty(), "{} rows are left", w.store.ended.len());
 }
 
 /// Fails if removal is also postponed behind slow attempts. The remaining rows would grow with the burst.

@@ -112,12 +112,15 @@ fn no_effect_is_believed_only_from_the_holder_and_in_its_term() {
 
     let progress = Progress { no_effect: true, token: Some(first[0].token), ..Progress::default() };
     let retried = of(&w.settle(), a);
-    assert!(retried[0].has_no_earlier_effect(&progress));
-    assert!(!retried[0].has_no_earlier_effect(&Progress { no_effect: false, ..progress.clone() }));
+    assert!(retried[0].has_no_earlier_effect(Some(&progress)));
+    assert!(!retried[0].has_no_earlier_effect(Some(&Progress { no_effect: false, ..progress.clone() })));
     let earlier_term = Some(Token { term: first[0].token.term - 1, ..first[0].token });
-    assert!(!retried[0].has_no_earlier_effect(&Progress { token: earlier_term, ..progress.clone() }));
-    w.report(a, &retried, Done::Release);
-    assert!(!of(&w.settle(), a)[0].has_no_earlier_effect(&progress));
+    assert!(!retried[0].has_no_earlier_effect(Some(&Progress { token: earlier_term, ..progress.clone() })));
+    w.report(a, &retried, Done::Release { no_effect: true });
+    let retried = of(&w.settle(), a);
+    assert!(retried[0].has_no_earlier_effect(Some(&progress)));
+    w.report(a, &retried, Done::Release { no_effect: false });
+    assert!(!of(&w.settle(), a)[0].has_no_earlier_effect(Some(&progress)));
 
     w.new_term();
     assert!(!proposes_no_effect(&mut w, a, &first[1]));

@@ -1,9 +1,9 @@
 //! Work that never started goes back without using an attempt.
 
-use scheduler::dispatcher::{Config, Done, Hello, Verdict};
+use scheduler::dispatcher::{Config, Delivery, Done, Hello, SessionId, Verdict};
 use scheduler::lane::Class;
 
-use super::world::{World, held, ids, nothing, of};
+use super::world::{World, held, ids, nothing, of, release};
 
 /// Returns a world in which the triggers a to e of one shard have fired.
 fn backlog() -> World {
@@ -21,7 +21,7 @@ fn released_work_keeps_its_attempt_and_its_place_in_the_shard() {
     let mut w = backlog();
     let session = w.open("e", "shop", &["send"], 3);
     let first = of(&w.poll(), session);
-    w.report(session, &first[1..], Done::Release);
+    w.report(session, &first[1..], release());
     assert!(w.poll().is_empty() && w.proposals.is_empty(), "a release needs no log entry");
     assert!(w.results.iter().all(|(_, result)| result.verdict == Verdict::Accepted));
     w.complete(session, &first[..1]);
@@ -32,9 +32,57 @@ fn released_work_keeps_its_attempt_and_its_place_in_the_shard() {
     assert_eq!(facts, [(1, false), (1, false), (1, true)]);
 
     w.results.clear();
-    w.report(session, &first[1..2], Done::Release);
+    w.report(session, &first[1..2], release());
     assert!(w.poll().is_empty(), "a repeated release does not end the newer lease");
     assert_eq!(w.results[0].1.verdict, Verdict::Superseded);
+}
+
+/// Returns the ids of the deliveries whose handlers must check whether the work is done.
+fn in_doubt(deliveries: &[Delivery]) -> Vec<&str> {
+    let doubtful = deliveries.iter().filter(|delivery| !delivery.first && !delivery.has_no_earlier_effect(None));
+    doubtful.map(|delivery| &*delivery.row.id).collect()
+}
+
+/// Releases deliveries with the guarantee, and returns all that follow.
+fn release_all(w: &mut World, session: SessionId, deliveries: &[Delivery]) -> Vec<Delivery> {
+    w.report(session, deliveries, release());
+    w.d.credit(w.now(), session, 5);
+    of(&w.poll(), session)
+}
+
+/// Fails if one doubtful row puts others of its lane in doubt, or if a later guarantee lifts the doubt.
+#[test]
+fn only_a_release_without_the_guarantee_leaves_its_row_in_doubt() {
+    let mut w = backlog();
+    let session = w.open("e", "shop", &["send"], 5);
+    let mut delivered = of(&w.poll(), session);
+    w.report(session, &[delivered.remove(3)], Done::Release { no_effect: false });
+    for _ in 0..2 {
+        delivered = release_all(&mut w, session, &delivered);
+        assert_eq!((delivered.len(), in_doubt(&delivered)), (5, vec!["d"]));
+        assert!(delivered.iter().all(|delivery| !delivery.first));
+    }
+    w.report(session, &delivered[..1], Done::Fail { error: "never".into() });
+    w.complete(session, &delivered[1..]);
+    w.settle();
+    assert!(!format!("{:?}", w.d).contains("NoEffect"), "ended rows are forgotten");
+}
+
+#[test]
+fn a_release_does_not_lift_the_doubt_of_a_lost_stream_or_an_earlier_leader() {
+    for has_new_leader in [false, true] {
+        let mut w = backlog();
+        let hello = Hello { instance: 7, ..w.hello("e", "shop", &["send"], 1) };
+        w.open_with(hello.clone());
+        assert_eq!(ids(&w.poll()), ["a"]);
+        if has_new_leader {
+            w.new_term();
+            w.wait(500);
+        }
+        let session = w.open_with(hello).session;
+        let delivered = of(&w.poll(), session);
+        assert_eq!(in_doubt(&release_all(&mut w, session, &delivered)), ["a"]);
+    }
 }
 
 #[test]

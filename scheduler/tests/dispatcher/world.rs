@@ -319,6 +319,11 @@ pub fn nothing() -> Done {
     Done::Nothing { business: Bytes::from_static(b"not reached") }
 }
 
+/// Returns the release of an executor that guarantees that the work has not started.
+pub fn release() -> Done {
+    Done::Release { no_effect: true }
+}
+
 pub fn retry() -> Done {
     Done::retry("no".into())
 }

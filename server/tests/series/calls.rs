@@ -194,7 +194,7 @@ async fn on_three_nodes_previews_write_nothing_and_a_put_counts_once() {
     three.cluster.shutdown().await;
 }
 
-/// Fails if a node lists from its replicas without catching up. Under frequent commits, followers learn of them 20 ms
+/// Fails if a node lists from its replicas without catching up. Under frequent commits, followers learn of them 50 ms
 /// late.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_lists_a_new_series_at_once() {

@@ -58,6 +58,7 @@ enum Request {
     Addresses,
     Pay { order: String, won: u64, is_declined: bool },
     Ledger { limit: usize },
+    Searches,
 }
 
 /// A line from the child. All but arrivals are responses, in the order of their requests.
@@ -66,6 +67,7 @@ enum Event {
     Addresses { toss: SocketAddr, solapi: SocketAddr },
     Payment(Result<String, String>),
     Ledger(Ledger),
+    Searches(u64),
     Arrival(Arrival),
 }
 
@@ -108,6 +110,14 @@ impl ProviderProcess {
         match self.requests.call(&Request::Ledger { limit }).await? {
             Event::Ledger(ledger) => Ok(ledger),
             other => bail!("expected a ledger, got {other:?}"),
+        }
+    }
+
+    /// Returns the number of searches of SOLAPI's message list so far.
+    pub async fn searches(&self) -> Result<u64> {
+        match self.requests.call(&Request::Searches).await? {
+            Event::Searches(count) => Ok(count),
+            other => bail!("expected the number of searches, got {other:?}"),
         }
     }
 }
@@ -163,7 +173,7 @@ pub async fn serve(arguments: &[String]) -> Result<()> {
         })));
     });
     let (toss, solapi) = (fakes.addr_of(fakes::toss::NAME), fakes.addr_of(fakes::solapi::NAME));
-    let payments = fakes.toss().clone();
+    let (payments, messages) = (fakes.toss().clone(), fakes.solapi().clone());
     let responding = tokio::task::spawn_blocking(move || {
         for line in std::io::stdin().lock().lines() {
             events.send(match serde_json::from_str(&line?)? {
@@ -174,6 +184,7 @@ pub async fn serve(arguments: &[String]) -> Result<()> {
                     Event::Payment(key.map_err(|error| error.to_string()))
                 }
                 Request::Ledger { limit } => Event::Ledger(payments.ledger(limit)),
+                Request::Searches => Event::Searches(messages.searches()),
             })?;
         }
         anyhow::Ok(())

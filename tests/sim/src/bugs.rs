@@ -89,7 +89,7 @@ pub const INJECTED: [InjectedBug; 51] = [
     openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 2),
     openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 13),
     openraft(Bug::TrustsAfterHandOver, "trusts-after-hand-over", &[CORE, FENCING], 7),
-    openraft(Bug::LeaseByOpenraft, "lease-by-openraft", &[CORE, FENCING], 427),
+    openraft(Bug::LeaseByOpenraft, "lease-by-openraft", &[CORE, FENCING], 1_077),
     openraft(Bug::ReadsWithoutBarrier, "reads-without-barrier", &[SEARCH], 41),
     openraft(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 80),
     openraft(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 33),

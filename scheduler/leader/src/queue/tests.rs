@@ -1,4 +1,4 @@
-//! Tests of batching, of waking the proposer, and of lingering.
+//! Tests of batching, of waking the proposer, and of joining rounds.
 
 use scheduler::command::{Business, Cancel, Kind};
 
@@ -9,7 +9,7 @@ const fn ms(count: u64) -> Duration {
 }
 
 fn queue(entry_bytes_max: usize) -> Queue<usize> {
-    Queue::new(Limits { entry_bytes_max, outstanding_max: 3, queue_bytes_max: 64 << 20, busy_commands: BUSY_COMMANDS })
+    Queue::new(Limits { entry_bytes_max, outstanding_max: 3, queue_bytes_max: 64 << 20 })
 }
 
 /// Adds `count` commands, and returns the numbers (from 1) of those that woke the proposer.
@@ -18,8 +18,17 @@ fn push(queue: &mut Queue<usize>, count: usize) -> Vec<usize> {
     (1..=count).filter(|number| queue.push(cancel(), *number)).collect()
 }
 
-fn next(queue: &mut Queue<usize>, now: u64, in_flight: usize) -> Option<usize> {
-    queue.next(ms(now), in_flight).map(|batch| batch.len())
+/// Returns the next entry on a node whose rounds begin at once.
+fn entry(queue: &mut Queue<usize>, in_flight: usize) -> Option<Vec<Waiting<usize>>> {
+    queue.next(ms(0), in_flight).or_else(|| {
+        queue.joins();
+        queue.admit();
+        queue.next(ms(0), in_flight)
+    })
+}
+
+fn next(queue: &mut Queue<usize>, in_flight: usize) -> Option<usize> {
+    entry(queue, in_flight).map(|batch| batch.len())
 }
 
 #[test]
@@ -30,7 +39,7 @@ fn commands_are_batched_while_entries_are_in_flight() {
     {
         let mut queue = queue(1 << 20);
         push(&mut queue, waiting);
-        assert_eq!(next(&mut queue, 0, in_flight), expected, "{waiting} wait, {in_flight} under way");
+        assert_eq!(next(&mut queue, in_flight), expected, "{waiting} wait, {in_flight} under way");
     }
 }
 
@@ -38,7 +47,7 @@ fn commands_are_batched_while_entries_are_in_flight() {
 fn entries_are_bounded_by_bytes_and_keep_the_order() {
     let mut queue = queue(1_024);
     push(&mut queue, 200);
-    let entries: Vec<_> = std::iter::from_fn(|| queue.next(ms(0), 0)).collect();
+    let entries: Vec<_> = std::iter::from_fn(|| entry(&mut queue, 0)).collect();
     let bytes = |entry: &Vec<Waiting<usize>>| entry.iter().map(|waiting| waiting.commands.bytes()).sum::<usize>();
     assert_eq!(entries.iter().map(bytes).collect::<Vec<_>>(), [1_020, 1_020, 360]);
     assert!(entries.iter().flatten().map(|waiting| waiting.reply).eq(1..=200));
@@ -53,50 +62,50 @@ fn an_entry_has_room_for_the_triggers_of_its_commands() {
     for number in 0..Generation::COMMANDS_PER_ENTRY_MAX {
         queue.push(Commands::of(Kind::Business(Business::default())), number);
     }
-    assert_eq!(next(&mut queue, 0, 0), Some(Generation::COMMANDS_PER_ENTRY_MAX / 8));
+    assert_eq!(next(&mut queue, 0), Some(Generation::COMMANDS_PER_ENTRY_MAX / 8));
 }
 
-/// Fails if a command that should be proposed does not wake the proposer, or if every command wakes it.
+/// Fails if a full batch does not wake the proposer, or if every command wakes it.
 #[test]
-fn the_proposer_is_woken_once_when_enough_commands_wait() {
+fn the_proposer_is_woken_once_when_a_batch_is_full() {
     let mut queue = queue(1 << 20);
-    assert_eq!((next(&mut queue, 0, 0), push(&mut queue, 2)), (None, vec![1]));
-    assert_eq!((next(&mut queue, 0, 1), push(&mut queue, 130)), (None, vec![126]));
-    assert_eq!((next(&mut queue, 0, 1), push(&mut queue, 200)), (Some(132), vec![]));
+    assert_eq!((next(&mut queue, 1), push(&mut queue, 132)), (None, vec![128]));
+    assert_eq!((next(&mut queue, 1), push(&mut queue, 200)), (Some(132), vec![]));
 }
 
 #[test]
-fn an_entry_lingers_after_a_busy_one_for_half_as_long_as_that_took() {
-    // Columns: commands in the entry that was decided at 100 ms, when that entry began, and when one waiting command is
-    // proposed.
-    for (commands, began, expected) in [(1, 94, 100), (3, 94, 100), (4, 94, 103), (100, 94, 103), (100, 0, 110)] {
+fn a_partition_joins_a_round_once_and_only_without_an_entry_in_flight() {
+    let mut queue = queue(1 << 20);
+    assert!(queue.next(ms(0), 0).is_none() && !queue.joins());
+    push(&mut queue, 2);
+    assert!(queue.joins() && queue.next(ms(0), 0).is_none() && !queue.joins());
+    assert_eq!((queue.admit(), queue.next(ms(0), 0).map(|batch| batch.len())), (2, Some(2)));
+    push(&mut queue, 1);
+    assert!(queue.next(ms(1), 1).is_none() && !queue.joins());
+    assert!(queue.next(ms(2), 0).is_none() && queue.joins());
+}
+
+#[test]
+fn a_full_batch_and_a_due_trigger_do_not_wait_for_the_round() {
+    for (waiting, is_due) in [(128, false), (1, true)] {
         let mut queue = queue(1 << 20);
         push(&mut queue, 1);
-        queue.decided(ms(100), ms(began), commands);
-        assert_eq!(queue.lingers_until().unwrap_or(ms(100)), ms(expected));
-        assert_eq!((100..200).find(|now| next(&mut queue, *now, 0).is_some()), Some(expected));
+        assert!(queue.next(ms(0), 0).is_none() && queue.joins());
+        push(&mut queue, waiting - 1);
+        let batch = if is_due { queue.take(ms(111)) } else { queue.next(ms(111), 0).unwrap() };
+        push(&mut queue, 1);
+        assert_eq!((batch.len(), queue.admit(), queue.empty_entry_from()), (waiting, 0, ms(113)));
     }
 }
 
+/// Fails if a partition stays out of all later rounds, because its caller left before its round began.
 #[test]
-fn lingering_ends_when_the_callers_are_back_or_time_needs_an_entry() {
+fn a_partition_joins_again_after_a_round_without_commands() {
     let mut queue = queue(1 << 20);
-    push(&mut queue, 2);
-    queue.decided(ms(100), ms(90), 5);
-    assert_eq!((next(&mut queue, 100, 0), push(&mut queue, 5)), (None, vec![5]));
-    assert_eq!(next(&mut queue, 101, 0), Some(7));
-
-    queue.decided(ms(110), ms(101), 7);
     push(&mut queue, 1);
-    assert_eq!((next(&mut queue, 110, 0), queue.take(ms(111)).len()), (None, 1));
-    assert_eq!((queue.lingers_until(), queue.empty_entry_from()), (None, ms(113)));
-}
-
-/// Fails if, after lingering has ended, the proposer still waits for a full batch.
-#[test]
-fn after_lingering_in_vain_the_first_command_wakes_the_proposer() {
-    let mut queue = queue(1 << 20);
-    queue.decided(ms(100), ms(90), 50);
-    assert_eq!((next(&mut queue, 100, 0), queue.lingers_until()), (None, Some(ms(105))));
-    assert_eq!((next(&mut queue, 105, 0), queue.lingers_until(), push(&mut queue, 1)), (None, None, vec![1]));
+    assert!(queue.next(ms(0), 0).is_none() && queue.joins());
+    assert_eq!((queue.forget(|_| true), queue.admit()), (1, 0));
+    assert!(queue.next(ms(1), 0).is_none());
+    push(&mut queue, 1);
+    assert!(queue.joins());
 }

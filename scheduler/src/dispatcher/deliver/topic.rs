@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{Visit, earlier};
 use crate::command::{Kind, SkipLate, Token};
-use crate::dispatcher::lanes::Lane;
+use crate::dispatcher::lanes::{Lane, TakenBack};
 use crate::dispatcher::leases::{Held, Phase};
 use crate::dispatcher::priority::debt_of;
 use crate::dispatcher::types::{Action, Cause, Config, Delivery, Row, SessionId};
@@ -224,10 +224,12 @@ impl Dispatcher {
         topic.begins(&held);
         self.leases.insert(held);
         let lane = &topic.lanes[place];
-        // An earlier leader may have dispatched a row that existed before this term.
-        let first = lane.is_first_delivery(row.position) && row.position.generation.index() >= self.term.first_index;
-        let taken_back = lane.may_be_taken_back(row.position);
-        Some(Delivery { topic: topic.info.clone(), lane: lane.id, row, token, lease, waited, first, taken_back })
+        // An earlier leader may have dispatched a row that existed before this term. A retry keeps its old generation,
+        // so only the token of its report can show that.
+        let is_inherited = !lane.id.class().is_retry() && row.position.generation.index() < self.term.first_index;
+        let first = lane.is_first_delivery(row.position) && !is_inherited;
+        let in_doubt = is_inherited || lane.taken_back(row.position) == Some(TakenBack::InDoubt);
+        Some(Delivery { topic: topic.info.clone(), lane: lane.id, row, token, lease, waited, first, in_doubt })
     }
 
     /// Charges a delivery to the executor's credit and `room`, and puts it into the outbox, which is sent when full.

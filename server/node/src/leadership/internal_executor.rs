@@ -17,7 +17,7 @@ use scheduler::record::{Topic, Trigger};
 use tokio::sync::{oneshot, watch};
 
 use super::dispatch::{self, Event, Handle, Outbound};
-use crate::replica::feed::{Feed, Progress};
+use crate::replica::feed::Feed;
 
 /// The limit of triggers in flight for each namespace.
 const IN_FLIGHT_MAX: u32 = 4_096;
@@ -48,12 +48,12 @@ pub async fn execute<F: Future<Output = Done>>(
         let executor = Executor { partition, namespace: namespace.clone(), topic, in_flight_max: IN_FLIGHT_MAX };
         executor.serve(dispatcher.clone(), &work, move |result| log_result(partition, &namespace, result))
     };
-    for_each_namespace(feed.progress(), topic, || feed.topics(), serve).await;
+    for_each_namespace(feed.topics_changed(), topic, || feed.topics(), serve).await;
 }
 
 /// Calls `serve` once for each namespace that has a topic called `name`, as soon as the topic exists.
 async fn for_each_namespace<F: Future<Output = ()>>(
-    mut progress: watch::Receiver<Progress>,
+    mut changes: watch::Receiver<()>,
     name: &str,
     topics: impl Fn() -> Arc<Vec<Topic>>,
     serve: impl Fn(Arc<str>) -> F,
@@ -70,7 +70,7 @@ async fn for_each_namespace<F: Future<Output = ()>>(
         let changed = async {
             // Every change replaces the list, so comparing with the list that was just scanned misses no topic.
             while Arc::ptr_eq(&topics(), &seen) {
-                if progress.changed().await.is_err() {
+                if changes.changed().await.is_err() {
                     std::future::pending().await
                 }
             }
@@ -207,7 +207,7 @@ mod tests {
         };
         let (before, after, read) = (Arc::default(), Arc::new(vec![topic]), AtomicBool::new(false));
         let topics = || if read.swap(true, Ordering::Relaxed) { Arc::clone(&after) } else { Arc::clone(&before) };
-        let (_progress, quiet) = watch::channel(Progress::default());
+        let (_changes, quiet) = watch::channel(());
         let (served, mut namespaces) = mpsc::unbounded_channel();
         let serve = |namespace: Arc<str>| {
             let _ = served.send(namespace);

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::leadership::proposer::Rounds;
 use crate::ports::PeerTransport;
 use crate::replica::feed::Feed;
 use crate::replica::recount::Recounter;
@@ -32,14 +33,15 @@ impl Node {
         disk.measure(&config.data);
         raft.set_full(disk.check().is_err());
         raft.set_spare_bytes(disk.spare_bytes());
-        let late = LateTriggers::default();
+        let (late, rounds) = (LateTriggers::default(), Rounds::start(raft.runtime()));
         let partitions: Vec<Partition> = raft
             .groups()
             .iter()
             .zip(feeds)
             .map(|(group, feed)| {
                 let (disk, late, clock) = (disk.clone(), late.clone(), clock.clone());
-                Partition::new(me.node, group.clone(), feed, &config, disk, late, clock, keyring.clone(), zones.clone())
+                let (rounds, keyring, zones) = (rounds.clone(), keyring.clone(), zones.clone());
+                Partition::new(me.node, group.clone(), feed, &config, disk, rounds, late, clock, keyring, zones)
             })
             .collect();
         let drained = Drained::default();

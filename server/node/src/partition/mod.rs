@@ -26,7 +26,7 @@ use crate::leadership::common_level::CommonLevel;
 use crate::leadership::dispatch;
 use crate::leadership::late_triggers::LateTriggers;
 use crate::leadership::leader_clock::LeaderClock;
-use crate::leadership::proposer::Proposer;
+use crate::leadership::proposer::{Proposer, Rounds};
 use crate::replica::disk::DiskGuard;
 use crate::replica::feed::Feed;
 use crate::replica::machine::Adapter;
@@ -80,6 +80,7 @@ impl Partition {
         feed: Arc<Feed>,
         config: &Config,
         disk: DiskGuard,
+        rounds: Arc<Rounds>,
         late: LateTriggers,
         clock: Clock,
         keyring: Keyring,
@@ -89,7 +90,7 @@ impl Partition {
         Partition(Arc::new(Shared {
             node,
             number,
-            proposer: Proposer::new(number, config.proposer, disk),
+            proposer: Proposer::new(number, config.proposer, disk, rounds),
             canary: Canary::new(config.canary_interval, clock.clone()),
             partitions: config.partitions,
             late_bound: config.late_bound,

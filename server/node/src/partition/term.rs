@@ -8,6 +8,7 @@ use scheduler::dispatcher::Done;
 use scheduler::read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::build_level;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{Partition, is_led};
 use crate::leadership::leader_clock::LeaderClock;
@@ -26,7 +27,7 @@ const AGREE_WITHIN: Duration = Duration::from_secs(1);
 impl Partition {
     /// Follows the partition's leadership until the node stops, and leads whenever this node is elected.
     pub async fn run(self, missed: Box<Missed>) {
-        let mut leadership = self.0.group.leadership();
+        let (missed, mut leadership) = (Arc::<Missed>::from(missed), self.0.group.leadership());
         loop {
             let now = leadership.borrow_and_update().clone();
             crate::metrics::count(crate::metrics::LEADER_CHANGES);
@@ -43,10 +44,15 @@ impl Partition {
                         }
                     }
                 };
-                let mut running = None;
+                let (mut running, mut proposing) = (None, None);
                 tokio::select! {
-                    () = self.lead(now.term, &*missed, &mut running) => {}
+                    () = self.lead(now.term, &missed, &mut running, &mut proposing) => {}
                     () = ended => {}
+                }
+                // The proposer runs on another thread, and must not touch the queue of the next term.
+                if let Some(proposing) = proposing.filter(|task| !task.is_finished()) {
+                    proposing.abort();
+                    let _ = proposing.await;
                 }
                 self.0.dispatcher.send_replace(None);
                 *self.0.leader_clock.lock() = None;
@@ -86,7 +92,13 @@ impl Partition {
     }
 
     /// Runs the leader's tasks for one term, until dropped.
-    async fn lead(&self, term: u64, missed: &Missed, running: &mut Option<dispatch::Running>) {
+    async fn lead(
+        &self,
+        term: u64,
+        missed: &Arc<Missed>,
+        running: &mut Option<dispatch::Running>,
+        proposing: &mut Option<AbortOnDropHandle<()>>,
+    ) {
         // Apply the entries of earlier terms first: the first timestamp must not be before the newest one in the log.
         let first_index = loop {
             match self.0.group.read_barrier().await {
@@ -119,12 +131,18 @@ impl Partition {
         }
         // Not earlier: without the term's clock, handlers would take the watermark for the present.
         self.0.caught_up.send_replace(true);
-        let (group, feed, level) = (&self.0.group, &self.0.feed, &self.0.common_level);
-        let proposing = Term { term, group, feed, clock: &clock, level, missed };
-        while self.0.proposer.catch_up(&proposing, true).await.is_err() {
+        while self.0.proposer.catch_up(&self.term(term, &clock, &**missed), true).await.is_err() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        let propose = self.0.proposer.run(proposing);
+        let proposing = proposing.insert(self.0.proposer.spawn({
+            let (this, clock, missed) = (self.clone(), clock.clone(), missed.clone());
+            async move { this.0.proposer.run(this.term(term, &clock, &*missed)).await }
+        }));
+        let propose = async {
+            if let Err(Ok(panic)) = proposing.await.map_err(|error| error.try_into_panic()) {
+                std::panic::resume_unwind(panic);
+            }
+        };
         let dispatch = async {
             let context = dispatch::Context {
                 partition: self.0.number,
@@ -163,6 +181,10 @@ impl Partition {
         };
         let internal = internal_executor::run(self.0.number, &self.0.feed, self.0.dispatcher.subscribe());
         tokio::join!(propose, dispatch, canary.run(), internal);
+    }
+
+    fn term<'a>(&'a self, term: u64, clock: &'a LeaderClock, missed: &'a Missed) -> Term<'a> {
+        Term { term, group: &self.0.group, feed: &self.0.feed, clock, level: &self.0.common_level, missed }
     }
 
     /// Transfers leadership, or else ends the term so that a new election starts. Retries until dropped.

@@ -15,7 +15,7 @@ use leader::time_rules::Sample;
 use scheduler::time::Delay;
 use scheduler::upgrade::build_level;
 
-use crate::cluster::protocol::{self, ClockReport, Indexes, Level, Proposal};
+use crate::cluster::protocol::{self, ClockReport, Level, Proposal};
 use crate::health::report::Report;
 use crate::node::{Node, WeakNode};
 use settings_sync::Change;
@@ -41,7 +41,7 @@ impl raft::CallHandler for Responder {
             .answer(request, |()| Ok(clock_report(node)))
             .or_else(|| protocol::WARNINGS.answer(request, |()| node.reports().own()))
             .or_else(|| protocol::LEVEL.answer(request, |()| Ok(Level(build_level()))))
-            .or_else(|| protocol::APPLIED.answer(request, |()| Ok(Indexes(node.applied_indexes()))))
+            .or_else(|| protocol::APPLIED.answer(request, |()| Ok(read_index::applied(node))))
             .or_else(|| protocol::HEALTH.answer(request, |()| Ok(Report::of(node))))
             .or_else(|| protocol::BOOTSTRAP_OPTIONS.answer(request, |()| Ok(node.config().into())))
             .or_else(|| protocol::SET_TOPIC.answer(request, |it| set(node, it, Change::Topic)))

@@ -1,7 +1,7 @@
 //! Lets a follower read every acknowledged write: it asks each leader for its applied index, and waits until its own
 //! replica has reached it.
 //!
-//! Lists read the replicas of the node that receives the call, and followers learn of commits up to 20 ms late. Without
+//! Lists read the replicas of the node that receives the call, and followers learn of commits up to 50 ms late. Without
 //! this wait, a caller could miss a record that it has just written. Other partitions are read on their leaders, which
 //! need no wait.
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use crate::call::Call;
-use crate::cluster::protocol;
+use crate::cluster::protocol::{self, Indexes};
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
 
@@ -31,6 +31,13 @@ pub async fn catch_up(node: &Node, call: Call) {
     let led = join_all(node.partitions().iter().map(Partition::catch_up));
     // A caller with a short deadline still gets its answer.
     let _ = tokio::time::timeout(WAIT_MAX.min(call.left() / 2), async { tokio::join!(followed, led) }).await;
+}
+
+/// Returns this node's applied indexes, and lets the followers reach them without delay.
+pub(super) fn applied(node: &Node) -> Indexes {
+    let indexes = Indexes(node.applied_indexes());
+    node.raft().send_commits();
+    indexes
 }
 
 /// A leader applies a change before it acknowledges it, and every applied entry is committed.

@@ -11,10 +11,11 @@ use scheduler::reply::Effect;
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
 use scheduler::wheel::Wheel;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use super::canary_topic;
 use super::change_buffer::{Change, Changed, Changes, Hold};
+use super::dispatcher_queue;
 use super::machine::Rows;
 use super::namespaces::Namespaces;
 use super::record_watchers::Records;
@@ -36,6 +37,8 @@ pub struct Feed {
     partition: u32,
     inner: Mutex<Inner>,
     progress: watch::Sender<Progress>,
+    /// Notified when the list of topics is replaced.
+    topics_changed: watch::Sender<()>,
     records: Records,
     namespaces: Namespaces,
     recounter: Recounter,
@@ -47,7 +50,7 @@ struct Inner {
     dues: Dues,
     /// True between apply and publication. The store may then be ahead of the wheel, so no split may begin.
     applying: bool,
-    dispatcher: Option<mpsc::UnboundedSender<Vec<Fed>>>,
+    dispatcher: Option<dispatcher_queue::Sender>,
     topics: Arc<Vec<Topic>>,
     changes: Changes,
 }
@@ -65,6 +68,7 @@ impl Feed {
                 changes: Changes::default(),
             }),
             progress: watch::Sender::default(),
+            topics_changed: watch::Sender::default(),
             records: Records::default(),
             namespaces: Namespaces::default(),
             recounter,
@@ -121,12 +125,13 @@ impl Feed {
         let mut inner = self.lock();
         inner.applying = false;
         let mut released = Vec::new();
-        if applied.iter().any(|one| one.effects.iter().any(|effect| matches!(effect, Effect::LaneChanged { .. })))
-            || topics.len() != inner.topics.len()
-        {
+        let changes_topics = topics.len() != inner.topics.len()
+            || applied.iter().any(|one| one.effects.iter().any(|effect| matches!(effect, Effect::LaneChanged { .. })));
+        if changes_topics {
             let topics: Vec<Topic> = topics.iter().cloned().collect();
             released = released_since(&inner.topics, &topics, before);
             inner.topics = Arc::new(topics);
+            self.topics_changed.send_replace(());
         }
         self.namespaces.follow(applied, &inner.topics);
         for one in applied.iter() {
@@ -144,8 +149,8 @@ impl Feed {
         }
         inner.changes.trim();
         self.begin_splits(&mut inner, store);
-        if let Some(dispatcher) = &inner.dispatcher
-            && dispatcher.send(fed).is_err()
+        if let Some(dispatcher) = &mut inner.dispatcher
+            && !dispatcher.send(fed, changes_topics || progress.level != level)
         {
             inner.dispatcher = None;
         }
@@ -168,6 +173,7 @@ impl Feed {
         inner.dispatcher = None;
         inner.changes.restart(progress.index);
         inner.topics = topics;
+        self.topics_changed.send_replace(());
         self.begin_splits(&mut inner, store);
         self.progress.send_replace(progress);
         Ok(())
@@ -206,8 +212,8 @@ impl Feed {
     }
 
     /// Subscribes the leader's dispatcher to every entry that is published after the returned position.
-    pub fn follow(&self) -> (Progress, mpsc::UnboundedReceiver<Vec<Fed>>) {
-        let (sender, receiver) = mpsc::unbounded_channel();
+    pub(crate) fn follow(&self) -> (Progress, dispatcher_queue::Receiver) {
+        let (sender, receiver) = dispatcher_queue::channel();
         let mut inner = self.lock();
         inner.dispatcher = Some(sender);
         let progress = *self.progress.borrow();
@@ -249,6 +255,11 @@ impl Feed {
 
     pub fn topics(&self) -> Arc<Vec<Topic>> {
         self.lock().topics.clone()
+    }
+
+    /// Subscribes to changes of [`Feed::topics`].
+    pub(crate) fn topics_changed(&self) -> watch::Receiver<()> {
+        self.topics_changed.subscribe()
     }
 
     /// Returns whether all changes after `index` are still buffered.

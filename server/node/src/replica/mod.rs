@@ -4,6 +4,7 @@
 pub(crate) mod canary_topic;
 pub mod change_buffer;
 pub(crate) mod disk;
+pub(crate) mod dispatcher_queue;
 pub mod feed;
 pub mod machine;
 mod namespaces;

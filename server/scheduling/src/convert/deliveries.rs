@@ -23,7 +23,7 @@ pub fn deliveries(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1::Delivery
 fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
     // The row has been decoded before. If that fails now, the delivery has no content.
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
-    let no_earlier_effect = record.progress.as_ref().is_some_and(|progress| delivery.has_no_earlier_effect(progress));
+    let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
     let Delivery { topic, row, token: fencing, lease, first, .. } = delivery;
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
@@ -120,7 +120,7 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
             Done::Retry { error: validate::kept(failure.error), after: after.unwrap_or(Delay::ZERO), hints }
         }
         Some(Given::Fail(failure)) => Done::Fail { error: validate::kept(failure.error) },
-        Some(Given::Release(_)) => Done::Release,
+        Some(Given::Release(release)) => Done::Release { no_effect: release.no_effect },
         Some(Given::Snooze(snooze)) => {
             let after = delay_of(&mut v, "snooze.after", &snooze.after.unwrap_or_default(), Range(1, DAY_MS));
             let cause = snooze.cause();

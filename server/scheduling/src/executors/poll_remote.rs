@@ -108,7 +108,7 @@ async fn release_late(handler: ExecutorHandler, executor: Arc<str>, mut answers:
 
 fn release(delivery: v1::Delivery) -> v1::DeliveryOutcome {
     let v1::Delivery { namespace, id, generation, token, partition, attempt, .. } = delivery;
-    let outcome = Some(v1::delivery_outcome::Outcome::Release(v1::Release {}));
+    let outcome = Some(v1::delivery_outcome::Outcome::Release(v1::Release { no_effect: true }));
     v1::DeliveryOutcome { namespace, id, generation, token, outcome, sequence: 0, partition, attempt }
 }
 

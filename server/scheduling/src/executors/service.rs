@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::cluster::forward;
 use node::error::Error;
-use node::leadership::dispatch::{self, Event, Handle, Outbound, Unread};
+use node::leadership::dispatch::{self, Event, Handle, Unread};
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -144,7 +144,7 @@ impl ExecutorHandler {
             },
             Err(error) => return Err(error.into()),
         };
-        let (outbound, outbox) = dispatch::outbox();
+        let (outbound, outbox) = dispatch::encoding_outbox(move |outbound| responses::of(number, outbound));
         let Some(welcome) = dispatcher.ask(number, |reply| Event::Open { hello, outbound, reply }).await else {
             return Ok(go_away(partition.leader_endpoint()));
         };
@@ -167,19 +167,18 @@ impl ExecutorHandler {
         session: Session,
         executor: Arc<str>,
         inbound: Answers<v1::WorkRequest>,
-        mut outbox: Unread,
+        mut outbox: Unread<Vec<Bytes>>,
         first: Bytes,
         answers: mpsc::Sender<Result<Bytes, Status>>,
     ) {
-        let number = session.partition;
         // Send the welcome before reading any request, so that it is always the first response.
         if answers.send(Ok(first)).await.is_err() {
             return;
         }
         let send = async {
-            while let Some(outbound) = outbox.recv().await {
-                let last = matches!(outbound, Outbound::GoAway { .. });
-                if !send_all(&answers, responses::of(number, outbound)).await || last {
+            // The dispatcher closes the outbox after a GoAway.
+            while let Some(messages) = outbox.recv().await {
+                if !send_all(&answers, messages).await {
                     return;
                 }
             }

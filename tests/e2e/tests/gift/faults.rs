@@ -84,6 +84,25 @@ async fn every_node_and_an_executor_are_killed_while_gifts_are_sent() {
     world.end().await.expect("ends");
 }
 
+/// The only handler is so slow that the executor releases the notifications that wait for it. Fails if they search
+/// the provider when they return: in a burst that slows the handlers further, and more are released.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_provider_causes_no_search() {
+    const GIFTS: usize = 4;
+    let options = Options { nodes: 1, partitions: Some(1), executors: 1, concurrency: 1, ..Options::default() };
+    let world = World::start(options).await.expect("started");
+    world.fakes().switches().set(Switch::new(solapi::NAME, Mode::Slow { ms: 400 })).await.expect("a switch");
+    let at = in_an_hour(&world).await;
+    Midnight::reserve(&world, GIFTS, |_| at).await.expect("reserved");
+    let notified = || {
+        let count = world.fakes().inbox().all().len();
+        std::future::ready(if count == GIFTS { Ok(()) } else { Err(count) })
+    };
+    wait::until("notified senders", PATIENCE, notified).await.expect("each once");
+    assert_eq!(world.fakes().solapi().searches(), 0);
+    world.end().await.expect("ends");
+}
+
 /// A sink that discards an executor's events.
 struct Unheard;
 

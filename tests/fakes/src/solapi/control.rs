@@ -45,6 +45,12 @@ impl Solapi {
         self.store().usage.throttled
     }
 
+    /// Returns the number of searches: the pages of the list that were read by number or by period. A delivery check
+    /// names its messages, and does not count.
+    pub fn searches(&self) -> u64 {
+        self.store().usage.searches
+    }
+
     fn keep_template(&self, template: Template) -> Result<(), String> {
         let mut store = self.store();
         if store.templates.len() >= 1_000 {

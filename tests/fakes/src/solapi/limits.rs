@@ -29,6 +29,8 @@ pub(super) struct Usage {
     reads: VecDeque<Instant>,
     /// Calls that got 429.
     pub(super) throttled: u64,
+    /// Reads of the list that named no message id.
+    pub(super) searches: u64,
 }
 
 impl Usage {

@@ -39,7 +39,8 @@ pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQ
         return error(400, "ValidationError", "messageIds: a JSON array of strings expected");
     };
     let limit = query.limit.unwrap_or(20).clamp(1, LIMIT_MAX);
-    let store = solapi.store();
+    let mut store = solapi.store();
+    store.usage.searches += u64::from(ids.is_empty() && query.message_id.is_none());
     let fits = |stored: &&Arc<Stored>| {
         query.to.as_ref().is_none_or(|to| stored.message.to == *to)
             && query.message_id.as_ref().is_none_or(|id| stored.id == *id)

@@ -30,6 +30,7 @@ struct Handover {
     runs_alone: bool,
     has_arrived: bool,
     has_started: bool,
+    has_effect: bool,
     /// The server got a hello that the executor had sent before this delivery.
     is_unlisted: bool,
     returned: Option<ReturnReason>,
@@ -54,6 +55,20 @@ impl Handovers {
         }
     }
 
+    /// Records that a handler has had its effect.
+    pub fn took_effect(&mut self, token: Option<&v1::FencingToken>) {
+        if let Some(handover) = self.of(token) {
+            handover.has_effect = true;
+        }
+    }
+
+    /// Returns whether a delivery of the same work with a lower token has had its effect.
+    pub fn has_earlier_effect(&self, delivery: &v1::Delivery) -> bool {
+        let key = Key::new(&delivery.namespace, &delivery.id);
+        let mut earlier = self.by_token.range(..convert::token(delivery.token.as_ref())).map(|(_, handover)| handover);
+        earlier.any(|one| one.has_effect && one.generation == delivery.generation && one.trigger == key)
+    }
+
     /// Records that the dispatcher has received a hello. It may be a late one, from a stream that was already replaced.
     pub fn greeted(&mut self, worker: usize, stream: u64) {
         let later = self.by_token.values_mut().filter(|handover| handover.worker == worker && handover.stream > stream);
@@ -74,6 +89,7 @@ impl World {
             runs_alone: delivery.run_alone,
             has_arrived: false,
             has_started: false,
+            has_effect: false,
             is_unlisted: false,
             returned: None,
         };

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use checkers::{attempts, convert, replicas};
 use leader::dues::{Counting, Counts, Dues};
 use leader::queue::Queue;
+use leader::rounds::Rounds;
 use leader::time_rules::Sample;
 use prost::Message as _;
 use scheduler::command::{Entry, Kind};
@@ -26,7 +27,7 @@ use crate::rng::Rng;
 use crate::swarm::Swarm;
 use crate::world::dispatch::Hello;
 use crate::world::log::{LOYAL, Member};
-use crate::world::proposer::{LIMITS, Office, PendingRead, ReplyTo, Submitted};
+use crate::world::proposer::{BUSY_CALLS, LIMITS, Office, PendingRead, ReplyTo, Submitted};
 use crate::world::upgrade::Changed;
 use crate::world::workloads::gifts::domain::Composed;
 use crate::world::{NodeEvent, Rows, World, wire};
@@ -76,6 +77,7 @@ pub struct Node {
     pub samples: BTreeMap<u64, Sample>,
     /// Commands not proposed yet.
     pub queue: Queue<ReplyTo>,
+    pub rounds: Rounds<()>,
     /// Proposed entries that are not decided yet, by index (with openraft, by proposal number).
     pub submitted: BTreeMap<u64, Submitted>,
     /// Reads that wait for a majority.
@@ -109,6 +111,7 @@ impl Node {
             store,
             samples: BTreeMap::new(),
             queue: Queue::new(LIMITS),
+            rounds: Rounds::new(BUSY_CALLS),
             submitted: BTreeMap::new(),
             reads: Vec::new(),
             office: None,

@@ -23,9 +23,10 @@ use crate::world::workloads::gifts;
 use crate::world::workloads::gifts::callers::is_support;
 use crate::world::{Call, NodeEvent, Response, Rpc, World, wire};
 
-/// The server's defaults, except that two commands are enough to make entries linger, because a run has few callers.
-pub const LIMITS: Limits =
-    Limits { entry_bytes_max: 256 << 10, outstanding_max: 3, queue_bytes_max: 32 << 20, busy_commands: 2 };
+/// The server's defaults.
+pub const LIMITS: Limits = Limits { entry_bytes_max: 256 << 10, outstanding_max: 3, queue_bytes_max: 32 << 20 };
+/// Two calls are enough to make a round linger, because a run has few callers.
+pub const BUSY_CALLS: usize = 2;
 /// The maximum time for which a new leader waits for a majority of clocks to agree.
 const AGREE_WITHIN: Micros = 1_000 * MS;
 /// The maximum time until the proposer reads the clock again, because clocks may jump or come to agree.
@@ -187,7 +188,7 @@ impl World {
             return;
         }
         let left = |until: Duration| until.saturating_sub(now).as_micros() as Micros;
-        let (lingers, pause) = (node.queue.lingers_until().map(left), left(node.queue.empty_entry_from()));
+        let (lingers, pause) = (node.rounds.closed_until(now).map(left), left(node.queue.empty_entry_from()));
         let bare = match node.dues.next_entry() {
             NextEntry::Never => None,
             NextEntry::Owed => Some(pause),
@@ -243,7 +244,24 @@ impl World {
         let node = &mut self.nodes[number];
         let under_way = node.under_way();
         node.queue.forget(|to| matches!(to, ReplyTo::Caller { until, .. } if *until < now));
-        node.queue.next(elapsed, under_way)
+        node.queue.next(elapsed, under_way).or_else(|| {
+            if node.queue.joins() {
+                node.rounds.join(());
+            }
+            node.rounds.start(elapsed, |()| node.queue.admit());
+            node.queue.next(elapsed, under_way)
+        })
+    }
+
+    /// Queues a call, and returns whether the proposer must wake.
+    fn enqueue(&mut self, number: usize, commands: Commands, to: ReplyTo) -> bool {
+        let (now, node) = (self.elapsed(), &mut self.nodes[number]);
+        let is_full = node.queue.push(commands, to);
+        node.rounds.arrived(now);
+        if node.queue.joins() {
+            node.rounds.join(());
+        }
+        is_full || node.rounds.is_due(now)
     }
 
     /// Proposes an entry. If the log does not accept it, rejects its commands and returns false.
@@ -279,7 +297,7 @@ impl World {
         // If another leader's entry replaced this node's at that index, the term has ended and `submitted` was cleared.
         let Some(submitted) = self.nodes[number].submitted.remove(&index) else { return };
         let now = self.elapsed();
-        self.nodes[number].queue.decided(now, submitted.began, submitted.to.len());
+        self.nodes[number].rounds.decided(now, submitted.began);
         self.answer_all(number, index, time, submitted.to, replies);
     }
 
@@ -345,12 +363,12 @@ impl World {
 
     /// Queues a command of the dispatcher.
     pub fn propose_internal(&mut self, number: usize, kind: Kind, proposal: Proposal) {
-        self.nodes[number].queue.push(Commands::of(kind), ReplyTo::Dispatcher(proposal));
+        self.enqueue(number, Commands::of(kind), ReplyTo::Dispatcher(proposal));
     }
 
     /// Proposes a command whose reply nobody waits for.
     pub fn propose_unawaited(&mut self, number: usize, kind: Kind) {
-        self.nodes[number].queue.push(Commands::of(kind), ReplyTo::Nobody);
+        self.enqueue(number, Commands::of(kind), ReplyTo::Nobody);
         self.propose_soon(number);
     }
 
@@ -397,7 +415,7 @@ impl World {
                 }
                 let Call { caller, number: of, attempt, until, .. } = call;
                 let to = ReplyTo::Caller { caller, number: of, attempt, until };
-                if self.nodes[number].queue.push(commands, to) {
+                if self.enqueue(number, commands, to) {
                     self.propose_soon(number);
                 }
             }

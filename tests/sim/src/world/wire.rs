@@ -52,7 +52,7 @@ fn token_of(token: Option<v1::FencingToken>) -> Token {
 #[must_use]
 pub fn delivery(delivery: Delivery) -> v1::Delivery {
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
-    let no_earlier_effect = record.progress.as_ref().is_some_and(|progress| delivery.has_no_earlier_effect(progress));
+    let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
     let Delivery { topic, row, token: fencing, lease, first, .. } = delivery;
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
@@ -163,7 +163,7 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
         }
         Some(Given::Fail(failure)) => Done::Fail { error: failure.error },
         Some(Given::Release(_)) if planted::is(Bug::ReleaseUsesAttempt) => Done::retry("released".into()),
-        Some(Given::Release(_)) => Done::Release,
+        Some(Given::Release(release)) => Done::Release { no_effect: release.no_effect },
         Some(Given::Snooze(snooze)) => {
             let after = snooze.after.and_then(|after| Duration::try_from(after).ok()).unwrap_or_default();
             let hints = Hints {

@@ -10,6 +10,7 @@ use scheduler::dispatcher::Decision;
 use tokio::sync::mpsc;
 
 use super::Event;
+use crate::replica::dispatcher_queue;
 
 /// The most events that are handled before the dispatcher delivers again.
 const EVENTS_AT_ONCE: usize = 256;
@@ -25,7 +26,7 @@ pub struct Decided {
 
 /// The channels that a dispatcher reads.
 pub struct Inputs {
-    pub entries: mpsc::UnboundedReceiver<Vec<Fed>>,
+    pub(super) entries: dispatcher_queue::Receiver,
     pub decisions: FuturesUnordered<Deciding>,
     pub events: mpsc::Receiver<Event>,
 }
@@ -45,9 +46,7 @@ impl Inputs {
         let mut batch = Batch::default();
         tokio::select! {
             biased;
-            entries = self.entries.recv() => {
-                batch.entries = entries.ok_or("the partition's rows were replaced")?;
-            }
+            woken = self.entries.woken() => woken.map_err(|_| "the partition's rows were replaced")?,
             Some(decided) = self.decisions.next(), if !self.decisions.is_empty() => batch.decisions.push(decided),
             event = self.events.recv() => batch.events.push(event.ok_or("the dispatcher's event channel was closed")?),
             () = wake => {}
@@ -55,15 +54,13 @@ impl Inputs {
         while let Some(Some(decided)) = self.decisions.next().now_or_never() {
             batch.decisions.push(decided);
         }
-        // Read entries after decisions. A decision must be handled after its entry, and that entry has arrived by now.
-        while let Ok(more) = self.entries.try_recv() {
-            batch.entries.extend(more);
-        }
         while batch.events.len() < EVENTS_AT_ONCE
             && let Ok(event) = self.events.try_recv()
         {
             batch.events.push(event);
         }
+        // Read entries last. A decision or an event may depend on an entry, and that entry has arrived by now.
+        batch.entries = self.entries.take();
         Ok(batch)
     }
 }
@@ -83,7 +80,7 @@ mod tests {
     /// Fails if `next` returns only one kind of input: outcomes and credit would starve while entries keep arriving.
     #[tokio::test]
     async fn events_and_decisions_are_received_during_endless_entries() {
-        let (feed, entries) = mpsc::unbounded_channel();
+        let (mut feed, entries) = dispatcher_queue::channel();
         let (tell, events) = mpsc::channel(1_024);
         let mut inputs = Inputs { entries, decisions: FuturesUnordered::new(), events };
         for ticket in 1..=1_000 {
@@ -94,7 +91,7 @@ mod tests {
         }
         let (mut decisions, mut events) = (0, 0);
         for _ in 0..4 {
-            feed.send(entry()).expect("somebody listens");
+            assert!(feed.send(entry(), true));
             let batch = inputs.next(std::future::pending()).await.expect("it goes on");
             assert_eq!(batch.entries.len(), 1);
             decisions += batch.decisions.len();

@@ -32,7 +32,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 pub use messages::{Event, Handle, Outbound, ShareReports};
-pub use outbox::{Outbox, Unread, outbox};
+pub use outbox::{Outbox, Unread, encoding_outbox, outbox};
 pub use pollers::{Activity, PollerName, is_poller};
 pub use standing::Standing;
 pub use waiters::Waiter;
@@ -153,6 +153,8 @@ impl Runner {
             partition: context.partition,
             // The first leader has no leases to wait for. On a standing virtual clock, that wait would never end.
             grace: if context.term.watermark == Timestamp::MIN { Delay::ZERO } else { Config::default().grace },
+            // The rows of one poll are encoded afterwards, and should still be in the processor's cache.
+            poll_rows_max: 1_024,
             ..Config::default()
         };
         let driver = Driver::new(config, context.term, now(&context.clock), Duration::ZERO);

@@ -1,7 +1,7 @@
 //! The bounded queue of messages to an executor's session.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 
 use tokio::sync::mpsc;
 
@@ -13,44 +13,52 @@ const UNREAD_MAX: usize = 262_144;
 
 /// The dispatcher's end of the queue.
 pub struct Outbox {
-    sender: mpsc::UnboundedSender<Outbound>,
-    unread: Arc<AtomicUsize>,
+    /// Queues a message with its number of items, and returns whether the session is connected.
+    queue: Box<dyn Fn(Outbound, usize) -> bool + Send + Sync>,
+    unread: Weak<AtomicUsize>,
 }
 
 /// The session's end of the queue. Dropping it disconnects the session.
-pub struct Unread {
-    receiver: mpsc::UnboundedReceiver<Outbound>,
+pub struct Unread<T = Outbound> {
+    receiver: mpsc::UnboundedReceiver<(T, usize)>,
     unread: Arc<AtomicUsize>,
 }
 
 /// Creates the queue of one session.
 pub fn outbox() -> (Outbox, Unread) {
+    encoding_outbox(|outbound| outbound)
+}
+
+/// Creates a queue of encoded messages. The dispatcher calls `encode` while the rows are in the processor's cache, and
+/// then uses their memory for the next rows.
+pub fn encoding_outbox<T: Send + 'static>(
+    encode: impl Fn(Outbound) -> T + Send + Sync + 'static,
+) -> (Outbox, Unread<T>) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let unread = Arc::new(AtomicUsize::new(0));
-    (Outbox { sender, unread: unread.clone() }, Unread { receiver, unread })
+    let queue = Box::new(move |outbound: Outbound, count: usize| sender.send((encode(outbound), count)).is_ok());
+    (Outbox { queue, unread: Arc::downgrade(&unread) }, Unread { receiver, unread })
 }
 
 impl Outbox {
     /// Queues a message. Returns false if the session has disconnected or reads too slowly.
     pub fn send(&self, outbound: Outbound) -> bool {
         let count = items(&outbound);
-        if self.unread.fetch_add(count, Ordering::Relaxed) > UNREAD_MAX {
-            return false;
-        }
-        self.sender.send(outbound).is_ok()
+        let unread = self.unread.upgrade().map(|unread| unread.fetch_add(count, Ordering::Relaxed));
+        unread.is_some_and(|unread| unread <= UNREAD_MAX) && (self.queue)(outbound, count)
     }
 
     pub fn is_closed(&self) -> bool {
-        self.sender.is_closed()
+        self.unread.strong_count() == 0
     }
 }
 
-impl Unread {
+impl<T> Unread<T> {
     /// Returns the next message, or `None` when the session has ended.
-    pub async fn recv(&mut self) -> Option<Outbound> {
-        let outbound = self.receiver.recv().await?;
-        self.unread.fetch_sub(items(&outbound), Ordering::Relaxed);
-        Some(outbound)
+    pub async fn recv(&mut self) -> Option<T> {
+        let (message, count) = self.receiver.recv().await?;
+        self.unread.fetch_sub(count, Ordering::Relaxed);
+        Some(message)
     }
 }
 
@@ -80,5 +88,8 @@ mod tests {
         }
         let sent = (0..2 * UNREAD_MAX).take_while(|_| outbox.send(message())).count();
         assert_eq!(sent, UNREAD_MAX + 1);
+        assert!(!outbox.is_closed());
+        drop(unread);
+        assert!(outbox.is_closed());
     }
 }

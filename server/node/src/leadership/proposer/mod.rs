@@ -1,7 +1,8 @@
 //! Batches the concurrent commands of a partition into log entries. Without commands, it proposes empty entries to
 //! advance time.
 //!
-//! [`leader::queue`] decides when to propose an entry. This module adds the lock, the timers and the calls to Raft.
+//! [`leader::queue`] and the node's [`Rounds`] decide when to propose an entry. This module adds the lock, the timers
+//! and the calls to Raft.
 
 use parking_lot::Mutex;
 
@@ -9,20 +10,23 @@ use parking_lot::Mutex;
 mod tests;
 
 mod reply;
+mod rounds;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use leader::dues::NextEntry;
 use leader::entry::{self, Commands};
-use leader::queue::{BATCH_BYTES, BUSY_COMMANDS, Limits, Queue, Waiting};
+use leader::queue::{BATCH_BYTES, Limits, Queue, Waiting};
 use scheduler::command::Kind;
 use scheduler::time::Timestamp;
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 pub use reply::{Answer, Awaited, AwaitedAll, propose_error, refusal};
+pub use rounds::Rounds;
 
 use super::common_level::CommonLevel;
 use super::leader_clock::LeaderClock;
@@ -41,8 +45,7 @@ struct Shared {
     partition: u32,
     config: ProposerConfig,
     disk: DiskGuard,
-    /// The origin of the queue's clock.
-    began: Instant,
+    rounds: Arc<Rounds>,
     state: Mutex<State>,
     wake: Notify,
 }
@@ -93,17 +96,16 @@ impl Term<'_> {
 
 impl Proposer {
     /// Creates an empty queue. It rejects all commands until this node leads.
-    pub fn new(partition: u32, config: ProposerConfig, disk: DiskGuard) -> Proposer {
+    pub fn new(partition: u32, config: ProposerConfig, disk: DiskGuard, rounds: Arc<Rounds>) -> Proposer {
         let ProposerConfig { entry_bytes_max, outstanding_max, queue_bytes_max } = config;
-        let queue =
-            Queue::new(Limits { entry_bytes_max, outstanding_max, queue_bytes_max, busy_commands: BUSY_COMMANDS });
+        let queue = Queue::new(Limits { entry_bytes_max, outstanding_max, queue_bytes_max });
         let state = Mutex::new(State {
             queue,
             standing: Standing::Following { leader: None },
             hold: None,
             stamped: Timestamp::MIN,
         });
-        Proposer(Arc::new(Shared { partition, config, disk, began: Instant::now(), state, wake: Notify::new() }))
+        Proposer(Arc::new(Shared { partition, config, disk, rounds, state, wake: Notify::new() }))
     }
 
     /// Queues a client's command.
@@ -147,7 +149,7 @@ impl Proposer {
     }
 
     fn enqueue(&self, commands: Commands, reply: ReplyTo) -> Result<(), Error> {
-        let wake = {
+        let (wake, joins) = {
             let mut state = self.0.state.lock();
             match &state.standing {
                 Standing::Leading => {}
@@ -166,8 +168,9 @@ impl Proposer {
                     retry_after: Duration::from_millis(100),
                 });
             }
-            state.queue.push(commands, reply)
+            (state.queue.push(commands, reply), state.queue.joins())
         };
+        self.0.rounds.arrived(joins.then_some(self));
         if wake {
             self.0.wake.notify_one();
         }
@@ -220,20 +223,22 @@ impl Proposer {
         self.0.wake.notify_one();
     }
 
+    /// Runs a future that calls [`run`](Self::run) on the threads of the node's rounds.
+    pub fn spawn(&self, run: impl Future<Output = ()> + Send + 'static) -> AbortOnDropHandle<()> {
+        AbortOnDropHandle::new(self.0.rounds.runtime().spawn(run))
+    }
+
     /// Proposes queued commands until dropped, and empty entries when time must advance. Call it after this leader has
     /// applied the entries of earlier terms.
     pub async fn run(&self, term: Term<'_>) {
-        let slots = Arc::new(Slots::default());
+        let slots = Arc::new(AtomicUsize::new(0));
         loop {
-            let in_flight = slots.in_flight();
+            let in_flight = slots.load(Ordering::Acquire);
             if let Some(batch) = self.next(in_flight) {
                 self.submit(&term, batch, &slots).await;
                 continue;
             }
-            let (lingers_until, empty_entry_from) = {
-                let state = self.0.state.lock();
-                (state.queue.lingers_until().filter(|_| in_flight == 0), state.queue.empty_entry_from())
-            };
+            let (rounds, empty_entry_from) = (&self.0.rounds, self.0.state.lock().queue.empty_entry_from());
             let time_needs_entry = async {
                 if in_flight > 0 {
                     // The publication of the entry in flight wakes this loop.
@@ -241,9 +246,9 @@ impl Proposer {
                 }
                 match term.feed.next_entry() {
                     NextEntry::Never => std::future::pending().await,
-                    NextEntry::Owed => self.sleep_until(Some(empty_entry_from)).await,
+                    NextEntry::Owed => rounds.sleep_until(Some(empty_entry_from)).await,
                     NextEntry::At(at) => {
-                        self.sleep_until(Some(empty_entry_from)).await;
+                        rounds.sleep_until(Some(empty_entry_from)).await;
                         term.clock.sleep_until(at).await;
                     }
                 }
@@ -252,27 +257,38 @@ impl Proposer {
             progress.mark_unchanged();
             tokio::select! {
                 () = time_needs_entry => {
-                    let batch = self.0.state.lock().queue.take(self.0.began.elapsed());
+                    let batch = self.0.state.lock().queue.take(rounds.now());
                     if batch.is_empty() {
                         crate::metrics::count(crate::metrics::BARE_ENTRIES);
                     }
                     self.submit(&term, batch, &slots).await;
                 }
-                () = self.sleep_until(lingers_until) => {}
                 () = self.0.wake.notified() => {}
-                () = slots.freed.notified() => {}
                 _ = progress.changed() => {}
             }
         }
     }
 
-    /// Drops the commands that their clients no longer wait for, then calls [`Queue::next`].
+    /// Drops the commands that their clients no longer wait for, then calls [`Queue::next`]. Joins the next round if
+    /// the remaining commands must wait for it.
     fn next(&self, in_flight: usize) -> Option<Vec<Waiting<ReplyTo>>> {
         let mut state = self.0.state.lock();
         for _ in 0..state.queue.forget(ReplyTo::is_given_up) {
             crate::metrics::count(crate::metrics::GIVEN_UP);
         }
-        state.queue.next(self.0.began.elapsed(), in_flight)
+        let (batch, joins) = (state.queue.next(self.0.rounds.now(), in_flight), state.queue.joins());
+        drop(state);
+        if joins {
+            self.0.rounds.join(self);
+        }
+        batch
+    }
+
+    /// Lets this partition propose in the round that begins, and returns the number of its waiting calls.
+    fn admit(&self) -> usize {
+        let calls = self.0.state.lock().queue.admit();
+        self.0.wake.notify_one();
+        calls
     }
 
     fn stamp(&self, term: &Term<'_>) -> Timestamp {
@@ -298,12 +314,7 @@ impl Proposer {
         Ok(())
     }
 
-    /// Sleeps in real time, even if the partition's clock is virtual.
-    async fn sleep_until(&self, at: Option<Duration>) {
-        crate::time::clock::sleep_until_some(at.map(|at| self.0.began + at)).await;
-    }
-
-    async fn submit(&self, term: &Term<'_>, batch: Vec<Waiting<ReplyTo>>, slots: &Arc<Slots>) {
+    async fn submit(&self, term: &Term<'_>, batch: Vec<Waiting<ReplyTo>>, slots: &Arc<AtomicUsize>) {
         if let Err(error) = self.catch_up(term, false).await {
             return self.reject(batch, error).await;
         }
@@ -311,27 +322,25 @@ impl Proposer {
         let payload = entry::encode(time, batch.iter().map(|waiting| &waiting.commands), level);
         let commands = batch.iter().map(|waiting| waiting.commands.count()).sum();
         crate::metrics::proposed(commands, payload.len());
-        let started = Instant::now();
-        let slot = Slots::take(slots);
+        let (rounds, began) = (self.0.rounds.clone(), self.0.rounds.now());
+        let slot = Slot::take(self, slots);
         let partition = self.0.partition;
         // Entries enter the log in the order of these calls, so their timestamps never decrease.
         match term.group.submit(term.term, payload).await {
             Ok(pending) => {
                 self.0.state.lock().stamped = time;
-                let this = self.clone();
                 tokio::spawn(async move {
                     let outcome = pending.outcome().await;
-                    if outcome.is_ok() {
-                        this.0.state.lock().queue.decided(this.0.began.elapsed(), started - this.0.began, commands);
-                    }
+                    rounds.decided(began);
                     drop(slot);
-                    crate::metrics::decided(started.elapsed(), outcome.is_ok());
+                    crate::metrics::decided(rounds.now() - began, outcome.is_ok());
                     reply::answer(partition, batch, outcome);
                 });
             }
             Err(error) => {
+                rounds.decided(began);
                 drop(slot);
-                crate::metrics::decided(started.elapsed(), false);
+                crate::metrics::decided(rounds.now() - began, false);
                 self.reject(batch, error).await;
             }
         }
@@ -344,29 +353,20 @@ impl Proposer {
     }
 }
 
-/// Counts the entries in flight.
-#[derive(Default)]
-struct Slots {
-    taken: std::sync::atomic::AtomicUsize,
-    freed: Notify,
-}
+/// Counts an entry as in flight, and wakes its proposer when dropped.
+struct Slot(Proposer, Arc<AtomicUsize>);
 
-impl Slots {
-    fn in_flight(&self) -> usize {
-        self.taken.load(std::sync::atomic::Ordering::Acquire)
-    }
-
-    fn take(this: &Arc<Slots>) -> Slot {
-        this.taken.fetch_add(1, std::sync::atomic::Ordering::AcqRel);
-        Slot(this.clone())
+impl Slot {
+    fn take(proposer: &Proposer, slots: &Arc<AtomicUsize>) -> Slot {
+        slots.fetch_add(1, Ordering::AcqRel);
+        Slot(proposer.clone(), slots.clone())
     }
 }
-
-struct Slot(Arc<Slots>);
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.0.taken.fetch_sub(1, std::sync::atomic::Ordering::AcqRel);
-        self.0.freed.notify_one();
+        let Slot(proposer, slots) = self;
+        slots.fetch_sub(1, Ordering::AcqRel);
+        proposer.0.wake.notify_one();
     }
 }

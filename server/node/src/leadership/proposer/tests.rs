@@ -12,11 +12,36 @@ fn cancel(id: &str) -> Kind {
 
 fn proposer(queue_bytes_max: usize) -> Proposer {
     let config = ProposerConfig { entry_bytes_max: 1_024, outstanding_max: 3, queue_bytes_max };
-    Proposer::new(7, config, DiskGuard::new(0))
+    Proposer::new(7, config, DiskGuard::new(0), Rounds::start(&tokio::runtime::Handle::current()))
 }
 
-#[test]
-fn only_the_leader_accepts_commands_and_followers_name_it() {
+/// Returns the next entry, as if a round began at once.
+fn next(proposer: &Proposer) -> Option<Vec<Waiting<ReplyTo>>> {
+    proposer.next(0).or_else(|| {
+        proposer.admit();
+        proposer.next(0)
+    })
+}
+
+/// Fails if a lone command waits, or if a partition whose entry is never decided holds back another for long.
+#[tokio::test(start_paused = true)]
+async fn a_stuck_partition_delays_another_by_one_short_hold() {
+    let stuck = proposer(1 << 20);
+    let other = Proposer::new(8, stuck.0.config, DiskGuard::new(0), stuck.0.rounds.clone());
+    for (proposer, proposed_at_ms) in [(&stuck, 0), (&other, 1)] {
+        proposer.lead();
+        assert!(proposer.next(0).is_none());
+        let _awaited = proposer.propose(cancel("a")).expect("queued");
+        proposer.0.wake.notified().await;
+        assert_eq!(
+            (proposer.next(0).expect("a batch").len(), proposer.0.rounds.now().as_millis()),
+            (1, proposed_at_ms)
+        );
+    }
+}
+
+#[tokio::test]
+async fn only_the_leader_accepts_commands_and_followers_name_it() {
     let proposer = proposer(1 << 20);
     proposer.follow(Some("10.0.0.2:7300".into()));
     match proposer.propose(cancel("a")) {
@@ -39,8 +64,8 @@ async fn losing_leadership_rejects_the_queued_commands() {
     assert_eq!(proposer.0.state.lock().queue.bytes(), 0);
 }
 
-#[test]
-fn the_queue_is_bounded_by_bytes() {
+#[tokio::test]
+async fn the_queue_is_bounded_by_bytes() {
     let proposer = proposer(200);
     proposer.lead();
     let big = || Kind::Schedule(Schedule { payload: vec![0; 150].into(), ..Default::default() });
@@ -49,21 +74,21 @@ fn the_queue_is_bounded_by_bytes() {
         Err(Error::Overloaded { retry_after, .. }) => assert!(!retry_after.is_zero()),
         other => panic!("{:?}", other.map(drop)),
     }
-    assert_eq!(proposer.next(0).expect("a batch").len(), 1);
+    assert_eq!(next(&proposer).expect("a batch").len(), 1);
     assert!(proposer.propose(big()).is_ok());
     drop(kept);
 }
 
-#[test]
-fn abandoned_commands_are_dropped_unless_they_are_internal() {
+#[tokio::test]
+async fn abandoned_commands_are_dropped_unless_they_are_internal() {
     let proposer = proposer(1 << 20);
     proposer.lead();
     drop(proposer.propose(cancel("given up")).expect("queued"));
-    assert!(proposer.next(0).is_none());
+    assert!(next(&proposer).is_none());
     assert_eq!(proposer.0.state.lock().queue.bytes(), 0);
     drop(proposer.propose_internal(cancel("the node's own")).expect("queued"));
     drop(proposer.propose(cancel("given up, but too late")).expect("queued"));
-    assert_eq!(proposer.next(0).expect("a batch").len(), 2);
+    assert_eq!(next(&proposer).expect("a batch").len(), 2);
 }
 
 #[tokio::test]
@@ -77,14 +102,14 @@ async fn commands_in_bulk_get_their_own_replies() {
     let last = proposer.propose(cancel("d")).expect("queued");
     let replies = ["a", "b", "c", "d"].map(|id| Reply::Business(id.into()));
     let answers = Answers { time: Timestamp::MIN, replies: replies.to_vec() };
-    reply::answer(7, proposer.next(0).expect("a batch"), Ok(raft::Proposed { index: 1, reply: answers }));
+    reply::answer(7, next(&proposer).expect("a batch"), Ok(raft::Proposed { index: 1, reply: answers }));
     assert_eq!(first.answer().await.expect("applied").reply, replies[0]);
     assert_eq!(bulk.replies().await.expect("applied"), replies[1..3]);
     assert_eq!(last.answer().await.expect("applied").reply, replies[3]);
 }
 
-#[test]
-fn while_time_is_held_relative_times_are_rejected() {
+#[tokio::test]
+async fn while_time_is_held_relative_times_are_rejected() {
     let proposer = proposer(1 << 20);
     proposer.lead();
     proposer.0.state.lock().hold = Some("clocks differ".into());

@@ -159,7 +159,7 @@ impl World {
         let error = match outcome {
             Outcome::Applied(index, Answers(Some((time, replies)))) => {
                 let now = self.elapsed();
-                self.nodes[number].queue.decided(now, began, to.len());
+                self.nodes[number].rounds.decided(now, began);
                 let (to, replies) = to.into_iter().zip(replies).filter(|(to, _)| counts(to)).unzip();
                 self.answer_all(number, index, time, to, replies);
                 return self.propose_soon(number);

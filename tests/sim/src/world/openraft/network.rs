@@ -19,7 +19,7 @@ use super::machine::{Snapshot, SnapshotData};
 use super::port::{Effect, Met, Port};
 use super::runtime::{Instant, Runtime};
 use super::types::{TypeConfig, Vote, node_of};
-use raft_tuning::commits::batch_commits;
+use raft_tuning::commits::{Beat, batch_commits};
 
 /// The maximum number of appends in flight in one session.
 const PIPELINE: usize = 32;
@@ -163,7 +163,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
             let (lane, to) = (self.appends, node_of(self.target));
             let number = self.port.session();
             let mut session: Option<Session> = None;
-            let answers = batch_commits(input)
+            let answers = batch_commits(input, Beat::default())
                 .map(move |request| {
                     let (prev, vote) = (request.prev_log_id, request.vote);
                     let last = request.entries.last().map(|entry| entry.log_id).or(prev);

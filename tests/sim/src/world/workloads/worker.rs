@@ -30,6 +30,7 @@ const STOP_MAX: Micros = 5_000 * MS;
 struct Working {
     key: Key,
     generation: u64,
+    token: Option<v1::FencingToken>,
     outcome: Outcome,
     /// If set, the handler snoozes for this time instead of reporting `outcome`.
     snooze: Option<Duration>,
@@ -317,11 +318,11 @@ impl World {
         let snooze = snoozes.then(|| Duration::from_millis(self.rng.between(1, 2_000)));
         let early = planted::is(Bug::ReportsBeforeEffect) && outcome == Outcome::Success && !snoozes;
         let (generation, is_untouched) = (delivery.generation, delivery.first || delivery.no_earlier_effect);
-        let is_own = |effect: &Effect| effect.generation == generation && effect.trigger == key;
-        if delivery.no_earlier_effect && self.ledger.iter().any(is_own) {
+        if delivery.no_earlier_effect && self.handovers.has_earlier_effect(delivery) {
             self.broke(format!("{} was delivered as having had no effect, but it had one", delivery.id));
         }
-        let working = Working { key, generation, outcome, snooze, is_untouched, reported: early };
+        let working =
+            Working { key, generation, token: delivery.token, outcome, snooze, is_untouched, reported: early };
         let boot = self.workers[number].boot;
         self.workers[number].works.insert(work, working);
         if early {
@@ -363,6 +364,7 @@ impl World {
         }
         if working.outcome == Outcome::Success {
             let executor = worker.name();
+            self.handovers.took_effect(working.token.as_ref());
             self.ledger.push(Effect { trigger: working.key, generation: working.generation, executor, at_us });
         }
         if !working.reported {

@@ -1,0 +1,94 @@
+//! Runs the [rounds](leader::rounds) of a node: adds the lock, the timer and the task.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use leader::rounds::BUSY_CALLS;
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::Proposer;
+
+/// The rounds that the proposers of a node share.
+pub struct Rounds {
+    /// Locked before the state of a proposer, never after it. The clock is read under this lock, so that no thread
+    /// relies on a timer that has already expired.
+    state: Mutex<leader::rounds::Rounds<Proposer>>,
+    origin: Instant,
+    wake: Notify,
+    runtime: Handle,
+}
+
+impl Rounds {
+    /// Runs the rounds until `runtime` ends. It should be that of the Raft cores, so that all entries of a round reach
+    /// them before the first is sent.
+    pub fn start(runtime: &Handle) -> Arc<Rounds> {
+        let state = Mutex::new(leader::rounds::Rounds::new(BUSY_CALLS));
+        let rounds = Arc::new(Rounds { state, origin: Instant::now(), wake: Notify::new(), runtime: runtime.clone() });
+        runtime.spawn(rounds.clone().run());
+        rounds
+    }
+
+    /// Returns the runtime on which the proposers must run.
+    pub(super) fn runtime(&self) -> &Handle {
+        &self.runtime
+    }
+
+    /// Returns the time on the clock of the rounds and the queues.
+    pub(super) fn now(&self) -> Duration {
+        self.origin.elapsed()
+    }
+
+    /// Sleeps in real time, even if the partitions' clock is virtual.
+    pub(super) async fn sleep_until(&self, at: Option<Duration>) {
+        crate::time::clock::sleep_until_some(at.map(|at| self.origin + at)).await;
+    }
+
+    /// Records that a call was queued, and adds the proposer that `joins` to the next round.
+    pub(super) fn arrived(&self, joins: Option<&Proposer>) {
+        self.change(|rounds, now| {
+            rounds.arrived(now);
+            joins.into_iter().for_each(|proposer| rounds.join(proposer.clone()));
+        });
+    }
+
+    /// Adds a proposer to the next round.
+    pub(super) fn join(&self, proposer: &Proposer) {
+        self.change(|rounds, _| rounds.join(proposer.clone()));
+    }
+
+    /// Records that an entry, proposed at `began`, was applied or has failed.
+    pub(super) fn decided(&self, began: Duration) {
+        self.change(|rounds, now| rounds.decided(now, began));
+    }
+
+    /// Wakes the task only if a round is due or the timer must move. Most calls therefore wake no thread.
+    fn change(&self, change: impl FnOnce(&mut leader::rounds::Rounds<Proposer>, Duration)) {
+        let mut rounds = self.state.lock();
+        let now = self.now();
+        let timer = rounds.closed_until(now);
+        change(&mut rounds, now);
+        let wakes = rounds.is_due(now) || rounds.closed_until(now) != timer;
+        drop(rounds);
+        if wakes {
+            self.wake.notify_one();
+        }
+    }
+
+    async fn run(self: Arc<Self>) {
+        loop {
+            let closed_until = {
+                let mut rounds = self.state.lock();
+                let now = self.now();
+                rounds.start(now, |proposer| proposer.admit());
+                rounds.closed_until(now)
+            };
+            tokio::select! {
+                () = self.wake.notified() => {}
+                () = self.sleep_until(closed_until) => {}
+            }
+        }
+    }
+}
