@@ -113,7 +113,7 @@ pub struct Arguments {
     /// Number of concurrent handlers in each executor (default: 512). Like --executors above 1, it implies --ceiling.
     #[arg(long)]
     pub handlers: Option<usize>,
-    /// Send each call to any node, instead of the leader of its partition.
+    /// Send the calls to all nodes in turn, instead of each to its leader.
     #[arg(long)]
     pub unrouted: bool,
 }
@@ -125,8 +125,10 @@ pub enum Scenario {
     Demo,
     /// Measures the upper limit of the transport: unary calls to servers that do no work.
     Echo,
-    /// Runs a comparable load on etcd, which must be installed: single puts, then transactions.
+    /// Measures the rate of single puts in etcd, which must be installed.
     Etcd,
+    /// Measures the rate of puts in etcd, in transactions of --batch puts (at most 128).
+    EtcdBatch,
     /// Measures the rate of scheduling with single unary calls.
     Schedule,
     /// Measures the rate of scheduling on streams, with one acknowledgement per item.
@@ -185,6 +187,7 @@ impl Scenario {
             Self::Demo => "demo",
             Self::Echo => "echo",
             Self::Etcd => "etcd",
+            Self::EtcdBatch => "etcd-batch",
             Self::Schedule => "schedule",
             Self::ScheduleStream => "schedule-stream",
             Self::ScheduleBatch => "schedule-batch",
@@ -216,7 +219,8 @@ impl Scenario {
     /// Returns whether the scenario must start its own nodes, because it kills, measures or configures them.
     fn needs_own_nodes(self) -> bool {
         match self {
-            Self::Demo | Self::Echo | Self::Etcd | Self::Failover | Self::Growth | Self::ScaleOut => true,
+            Self::Demo | Self::Failover | Self::Growth | Self::ScaleOut => true,
+            Self::Echo | Self::Etcd | Self::EtcdBatch => true,
             // On a shared cluster, its series would keep running every day.
             Self::Series => true,
             // These advance the clocks of their nodes.
@@ -274,7 +278,7 @@ impl Arguments {
         within("partitions", self.partitions.into(), 1, 256)?;
         within("seconds", self.seconds, 1, 86_400)?;
         within("minutes", self.minutes.unwrap_or(1), 1, 1_440)?;
-        within("batch", self.batch as u64, 1, 1_000)?;
+        within("batch", self.batch as u64, 1, if self.scenario == Scenario::EtcdBatch { 128 } else { 1_000 })?;
         within("payload", self.payload as u64, 0, 64 << 10)?;
         within("executors", self.executors.unwrap_or(1) as u64, 1, 64)?;
         within("concurrency", self.concurrency.unwrap_or(1) as u64, 1, 100_000)?;
@@ -378,6 +382,7 @@ mod tests {
             "demo --endpoint http://127.0.0.1:1",
             "demo --spawn 1",
             "schedule-batch --batch 1001",
+            "etcd-batch --batch 129",
             "schedule --payload 65537",
             "schedule --sync-delay 5",
             "schedule --dir /no/such/place",

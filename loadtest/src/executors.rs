@@ -13,7 +13,7 @@ use harness::process::{Process, Program};
 use parking_lot::Mutex;
 
 use crate::arguments::Arguments;
-use crate::lines::Event;
+use crate::events::Event;
 use crate::oracle::Oracle;
 
 /// The executor processes. Dropping this kills them.
@@ -82,26 +82,22 @@ impl Executors {
     }
 }
 
-/// Reads lines until the process exits. The oracle is locked once per chunk, not once per line.
+/// Reads records until the process exits. The oracle is locked once per chunk, not once per record.
 fn listen(mut stdout: ChildStdout, oracle: &SharedOracle, ready: &AtomicUsize) {
     let mut piece = vec![0; 256 << 10];
     let mut rest = Vec::new();
     while let Ok(length @ 1..) = stdout.read(&mut piece) {
         rest.extend_from_slice(&piece[..length]);
-        let Some(end) = rest.iter().rposition(|byte| *byte == b'\n') else {
-            continue;
-        };
-        let Ok(lines) = std::str::from_utf8(&rest[..end]) else {
-            return;
-        };
+        let mut unread: &[u8] = &rest;
         let mut oracle = oracle.lock();
-        for event in lines.lines().filter_map(Event::read) {
+        while let Some(event) = Event::read(&mut unread) {
             if event == Event::Ready {
                 ready.fetch_add(1, Ordering::Release);
             } else {
                 oracle.record(&event);
             }
         }
-        rest.drain(..=end);
+        let read = rest.len() - unread.len();
+        rest.drain(..read);
     }
 }

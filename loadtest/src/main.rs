@@ -15,7 +15,7 @@
 //! - `scenario`: one module per scenario. Start with `burst`.
 //! - `target`, `router`, `http`: the cluster under load, calls to its leaders, and plain HTTP.
 //! - `load`, `plan`, `generate`: which triggers to schedule, when, and with which calls.
-//! - `executors`, `lines`: the executor processes and their output.
+//! - `executors`, `events`: the executor processes and their output.
 //! - `oracle`: tracks every trigger, and finds lost, duplicate and early ones.
 //! - `gifts`: the shop and the oracle of the gift scenarios.
 //! - `measure`: rates, percentiles and long-term trends.
@@ -24,11 +24,11 @@
 
 mod arguments;
 mod baseline;
+mod events;
 mod executors;
 mod generate;
 mod gifts;
 mod http;
-mod lines;
 mod load;
 mod measure;
 mod oracle;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::lines::{Event, Verdict};
+use crate::events::{Event, Verdict};
 use crate::measure::histogram::Times;
 
 /// The observations about one trigger.
@@ -263,7 +263,7 @@ impl Oracle {
         *self.retries.entry(reason.to_owned()).or_default() += 1;
     }
 
-    /// Records a line from an executor process.
+    /// Records a report from an executor process.
     pub fn record(&mut self, event: &Event<'_>) {
         match event {
             Event::Ready => {}

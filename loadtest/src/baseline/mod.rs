@@ -26,6 +26,7 @@ pub struct Measured {
 }
 
 /// Runs `callers` tasks, or those of `--concurrency`, that each make one call at a time. A call counts as `items`.
+/// Each task uses the channels in turn.
 pub async fn measure<F>(
     arguments: &Arguments,
     channels: &[Channel],
@@ -39,12 +40,15 @@ where
     let meter = Arc::new(Meter::new(WARM_UP, arguments.seconds));
     let mut tasks = JoinSet::new();
     for turn in 0..arguments.concurrency.unwrap_or(callers) {
-        let (meter, call, channel) = (meter.clone(), call.clone(), channels[turn % channels.len()].clone());
+        let (meter, call, channels) = (meter.clone(), call.clone(), channels.to_vec());
         tasks.spawn(async move {
             let mut latency = Times::default();
             let mut errors: BTreeMap<String, u64> = BTreeMap::new();
             let mut ok = 0;
-            while !meter.is_over() {
+            for channel in channels.iter().cycle().skip(turn % channels.len()) {
+                if meter.is_over() {
+                    break;
+                }
                 let asked = Instant::now();
                 match call(channel.clone()).await {
                     Ok(()) => {

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::events::{Event, Verdict};
 use crate::http::Connection;
-use crate::lines::{Event, Verdict};
 
 /// The most deliveries that a poll may ask for.
 const POLL_MAX: u32 = 1_000;

@@ -1,4 +1,4 @@
-//! The executor child process. It completes every delivery at once, and writes a line about each to standard output.
+//! The executor child process. It completes every delivery at once, and reports each on standard output.
 
 use std::io::Write;
 use std::sync::{Arc, mpsc};
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use proto::v1;
 
 use super::polling;
-use crate::lines::{Event, Verdict};
+use crate::events::{Event, Verdict};
 
 /// The first argument that selects this role.
 pub const ROLE: &str = "executor-worker";
@@ -22,17 +22,17 @@ pub async fn run(role: &str, arguments: &[String]) -> anyhow::Result<()> {
     let [name, topic, in_flight, endpoints @ ..] = arguments else {
         anyhow::bail!("{role}: expected name, topic, deliveries at once, endpoints");
     };
-    let lines = Arc::new(Lines::default());
+    let records = Arc::new(Records::default());
     let (running, stopped) = mpsc::channel::<()>();
     let writer = std::thread::spawn({
-        let lines = lines.clone();
-        move || write(&lines, &stopped)
+        let records = records.clone();
+        move || write(&records, &stopped)
     });
     let max_in_flight = in_flight.parse().context("deliveries at once")?;
     let work = async {
         if role == POLLING_ROLE {
             let endpoint = endpoints.first().context("an endpoint")?;
-            return polling::run(name, topic, max_in_flight, endpoint, &|event| lines.add(event)).await;
+            return polling::run(name, topic, max_in_flight, endpoint, &|event| records.add(event)).await;
         }
         let _worker = Worker::start(Setup {
             name: name.clone(),
@@ -41,10 +41,10 @@ pub async fn run(role: &str, arguments: &[String]) -> anyhow::Result<()> {
             max_in_flight,
             endpoints: endpoints.to_vec(),
             script: Arc::new(|_| Act::Succeed),
-            sink: lines.clone(),
+            sink: records.clone(),
         })
         .await?;
-        lines.add(&Event::Ready);
+        records.add(&Event::Ready);
         std::future::pending().await
     };
     // Run until the parent closes this process's standard input. A blocking task would delay the exit after an error.
@@ -59,17 +59,17 @@ pub async fn run(role: &str, arguments: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The buffer of lines that are not written yet.
+/// The buffer of records that are not written yet.
 #[derive(Default)]
-struct Lines(Mutex<Vec<u8>>);
+struct Records(Mutex<Vec<u8>>);
 
-impl Lines {
+impl Records {
     fn add(&self, event: &Event<'_>) {
-        drop(writeln!(self.0.lock(), "{event}"));
+        event.write(&mut self.0.lock());
     }
 }
 
-impl Sink for Lines {
+impl Sink for Records {
     fn delivered(&self, _executor: &str, delivery: &v1::Delivery, received_us: i64) {
         let event = Event::Delivered {
             id: &delivery.id,
@@ -103,13 +103,14 @@ impl Sink for Lines {
     }
 }
 
-/// Flushes the buffer every 5 ms. Waking a thread for each line would take CPU time from the measured processes.
-fn write(lines: &Lines, stopped: &mpsc::Receiver<()>) {
+/// Flushes the buffer every 5 ms. Waking a thread for each record would take CPU time from the measured processes.
+fn write(records: &Records, stopped: &mpsc::Receiver<()>) {
     let (mut out, mut piece) = (std::io::stdout().lock(), Vec::new());
     loop {
         let is_last = stopped.recv_timeout(Duration::from_millis(5)) != Err(mpsc::RecvTimeoutError::Timeout);
-        std::mem::swap(&mut piece, &mut lines.0.lock());
-        if out.write_all(&piece).is_err() || is_last {
+        std::mem::swap(&mut piece, &mut records.0.lock());
+        // Standard output holds back whatever follows the last newline.
+        if out.write_all(&piece).and_then(|()| out.flush()).is_err() || is_last {
             return;
         }
         piece.clear();

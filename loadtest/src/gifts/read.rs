@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use futures::TryStreamExt;
 use proto::gift::v1::{GiftState, ListGiftsRequest};
 
 use super::fixtures;
@@ -13,6 +14,9 @@ use super::world::World;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// The polling interval.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// The number of senders whose gifts are read at once.
+const READERS: usize = 16;
 
 /// Reads every gift, and keeps reading those that are in progress until none is left or progress stops.
 pub async fn settle(world: &World) -> anyhow::Result<()> {
@@ -34,28 +38,30 @@ pub async fn settle(world: &World) -> anyhow::Result<()> {
 }
 
 async fn read(world: &World, senders: BTreeSet<String>) -> anyhow::Result<()> {
+    let senders = futures::stream::iter(senders.into_iter().map(anyhow::Ok));
+    senders.try_for_each_concurrent(READERS, |sender_id| read_sender(world, sender_id)).await
+}
+
+async fn read_sender(world: &World, sender_id: String) -> anyhow::Result<()> {
     let midnight_ms = world.clock.midnight_ms();
-    for sender_id in senders {
-        let mut request = ListGiftsRequest { sender_id, page_size: 1_000, ..Default::default() };
-        loop {
-            let page = world.shop.client().send(request.clone()).await;
-            let page = page.with_context(|| format!("gifts of {}", request.sender_id))?;
-            let mut gifts = world.gifts.lock();
-            for gift in &page.gifts {
-                let sent = gift.events.iter().find(|event| event.state() == GiftState::Sent);
-                let sent_after_ms = sent.map(|event| checkers::convert::millis(event.at.as_ref()) - midnight_ms);
-                match fixtures::number(&world.prefix, &gift.id) {
-                    Some(number) => gifts.find(number, gift.state(), sent_after_ms),
-                    None => gifts.findings.push(format!("an unknown gift exists: {:?}", gift.id)),
-                }
-            }
-            request.page_token = page.next_page_token;
-            if request.page_token.is_empty() {
-                break;
+    let mut request = ListGiftsRequest { sender_id, page_size: 1_000, ..Default::default() };
+    loop {
+        let page = world.shop.client().send(request.clone()).await;
+        let page = page.with_context(|| format!("gifts of {}", request.sender_id))?;
+        let mut gifts = world.gifts.lock();
+        for gift in &page.gifts {
+            let sent = gift.events.iter().find(|event| event.state() == GiftState::Sent);
+            let sent_after_ms = sent.map(|event| checkers::convert::millis(event.at.as_ref()) - midnight_ms);
+            match fixtures::number(&world.prefix, &gift.id) {
+                Some(number) => gifts.find(number, gift.state(), sent_after_ms),
+                None => gifts.findings.push(format!("an unknown gift exists: {:?}", gift.id)),
             }
         }
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
+            return Ok(());
+        }
     }
-    Ok(())
 }
 
 /// Opens the sampled links and accepts the gifts, as their recipients would, and records the codes. Returns the number

@@ -23,6 +23,8 @@ const CALL_WITHIN: Duration = Duration::from_secs(30);
 const SAMPLE: u64 = 200;
 /// The metric that counts the commands that leaders have appended to the log.
 const COMMANDS: &str = "bosingak_commands_total";
+/// The metric that counts the changes of leaders that a node has seen.
+const LEADER_CHANGES: &str = "bosingak_raft_leader_changes_total";
 
 /// The nodes, providers and executors of a run. Dropping this kills them.
 pub struct World {
@@ -38,7 +40,7 @@ pub struct World {
     pub(super) prefix: String,
 }
 
-/// A snapshot of CPU times and of the command count, for comparison with a later one.
+/// A snapshot of CPU times and of counters, for comparison with a later one.
 #[derive(Clone, Copy, Debug)]
 pub struct Spent {
     at: Instant,
@@ -48,6 +50,8 @@ pub struct Spent {
     generator_s: f64,
     machine_s: f64,
     commands: u64,
+    leader_changes: u64,
+    searches: u64,
 }
 
 impl World {
@@ -109,10 +113,15 @@ impl World {
 
     /// Takes a snapshot of the usage so far.
     pub async fn spent(&self) -> anyhow::Result<Spent> {
-        let mut commands = 0;
+        let (mut commands, mut leader_changes) = (0, 0);
         for node in self.target.cluster.iter().flat_map(|cluster| cluster.nodes()) {
-            commands += counter(&node.admin.to_string(), COMMANDS).await?;
+            let mut connection = Connection::open(&node.admin.to_string()).await?;
+            let body = connection.send(hyper::Request::get("/metrics"), Vec::new()).await?;
+            let metrics = String::from_utf8_lossy(&body);
+            commands += counter(&metrics, COMMANDS);
+            leader_changes += counter(&metrics, LEADER_CHANGES);
         }
+        let searches = self.shop.fakes().searches().await?;
         let (executors, providers) = self.usage();
         Ok(Spent {
             at: Instant::now(),
@@ -122,6 +131,8 @@ impl World {
             generator_s: proc_stat::usage(std::process::id()).cpu_s,
             machine_s: proc_stat::machine_cpu_s(),
             commands,
+            leader_changes,
+            searches,
         })
     }
 }
@@ -143,6 +154,18 @@ impl Spent {
     #[must_use]
     pub fn commands_since(&self, before: &Self) -> u64 {
         self.commands.saturating_sub(before.commands)
+    }
+
+    /// Returns the number of searches of the provider since `before`.
+    #[must_use]
+    pub fn searches_since(&self, before: &Self) -> u64 {
+        self.searches - before.searches
+    }
+
+    /// Returns the number of leader changes since `before`, summed over the nodes that saw them.
+    #[must_use]
+    pub fn leader_changes_since(&self, before: &Self) -> u64 {
+        self.leader_changes.saturating_sub(before.leader_changes)
     }
 
     /// Returns the mean number of cores that each part has used since `before`.
@@ -191,13 +214,11 @@ impl Spent {
 }
 
 /// Returns a node's counter, summed over its labels.
-async fn counter(admin: &str, name: &str) -> anyhow::Result<u64> {
-    let body = Connection::open(admin).await?.send(hyper::Request::get("/metrics"), Vec::new()).await?;
-    let text = String::from_utf8_lossy(&body);
-    let values = text.lines().filter_map(|line| {
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "counts far below 2^53")]
+fn counter(metrics: &str, name: &str) -> u64 {
+    let values = metrics.lines().filter_map(|line| {
         let rest = line.strip_prefix(name)?;
         rest.starts_with([' ', '{']).then(|| rest.rsplit(' ').next()?.parse::<f64>().ok())?
     });
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "counts far below 2^53")]
-    Ok(values.sum::<f64>() as u64)
+    values.sum::<f64>() as u64
 }

@@ -1,9 +1,7 @@
-//! Runs a comparable load on etcd, with as many nodes on the same disk: single puts to its leader, then transactions of
-//! one batch each.
+//! Runs a comparable load on etcd, with as many nodes on the same disk: single puts, or transactions of one batch each.
+//! The calls go straight to its leader, unless `--unrouted` is given.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -13,6 +11,7 @@ use harness::ports::Ports;
 use harness::process::{Process, Program};
 
 use super::Run;
+use crate::arguments::Scenario;
 use crate::baseline::etcd::{self, PutRequest};
 use crate::load::Load;
 use crate::report::Report;
@@ -35,51 +34,29 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         Err("no leader".to_owned())
     })
     .await?;
-    let channels = (0..CONNECTIONS).map(|_| caller::channel(&leader)).collect::<Result<Vec<_>, _>>()?;
+    let called = if run.arguments.unrouted { endpoints } else { vec![leader; CONNECTIONS] };
+    let channels = called.iter().map(|endpoint| caller::channel(endpoint)).collect::<Result<Vec<_>, _>>()?;
 
-    let mut report = Report::new("etcd", run.arguments.nodes(), 1);
+    let name = run.arguments.scenario.name();
+    let mut report = Report::new(name, run.arguments.nodes(), 1);
     target::describe_disk(&mut report, &file_system, sync_p50);
     let load = run.load("etcd", 1);
-    let numbers = Arc::new(AtomicU64::new(0));
-    let take = {
-        let load = load.clone();
-        move |count: usize| -> Vec<PutRequest> {
-            let first = numbers.fetch_add(count as u64, Ordering::Relaxed);
-            (first..first + count as u64).map(|number| put(&load, number)).collect()
-        }
+    run.progress.say(&format!("{name} for {} s", run.arguments.seconds));
+    let measured = if run.arguments.scenario == Scenario::EtcdBatch {
+        let size = run.arguments.batch;
+        let call = move |channel| etcd::put_all(channel, (0..size).map(|_| next_put(&load)).collect());
+        baseline::measure(&run.arguments, &channels, 32, size as u64, call).await?
+    } else {
+        let call = move |channel| etcd::put(channel, next_put(&load));
+        baseline::measure(&run.arguments, &channels, 256, 1, call).await?
     };
-    run.progress.say(&format!("single puts for {} s", run.arguments.seconds));
-    let mut single = {
-        let take = take.clone();
-        baseline::measure(&run.arguments, &channels, 256, 1, move |channel| {
-            let put = take(1).remove(0);
-            async move { etcd::put(channel, put).await }
-        })
-        .await?
-    };
-    let size = run.arguments.batch.min(128);
-    run.progress.say(&format!("transactions of {size} puts for {} s", run.arguments.seconds));
-    let batches = baseline::measure(&run.arguments, &channels, 32, size as u64, move |channel| {
-        let puts = take(size);
-        async move { etcd::put_all(channel, puts).await }
-    })
-    .await?;
-
-    single.ok += batches.ok;
-    for (reason, count) in batches.errors {
-        *single.errors.entry(reason).or_default() += count;
-    }
-    single.headline(&mut report, &servers);
-    report.add("batch", size);
-    report.add("batch_items_per_s", batches.meter.sustained());
-    report.add("batch_items_peak_10s_per_s", batches.meter.peak());
-    report.add("batch_latency_ms", serde_json::to_value(batches.meter.latency().percentiles())?);
+    measured.headline(&mut report, &servers);
     Ok(report)
 }
 
 /// Builds the put that stores a trigger in etcd: its payload under its id.
-fn put(load: &Load, number: u64) -> PutRequest {
-    let request = load.request(number, 0);
+fn next_put(load: &Load) -> PutRequest {
+    let request = load.request(load.any(), 0);
     PutRequest { key: Bytes::from(request.id), value: request.payload }
 }
 

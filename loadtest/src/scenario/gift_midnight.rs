@@ -1,5 +1,5 @@
 //! Sends many gifts at one midnight. Measures the latency of reservations and the lateness of the last gift, and checks
-//! that each was sent once.
+//! that each was sent once, without a search of the provider.
 
 use super::{Run, gifts};
 use crate::report::{Report, grouped};
@@ -19,10 +19,11 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let arrived = world.spent().await?;
     let notified = gifts::all_notified(&world).await;
     let after = world.spent().await?;
-    if !complete || !notified {
-        run.progress.say("some messages did not arrive; there was no progress for a minute");
-    }
     gifts::judge(run, &world, &mut report).await?;
+    if !complete || !notified {
+        report.findings.push("some messages did not arrive; there was no progress for a minute".into());
+    }
+    gifts::judge_searches(&world, [eve.spent, (before, after)], &mut report);
     report.throughput_per_s = eve.per_s;
     #[expect(clippy::cast_precision_loss, reason = "rates for people")]
     {

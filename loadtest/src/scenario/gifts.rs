@@ -24,8 +24,9 @@ const LEADERS_STAY: Duration = Duration::from_secs(7);
 const PREPARING_BEGINS: Duration = Duration::from_secs(3);
 /// The slowest preparation that a run waits for.
 const PREPARED_PER_S_MIN: u64 = 500;
-/// Nodes that together use fewer cores count as idle.
-const IDLE_CORES: f64 = 0.12;
+/// Nodes that together use fewer cores count as idle. The heartbeats of each partition add to that.
+const IDLE_CORES: f64 = 0.08;
+const IDLE_CORES_PER_PARTITION: f64 = 0.01;
 /// The run stops waiting after this long without progress.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// The required number of successes per 1,000 reservations.
@@ -122,11 +123,12 @@ pub async fn last_hour(run: &Run, world: &mut Arc<World>, count: u64) -> anyhow:
     let world = Arc::get_mut(world).context("the world is in use")?;
     world.midnight_at(harness::clock::now_ms() + 30 * 60_000).await?;
     tokio::time::sleep(PREPARING_BEGINS).await;
+    let idle = IDLE_CORES + IDLE_CORES_PER_PARTITION * f64::from(run.arguments.partitions);
     // Older releases prepare nothing, so the only common sign is that the nodes are idle.
     for _ in 0..count / PREPARED_PER_S_MIN {
         let before = world.spent().await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
-        if world.spent().await?.node_seconds_since(&before) < IDLE_CORES {
+        if world.spent().await?.node_seconds_since(&before) < idle {
             break;
         }
     }
@@ -163,6 +165,22 @@ pub async fn all_notified(world: &World) -> bool {
 /// Waits until `left` returns zero. Returns false if its value has not decreased for [`PATIENCE`].
 async fn until_zero(world: &World, left: impl Fn(&Gifts) -> u64) -> bool {
     super::until_zero(PATIENCE, || left(&world.gifts.lock())).await
+}
+
+/// Reports the searches of the provider in these periods, which had no fault. A search, or a second notification,
+/// makes the verdict bad, unless a leader has changed: its successor cannot know which work has started.
+pub fn judge_searches(world: &World, periods: [(Spent, Spent); 2], report: &mut Report) {
+    let counts = periods.map(|(from, to)| (to.searches_since(&from), to.leader_changes_since(&from)));
+    for (searches, _) in counts.iter().filter(|(searches, leader_changes)| *searches > 0 && *leader_changes == 0) {
+        report.findings.push(format!("the provider was searched {searches} times without a fault"));
+    }
+    let leader_changes: u64 = counts.iter().map(|(_, changes)| changes).sum();
+    let twice = world.gifts.lock().progress.notified_twice;
+    if twice > 0 && leader_changes == 0 {
+        report.findings.push(format!("{twice} notifications were sent twice without a fault"));
+    }
+    report.add("provider_searches", counts.iter().map(|(searches, _)| searches).sum::<u64>());
+    report.add("leader_changes", leader_changes);
 }
 
 /// Reads the final state from the cluster and the providers, checks it, and fills in the report.

@@ -60,7 +60,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     if !gifts::arrived(&world).await || !gifts::all_notified(&world).await {
         run.progress.say("some messages did not arrive; there was no progress for a minute");
     }
+    let after = world.spent().await?;
     gifts::judge(run, &world, &mut report).await?;
+    gifts::judge_searches(&world, [eve.spent, (before, after)], &mut report);
     report.throughput_per_s = eve.per_s;
     let within = at_the_end.seconds_since(&before).min(report.drain_s).max(0.001);
     #[expect(clippy::cast_precision_loss, reason = "rates for people")]
