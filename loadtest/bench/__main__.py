@@ -1,6 +1,6 @@
-"""One run of every measurement in docs/internals/performance.md. `./dev bench` calls this.
+"""Makes the measurements of docs/internals/performance.md. `./dev bench` calls this.
 
-It leaves each report as JSON and as text, the tables in table.md, and a chart in peers.svg.
+It leaves each report and log, the tables in table.md, and a chart in peers.svg.
 Exit code 0: every run had a good verdict; a missed floor is shown in the table.
 1: a run failed or a peer is missing. 2: wrong usage.
 """
@@ -9,20 +9,30 @@ import argparse
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
+import time
+from collections.abc import Iterator
 from datetime import UTC, datetime
+from functools import cache
 from pathlib import Path
 
 sys.dont_write_bytecode = True
 
 import chart
+import java
+import java_table
 import postgres
+import python
+import rows
 import table
-from rows import BURST_COUNT, COMPARED, ETCD, ONCE, POSTGRES, Report, Reports, Row
+from folder import Folder
+from rows import Report, Row
 
 PROGRAMS = ("bosingakd", "bosingak-executor")
+FAILURES = (OSError, RuntimeError, subprocess.SubprocessError)
 
 
 def programs(text: str) -> Path:
@@ -34,16 +44,29 @@ def programs(text: str) -> Path:
     return folder
 
 
+def selection(text: str) -> list[Row]:
+    """The rows of a list of names."""
+    names = text.split(",")
+    for name in names:
+        if not rows.named(name):
+            raise argparse.ArgumentTypeError(f"'{name}' is neither a row nor a group; --help lists them")
+    return [row for name in names for row in rows.named(name)]
+
+
 def arguments() -> argparse.Namespace:
+    groups = (f"  {name}: {', '.join(row.name for row in group)}" for name, group in rows.GROUPS.items())
     parser = argparse.ArgumentParser(
-        prog="./dev bench", description="Writes the tables of docs/internals/performance.md."
+        prog="./dev bench",
+        description="Writes the tables of docs/internals/performance.md. They include all reports that DIR has.",
+        epilog="\n".join(["groups and their rows:", *groups]),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
     add("reports", nargs="?", type=Path, metavar="DIR", help="where the reports go (default: bench-TIME)")
+    add("--only", type=selection, action="extend", metavar="NAME,...", help="run only these rows and groups")
+    add("--rounds", type=int, choices=range(21), default=3, metavar="N", help="default: 3; scenarios run at most once")
     add("--from", dest="programs", type=programs, metavar="FOLDER", help="measure these programs, not ./dev build's")
     add("--baseline", type=programs, metavar="FOLDER", help="programs of another commit, measured in turns with ours")
-    add("--rounds", type=int, choices=range(1, 21), default=3, metavar="N", help="of compared rows (default: 3)")
-    add("--compare-only", action="store_true", help="leave out the rows that run once")
     add("--data", type=Path, default="/var/tmp", metavar="DIR", help="a real disk for the nodes (default: /var/tmp)")
     add("--generator", type=Path, required=True, help=argparse.SUPPRESS)
     given = parser.parse_args()
@@ -52,70 +75,93 @@ def arguments() -> argparse.Namespace:
     return given
 
 
-class Run:
-    """Runs rows, and keeps their reports."""
+def turns(given: argparse.Namespace) -> Iterator[tuple[Row, str, Path]]:
+    """Yields each run in order: its row, the name of its reports, and its programs."""
+    ours = given.programs or given.generator.parent
+    wanted = [row for group in rows.GROUPS.values() for row in group if not given.only or row in given.only]
+    once = [row for row in wanted if row in rows.GROUPS["scenarios"]]
+    runs = []
+    for row in (it for it in wanted if it not in once):
+        if given.baseline and row.has_baseline:
+            runs.append((row, row.baseline, given.baseline))
+        runs.append((row, row.name, ours))
+    for number in range(given.rounds):
+        # A run is affected by the one before it, so every other round goes backwards.
+        yield from runs[:: -1 if number % 2 else 1]
+    if given.rounds:
+        yield from ((row, row.name, ours) for row in once)
 
-    def __init__(self, generator: Path, folder: Path, data: Path) -> None:
-        self.generator, self.folder, self.data = generator, folder, data
-        self.reports: Reports = {}
-        self.problems: list[str] = []
 
-    def measure(self, row: Row, name: str, programs: Path) -> None:
-        stem = f"{name}.{len(self.reports.get(name, [])) + 1}"
-        print(f"==> {stem}: {row.command}", file=sys.stderr, flush=True)
-        try:
-            self.reports.setdefault(name, []).append(self.report(row, self.folder / stem, programs))
-        except (OSError, RuntimeError, subprocess.SubprocessError) as error:
-            self.problems.append(f"{name}: {error}")
-            print(f"    failed: {error}", file=sys.stderr)
+@cache
+def java_class_path() -> str:
+    return java.build()
 
-    def report(self, row: Row, stem: Path, programs: Path) -> Report:
-        path, log = Path(f"{stem}.json"), Path(f"{stem}.txt")
-        if row is POSTGRES:
-            path.write_text(json.dumps(postgres.burst(BURST_COUNT, self.data)))
-        else:
-            if row is ETCD and not shutil.which("etcd"):
-                raise RuntimeError("etcd is not installed (Debian: etcd-server)")
-            command = [str(self.generator), *row.command.split(), "--dir", str(self.data), "--report", str(path)]
-            environment = {**os.environ, "BOSINGAK_BIN_DIR": str(programs)}
-            with log.open("w") as output:
-                code = subprocess.run(command, env=environment, stdout=output, stderr=output, check=False).returncode
-            if code != 0:
-                raise RuntimeError(f"exit code {code}, see {log.name}")
-        report: Report = json.loads(path.read_text())
-        return report
+
+def measure_java(row: Row, generator: Path, programs: Path, data: Path, log: Path) -> Report:
+    [java_row] = (it for it in java_table.rows(java_table.FULL) if it.name == row.name)
+    # java.py has its own names for its files, so they get a folder for each round.
+    given = argparse.Namespace(reports=log.with_suffix(""), programs=programs, generator=generator)
+    given.reports.mkdir(exist_ok=True)
+    return java.measure(java_row, given, "" if java_row.is_rust else java_class_path(), data, float("inf"))
+
+
+def measure(row: Row, generator: Path, programs: Path, data: Path, log: Path) -> Report:
+    """Runs one row. Fails unless its verdict is good."""
+    if row is rows.POSTGRES:
+        return postgres.burst(rows.BURST_COUNT, data)
+    if row in (rows.PYTHON, rows.DRAMATIQ):
+        return python.measure("bosingak" if row is rows.PYTHON else "dramatiq", programs, data, log)
+    if not row.command:
+        return measure_java(row, generator, programs, data, log)
+    if row.command.startswith("etcd") and not shutil.which("etcd"):
+        raise RuntimeError("etcd is not installed (Debian: etcd-server)")
+    path = data / "report.json"
+    command = [str(generator), *row.command.split(), "--dir", str(data), "--report", str(path)]
+    environment = {**os.environ, "BOSINGAK_BIN_DIR": str(programs)}
+    with log.open("w") as output:
+        code = subprocess.run(command, env=environment, stdout=output, stderr=output, check=False).returncode
+    if code != 0:
+        lines = log.read_text(errors="replace").splitlines()
+        reasons = [line for line in lines if line.startswith(("verdict: BAD", "error: "))]
+        raise RuntimeError("; ".join([f"exit code {code}, see {log.name}", *reasons]))
+    report: Report = json.loads(path.read_text())
+    return report
 
 
 def main() -> int:
     given = arguments()
-    began = datetime.now(UTC)
-    folder = (given.reports or Path(f"bench-{began:%Y%m%dT%H%M%SZ}")).resolve()
-    folder.mkdir(parents=True, exist_ok=True)
-    ours = given.programs or given.generator.parent
-    with tempfile.TemporaryDirectory(prefix="bosingak-bench-", dir=given.data) as data:
+    folder = Folder((given.reports or Path(f"bench-{datetime.now(UTC):%Y%m%dT%H%M%SZ}")).resolve())
+    # An unreadable report fails here, and not after the runs.
+    folder.reports()
+    code = 0
+    with tempfile.TemporaryDirectory(prefix="bosingak-bench-", dir=given.data.resolve()) as data:
         # PostgreSQL does not run as root.
         os.chmod(data, 0o711)
-        run = Run(given.generator, folder, Path(data))
-        for number in range(given.rounds):
-            for row in COMPARED:
-                turns = [(row.name, ours)]
-                if given.baseline and row.has_baseline:
-                    turns.append((row.baseline, given.baseline))
-                # Whoever runs second finds a warmer machine, so the order alternates.
-                for name, programs in turns[:: -1 if number % 2 else 1]:
-                    run.measure(row, name, programs)
-        for row in [] if given.compare_only else ONCE:
-            run.measure(row, row.name, ours)
-    text = table.page(run.reports, run.problems, began, datetime.now(UTC))
-    (folder / "table.md").write_text(text, encoding="utf-8")
-    (folder / "peers.svg").write_text(chart.svg(run.reports), encoding="utf-8")
+        for row, name, programs in turns(given):
+            stem, began = folder.next_round(name), time.monotonic()
+            print(f"==> {stem} {row.command}".rstrip(), file=sys.stderr, flush=True)
+            try:
+                folder.keep(stem, measure(row, given.generator.resolve(), programs, Path(data), folder.log(stem)))
+                print(f"    took {time.monotonic() - began:.0f} s", file=sys.stderr)
+            except FAILURES as error:
+                folder.keep_failure(stem, str(error))
+                print(f"    failed: {error}", file=sys.stderr)
+                code = 1
+    reports = folder.reports()
+    text = table.page(reports, folder.problems())
+    (folder.path / "table.md").write_text(text, encoding="utf-8")
+    (folder.path / "peers.svg").write_text(chart.svg(reports), encoding="utf-8")
     print(text)
-    print(f"==> reports, table.md and peers.svg are in {folder}", file=sys.stderr)
-    return 1 if run.problems else 0
+    print(f"==> reports, table.md and peers.svg are in {folder.path}", file=sys.stderr)
+    return code
 
 
 if __name__ == "__main__":
+    # An exception lets the servers be stopped.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     try:
         sys.exit(main())
+    except FAILURES as failure:
+        sys.exit(f"error: {failure}")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -1,51 +1,78 @@
-"""The comparison with the peers, as a bar chart in SVG."""
+"""The comparisons as a bar chart in SVG."""
 
-from statistics import median
 from xml.sax.saxutils import escape
 
-from rows import BURST_COUNT, FIGURES, Figure, Reports
-from table import values
+from figures import FIGURES, RATE, Figure
+from rows import BURST_COUNT, Reports
 
-# Each group has a title, and bars of a label and a figure.
-GROUPS = (
-    ("Single writes a second", (("Bosingak, 3 nodes", "schedule"), ("etcd, 3 members", "etcd"))),
-    ("Batched writes a second", (("Bosingak, 3 nodes", "schedule-batch"), ("etcd, 3 members", "etcd-batch"))),
-    (
-        f"Jobs completed a second, in a burst of {BURST_COUNT:,}",
-        (("Bosingak, 3 nodes", "burst"), ("Bosingak, 1 node", "burst-one-node"), ("PostgreSQL, 1 node", "postgres")),
+OURS, PEER = "#1f5fbf", "#8c959f"
+# A label, a figure and a colour.
+Bar = tuple[str, Figure, str]
+
+
+def ours(figure: str, label: str = "Bosingak") -> Bar:
+    return label, FIGURES[figure], OURS
+
+
+def peer(figure: str, label: str) -> Bar:
+    return label, FIGURES[figure], PEER
+
+
+PANELS = {
+    "Single calls, 256 callers": (ours("calls-256"), peer("etcd-256", "etcd")),
+    "Single calls, 16 callers": (ours("calls-16"), peer("etcd-16", "etcd")),
+    "One caller's latency, p50": (ours("calls-1"), peer("etcd-1", "etcd")),
+    f"A burst of {BURST_COUNT:,} jobs": (ours("burst"), peer("postgres", "PostgreSQL")),
+    "Writes in bulk": (ours("stream", "streams"), ours("batch", "batches"), peer("etcd-batch", "etcd, batches")),
+    "Scheduling from Python": (
+        ours("python-many", "schedule_many"),
+        ours("python-loop", "in a loop"),
+        peer("dramatiq-loop", "Dramatiq"),
     ),
+    "A Python worker": (ours("python-worker"), peer("dramatiq-worker", "Dramatiq")),
+    "Time per gift at midnight": (ours("few-each", "20,000 gifts"), ours("many-each", "150,000 gifts")),
+    "A Java worker": (ours("java-20", "20 threads"), ours("java-100", "100 threads"), ours("rust", "Rust executor")),
+}
+NOTES = (
+    "Blue: Bosingak, on three nodes with 16 partitions.",
+    "Grey: etcd has three members. PostgreSQL and",
+    "Dramatiq's Redis have one node each.",
+    "Each panel has its own scale.",
 )
-WIDTH, LABEL_WIDTH, BAR_WIDTH, LINE = 640, 160, 380, 26
+COLUMNS, MARGIN, PANEL_WIDTH, LABEL_WIDTH, BAR_WIDTH, LINE = 2, 16, 420, 120, 200, 24
 
 
-def per_second(reports: Reports, figure: Figure) -> float | None:
-    found = values(reports, figure)
-    if not found:
-        return None
-    return BURST_COUNT / median(found) if figure.is_time else median(found)
+def panel(reports: Reports, title: str, bars: tuple[Bar, ...]) -> list[str]:
+    """Returns the lines of a panel, each at the origin. Its scale starts at zero."""
+    measured = [(bar, value) for bar in bars if (value := bar[1].median(reports))]
+    if not measured:
+        return []
+    unit, largest = bars[0][1].unit, max(value for _, value in measured)
+    hint = "" if unit is RATE else '<tspan font-weight="normal" dx="5">(shorter is better)</tspan>'
+    lines = [f'<text font-weight="bold">{escape(title)}{hint}</text>']
+    for (label, _, colour), value in measured:
+        width = max(round(BAR_WIDTH * value / largest), 1)
+        lines.append(
+            f'<text>{escape(label)}</text><rect x="{LABEL_WIDTH}" y="-13" width="{width}" height="17" fill="{colour}"/>'
+            f'<text x="{LABEL_WIDTH + width + 8}">{value:{unit.form}}{unit.text}</text>'
+        )
+    return lines
 
 
 def svg(reports: Reports) -> str:
-    """Each group has its own scale, which starts at zero. A figure that was not measured has no bar."""
+    """Returns the chart. A figure that was not measured has no bar."""
+    panels = [lines for title, bars in PANELS.items() if (lines := panel(reports, title, bars))]
+    panels.append([f'<text fill="#59636e">{escape(note)}</text>' for note in NOTES])
     parts: list[str] = []
-    y = 0
-    for title, bars in GROUPS:
-        rates = [(label, rate) for label, name in bars if (rate := per_second(reports, FIGURES[name]))]
-        if not rates:
-            continue
-        y += LINE + 6
-        parts.append(f'<text x="12" y="{y}" font-weight="bold">{escape(title)}</text>')
-        for label, rate in rates:
-            y += LINE
-            width = round(BAR_WIDTH * rate / max(rate for _, rate in rates))
-            colour = "#1f5fbf" if label.startswith("Bosingak") else "#8c959f"
-            parts += [
-                f'<text x="12" y="{y}">{escape(label)}</text>',
-                f'<rect x="{LABEL_WIDTH}" y="{y - 14}" width="{width}" height="18" fill="{colour}"/>',
-                f'<text x="{LABEL_WIDTH + width + 8}" y="{y}">{rate:,.0f}</text>',
-            ]
+    y = MARGIN + LINE // 2
+    for first in range(0, len(panels), COLUMNS):
+        neighbours = panels[first : first + COLUMNS]
+        for column, lines in enumerate(neighbours):
+            x = MARGIN + column * PANEL_WIDTH
+            parts += [f'<g transform="translate({x} {y + LINE * at})">{line}</g>' for at, line in enumerate(lines)]
+        y += LINE * max(map(len, neighbours)) + MARGIN
     head = (
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{y + 20}"'
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{MARGIN + COLUMNS * PANEL_WIDTH}" height="{y - LINE}"'
         ' font-family="sans-serif" font-size="14" fill="#1f2328">'
     )
     return "\n".join([head, '<rect width="100%" height="100%" fill="#fff"/>', *parts, "</svg>\n"])

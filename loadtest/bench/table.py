@@ -1,104 +1,113 @@
-"""The reports of one run as Markdown."""
+"""The reports of one folder as Markdown."""
 
 import os
 import platform
-from collections.abc import Iterable
-from datetime import datetime
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from statistics import median
 
-from rows import BURST_COUNT, BURSTS, FIGURES, FLOORS, GIFTS, ONCE, POSTGRES, TIME_FORMATS, Figure, Floor, Reports
+import rows
+from figures import FIGURES, FLOORS, MEMORY, Figure
+from rows import Reports
 
 NONE = "-"
 
 
-def page(reports: Reports, problems: list[str], began: datetime, ended: datetime) -> str:
-    """Everything that was measured. What was not has a dash, and the problems say why."""
+def page(reports: Reports, problems: list[str]) -> str:
+    """Returns everything that was measured, and the runs that have failed."""
+    compared = "median (least to most)" + ("|baseline" if has_baseline(reports) else "")
     parts = [
-        machine(reports, began, ended),
-        table(
-            "work|command|median (least to most)|baseline|times as fast", (rate(reports, it) for it in FIGURES.values())
-        ),
-        table("floor|at least|measured|holds", (floor(reports, it) for it in FLOORS)),
-        table("processor time for a gift|nodes|executors|stand-in providers|generator", shares(reports)),
+        machine(reports),
+        table(f"work|row|rounds|{compared}", results(reports)),
+        table(f"peak memory of|{compared}", memory(reports)),
+        table("floor|bound|measured|holds", floors(reports)),
         table("processor time for a trigger|nodes|executors|generator", burst_shares(reports)),
-        table("work|command|measured", once(reports)),
+        table("processor time for a gift|nodes|executors|fake providers|generator", gift_shares(reports)),
+        table("work|command|measured", scenarios(reports)),
         "\n".join(f"- **Failed:** {problem}" for problem in problems),
     ]
     return "\n\n".join(part for part in parts if part) + "\n"
 
 
-def table(head: str, rows: Iterable[list[str]]) -> str:
-    columns, lines = head.split("|"), list(rows)
+def table(head: str, cells: Iterable[list[str]]) -> str:
+    columns, lines = head.split("|"), list(cells)
     return "\n".join(f"| {' | '.join(line)} |" for line in [columns, ["---"] * len(columns), *lines]) if lines else ""
 
 
-def machine(reports: Reports, began: datetime, ended: datetime) -> str:
+def machine(reports: Reports) -> str:
     names = [line for line in Path("/proc/cpuinfo").read_text().splitlines() if line.startswith("model name")]
     model = names[0].partition(":")[2].strip() if names else platform.machine()
-    text = (
-        f"Run of {began:%Y-%m-%d}, {(ended - began).total_seconds() / 60:.0f} minutes: {os.cpu_count()} cores ({model})"
-    )
-    if disks := [report for rounds in reports.values() for report in rounds if "sync_p50_ms" in report]:
-        text += f", {disks[0]['file_system']}, a sync takes {median(it['sync_p50_ms'] for it in disks):.2f} ms"
-    return text + "".join(f", {report['version']}" for report in reports.get(POSTGRES.name, [])[:1]) + "."
+    every = [report for rounds in reports.values() for report in rounds]
+    parts = [f"{os.cpu_count()} cores ({model})"]
+    if disks := [report for report in every if report.get("sync_p50_ms")]:
+        parts += [disks[0]["file_system"], f"a sync takes {median(it['sync_p50_ms'] for it in disks):.2f} ms"]
+    return ", ".join([*parts, *sorted({report["version"] for report in every if "version" in report})]) + "."
 
 
-def values(reports: Reports, figure: Figure, of_baseline: bool = False) -> list[float]:
-    name = figure.row.baseline if of_baseline else figure.row.name
-    return [report[figure.field] for report in reports.get(name, [])]
+def has_baseline(reports: Reports) -> bool:
+    return any(row.baseline in reports for group in rows.COMPARED.values() for row in group)
 
 
-def spread(figure: Figure, found: list[float]) -> str:
-    if not found:
+def spread(reports: Reports, figure: Figure) -> str:
+    values, form = figure.values(reports), figure.unit.form
+    if not values:
         return NONE
-    form, unit = TIME_FORMATS.get(figure.field, (",.0f", "/s"))
-    return f"{median(found):{form}}{unit} ({min(found):{form}} to {max(found):{form}})"
+    middle = f"{median(values):{form}}{figure.unit.text}"
+    return middle if len(values) == 1 else f"{middle} ({min(values):{form}} to {max(values):{form}})"
 
 
-def times_as_fast(figure: Figure, ours: list[float], other: list[float]) -> float | None:
-    if not ours or not other:
-        return None
-    ratio = median(ours) / median(other)
-    return 1 / ratio if figure.is_time else ratio
+def spreads(reports: Reports, figure: Figure) -> list[str]:
+    return [spread(reports, it) for it in ((figure, figure.baseline) if has_baseline(reports) else (figure,))]
 
 
-def rate(reports: Reports, figure: Figure) -> list[str]:
-    ours, baseline = values(reports, figure), values(reports, figure, of_baseline=True)
-    ratio = times_as_fast(figure, ours, baseline)
-    shown = NONE if ratio is None else f"{ratio:.2f}"
-    return [figure.work, f"`{figure.row.command}`", spread(figure, ours), spread(figure, baseline), shown]
+def results(reports: Reports) -> Iterator[list[str]]:
+    for figure in FIGURES.values():
+        if values := figure.values(reports):
+            yield [figure.work, f"`{figure.row.name}`", f"{len(values)}", *spreads(reports, figure)]
 
 
-def floor(reports: Reports, it: Floor) -> list[str]:
-    other = values(reports, it.other) if it.other else values(reports, it.figure, of_baseline=True)
-    ratio = times_as_fast(it.figure, values(reports, it.figure), other)
-    verdict = [NONE, NONE] if ratio is None else [f"{ratio:.2f}", "yes" if ratio >= it.least else "**no**"]
-    return [f"{it.figure.work} against {it.other.work if it.other else 'the baseline'}", f"{it.least}", *verdict]
+def memory(reports: Reports) -> Iterator[list[str]]:
+    return ([figure.work, *spreads(reports, figure)] for figure in MEMORY if figure.values(reports))
 
 
-def shares(reports: Reports) -> Iterable[list[str]]:
-    """Busy processors over gifts a second is processor time for one gift."""
-    rounds = reports.get(GIFTS.name, [])
-    for phase, field in (("reserving", "throughput_per_s"), ("sending", "gifts_sent_per_s")) if rounds else ():
-        parts = ("nodes", "executors", "providers", "generator")
-        each = [median(1e6 * it[f"processors_{phase}"][part] / it[field] for it in rounds) for part in parts]
-        yield [phase, *microseconds(each, ",.0f")]
+def floors(reports: Reports) -> Iterator[list[str]]:
+    for floor in FLOORS:
+        if (measured := floor.measured(reports)) is not None:
+            work = f"memory of {floor.figure.work}" if floor.figure in MEMORY else floor.figure.work
+            yield [
+                f"{work} ÷ {floor.other.work}" if floor.other else work,
+                f"at {'least' if floor.is_lower_bound else 'most'} {floor.bound}",
+                floor.shown(measured),
+                "yes" if floor.holds(measured) else "**no**",
+            ]
 
 
-def burst_shares(reports: Reports) -> Iterable[list[str]]:
-    for row in BURSTS:
-        if rounds := [it["processor_seconds_burst"] for it in reports.get(row.name, [])]:
+def burst_shares(reports: Reports) -> Iterator[list[str]]:
+    for row in (rows.BURST, *rows.named("burst-one-node"), *rows.named("burst-polled")):
+        if rounds := reports.get(row.name):
             parts = ("nodes", "executors", "generator")
-            each = [median(1e6 * it[part] / BURST_COUNT for it in rounds) for part in parts]
-            yield [row.work, *microseconds(each, ".1f")]
+            each = [median(1e6 * it["processor_seconds_burst"][part] / it["count"] for it in rounds) for part in parts]
+            yield [f"`{row.name}`", *microseconds(each, ".1f")]
+
+
+def gift_shares(reports: Reports) -> Iterator[list[str]]:
+    """Busy processors over gifts a second is processor time for one gift."""
+    for row in rows.COMPARED["gifts"]:
+        if rounds := reports.get(row.name):
+            for phase, field in (("reserving", "throughput_per_s"), ("sending", "gifts_sent_per_s")):
+                parts = ("nodes", "executors", "providers", "generator")
+                each = [median(1e6 * it[f"processors_{phase}"][part] / it[field] for it in rounds) for part in parts]
+                yield [f"`{row.name}`, {phase}", *microseconds(each, ",.0f")]
+            for phase in ("preparing", "settling"):
+                nodes = median(it[f"node_us_per_gift_{phase}"] for it in rounds)
+                yield [f"`{row.name}`, {phase}", f"{nodes:,.0f} µs", NONE, NONE, NONE]
 
 
 def microseconds(times: list[float], form: str) -> list[str]:
     return [f"{time:{form}} µs ({100 * time / sum(times):.0f} %)" for time in times]
 
 
-def once(reports: Reports) -> Iterable[list[str]]:
-    for row in ONCE:
-        for report in reports.get(row.name, []):
-            yield [row.work, f"`{row.command}`", row.shown.format_map(report)]
+def scenarios(reports: Reports) -> Iterator[list[str]]:
+    for scenario in rows.SCENARIOS:
+        for report in reports.get(scenario.name, []):
+            yield [scenario.work, f"`{scenario.command}`", scenario.shown.format_map(report)]

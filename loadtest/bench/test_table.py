@@ -1,65 +1,118 @@
-"""Reports become the right ratios and verdicts."""
+"""Reports become the right ratios, verdicts and bars."""
 
+import tempfile
 import unittest
-from datetime import datetime
+from pathlib import Path
 from xml.etree import ElementTree
 
 import chart
+import java_table
+import rows
 import table
-from rows import Reports
+from folder import Folder
+from rows import Report, Reports
+
+MIB = 2**20
 
 
-def rounds(field: str, *values: float) -> list[dict[str, float]]:
-    return [{field: value} for value in values]
+def calls(rate: float, memory: int = 100 * MIB) -> Report:
+    return {"throughput_per_s": rate, "rss_bytes_max": memory}
+
+
+def gifts(count: int, notified_s: float, searches: int) -> Report:
+    return calls(1_000) | {
+        "count": count,
+        "drain_s": count / 4_000,
+        "gifts_sent_per_s": 4_000,
+        "news_of_sending_told_after_s": notified_s,
+        "provider_searches": searches,
+        "memory_bytes_of_an_executor": 50 * MIB,
+        "node_us_per_gift_preparing": 140,
+        "node_us_per_gift_settling": 290,
+        "processors_reserving": {"nodes": 1.0, "executors": 0.5, "providers": 0.25, "generator": 0.25},
+        "processors_sending": {"nodes": 1.6, "executors": 0.2, "providers": 0.2, "generator": 0.0},
+    }
 
 
 REPORTS: Reports = {
-    "schedule": rounds("throughput_per_s", 30_000, 20_000, 10_000),
-    "schedule-baseline": rounds("throughput_per_s", 16_000),
-    "echo": rounds("throughput_per_s", 100_000),
-    "etcd": [{"throughput_per_s": 10_000, "batch_items_per_s": 30_000}],
-    "burst": [{"drain_s": 2.0, "processor_seconds_burst": {"nodes": 3.0, "executors": 0.8, "generator": 0.2}}],
-    "burst-one-node": [{"drain_s": 0.5, "processor_seconds_burst": {"nodes": 0.5, "executors": 0.4, "generator": 0.1}}],
-    "gift-midnight-baseline": [{"throughput_per_s": 800, "gifts_sent_per_s": 2_000, "node_us_per_gift_in_total": 400}],
-    "postgres": [{"drain_s": 1.0, "version": "PostgreSQL 15"}],
-    "gift-midnight": [
+    "calls-256": [calls(30_000, 130 * MIB), calls(20_000, 130 * MIB), calls(10_000)],
+    "calls-256-baseline": [calls(16_000)],
+    "etcd-256": [calls(10_000)],
+    "calls-1": [{"latency_ms": {"p50": 1.0}}],
+    "calls-1-baseline": [{"latency_ms": {"p50": 2.0}}],
+    "etcd-batch": [calls(30_000)],
+    "burst": [
         {
-            "throughput_per_s": 1_000,
-            "gifts_sent_per_s": 4_000,
-            "node_us_per_gift_in_total": 500,
-            "processors_reserving": {"nodes": 1.0, "executors": 0.5, "providers": 0.25, "generator": 0.25},
-            "processors_sending": {"nodes": 1.6, "executors": 0.2, "providers": 0.2, "generator": 0.0},
+            "count": 100_000,
+            "drain_s": 2.0,
+            "rss_bytes_max": MIB,
+            "processor_seconds_burst": {"nodes": 3.0, "executors": 0.8, "generator": 0.2},
         }
     ],
+    "postgres": [{"count": 100_000, "drain_s": 1.0, "version": "PostgreSQL 15"}],
+    "gifts-20000": [gifts(20_000, 8, 0)],
+    "gifts-150000": [gifts(150_000, 120, searches) for searches in (0, 7, 0)],
 }
 
 
 class Page(unittest.TestCase):
     def test_lines(self) -> None:
-        day = datetime(2027, 2, 14)
-        page = table.page(REPORTS, ["schedule-batch: exit code 1"], day, day)
+        page = table.page(REPORTS, ["batch.1: exit code 1"])
         for line in (
-            "| 20,000/s (10,000 to 30,000) | 16,000/s (16,000 to 16,000) | 1.25 |",
-            "| single calls against etcd's puts | 1.6 | 2.00 | yes |",
-            "| single calls against an empty call | 0.4 | 0.20 | **no** |",
-            # Fewer seconds are faster.
-            "| a burst of 100,000 against the burst in PostgreSQL | 1.4 | 0.50 | **no** |",
-            "| the burst on one node against the burst in PostgreSQL | 1.0 | 2.00 | yes |",
-            # What was not measured neither holds nor fails.
-            "| batches of 100 against etcd's batches | 2.1 | - | - |",
-            "| orders of seats against the baseline | 1.2 | - | - |",
-            "| 500 µs (500 to 500) | 400 µs (400 to 400) | 0.80 |",
-            "| sending | 400 µs (80 %) | 50 µs (10 %) | 50 µs (10 %) | 0 µs (0 %) |",
-            "| a burst of 100,000 | 30.0 µs (75 %) | 8.0 µs (20 %) | 2.0 µs (5 %) |",
-            "- **Failed:** schedule-batch: exit code 1",
+            "| 3 | 20,000/s (10,000 to 30,000) | 16,000/s |",
+            "| single calls, 256 callers ÷ etcd's puts, 256 callers | at least 1.1 | 2.00 | yes |",
+            "| a burst of 100,000 ÷ the burst in PostgreSQL | at least 1.1 | 0.50 | **no** |",
+            # Times and memory have upper bounds.
+            "| one caller's latency, p50 ÷ the baseline | at most 1 | 0.50 | yes |",
+            "| memory of a node under single calls, 256 callers ÷ the baseline | at most 1.2 | 1.30 | **no** |",
+            "÷ 20,000 gifts: time per gift until then | at most 1.3 | 2.00 | **no** |",
+            # The median would hide the searches of one round.
+            "| 150,000 gifts: searches of the provider | at most 0 | 7 | **no** |",
+            "| 20,000 gifts: searches of the provider | at most 0 | 0 | yes |",
+            "| `gifts-20000`, sending | 400 µs (80 %) | 50 µs (10 %) | 50 µs (10 %) | 0 µs (0 %) |",
+            "| `burst` | 30.0 µs (75 %) | 8.0 µs (20 %) | 2.0 µs (5 %) |",
+            "- **Failed:** batch.1: exit code 1",
         ):
             self.assertIn(line, page)
+        # A floor without its figures neither holds nor fails.
+        self.assertNotIn("16 callers", page)
+
+    def test_a_narrow_miss_is_not_rounded_to_its_bound(self) -> None:
+        page = table.page({"calls-256": [calls(1_098)], "etcd-256": [calls(1_000)]}, [])
+        self.assertIn("| at least 1.1 | 1.098 | **no** |", page)
 
 
 class Chart(unittest.TestCase):
-    def test_bars_are_proportional_within_a_group(self) -> None:
+    def test_bars_are_proportional_within_a_panel(self) -> None:
         root = ElementTree.fromstring(chart.svg(REPORTS))
-        widths = [int(bar.attrib["width"]) for bar in root.findall("{*}rect")[1:]]
-        # Batches were measured only for etcd. A shorter burst has a longer bar.
-        self.assertEqual(widths, [380, 190, 380, 95, 380, 190])
-        self.assertIn("200,000", [text.text for text in root.findall("{*}text")])
+        widths = [int(bar.attrib["width"]) for bar in root.findall("{*}g/{*}rect")]
+        # Single calls, one caller, the burst, etcd's batches and gifts.
+        self.assertEqual(widths, [200, 100, 200, 100, 200, 200, 100, 200])
+        self.assertIn("50,000/s", [text.text for text in root.findall("{*}g/{*}text")])
+
+
+class Rows(unittest.TestCase):
+    def test_each_name_has_one_meaning(self) -> None:
+        names = [*rows.GROUPS, *(row.name for group in rows.GROUPS.values() for row in group)]
+        self.assertEqual(len(names), len(set(names)))
+        self.assertEqual([len(rows.named(name)) for name in ("calls", "calls-16", "call")], [6, 1, 0])
+
+    def test_the_java_benchmark_has_the_rows_that_are_borrowed(self) -> None:
+        names = {row.name for row in java_table.rows(java_table.FULL)}
+        self.assertLessEqual({rows.JAVA_20.name, rows.JAVA_100.name, rows.RUST.name}, names)
+
+
+class Folders(unittest.TestCase):
+    def test_a_later_call_adds_rounds_and_keeps_failures(self) -> None:
+        with tempfile.TemporaryDirectory() as path:
+            first, later = Folder(Path(path)), Folder(Path(path))
+            first.keep(first.next_round("batch"), calls(1))
+            first.keep_failure(first.next_round("batch"), "exit code 1")
+            later.keep(later.next_round("batch"), calls(2))
+            self.assertEqual(later.reports(), {"batch": [calls(1), calls(2)]})
+            self.assertEqual(later.problems(), ["batch.2: exit code 1"])
+
+    def test_a_damaged_report_is_named(self) -> None:
+        with tempfile.TemporaryDirectory() as path:
+            Path(path, "burst.1.json").write_text("{")
+            self.assertRaisesRegex(RuntimeError, "burst.1.json", Folder(Path(path)).reports)

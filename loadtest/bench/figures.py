@@ -1,0 +1,158 @@
+"""The numbers that are read from the reports, and their floors."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from operator import itemgetter
+from statistics import median
+
+import rows
+from rows import Report, Reports, Row
+
+
+@dataclass(frozen=True)
+class Unit:
+    """A number format, and the text after the number."""
+
+    form: str
+    text: str
+
+
+RATE = Unit(",.0f", "/s")
+SECONDS = Unit(".2f", " s")
+MILLISECONDS = Unit(".2f", " ms")
+MICROSECONDS = Unit(",.0f", " µs")
+MEBIBYTES = Unit(",.0f", " MiB")
+COUNT = Unit(",.0f", "")
+
+
+@dataclass(frozen=True)
+class Figure:
+    """A number that each report of a row has. Rates are better when they are larger, all others when smaller."""
+
+    work: str
+    row: Row
+    read: Callable[[Report], float] = itemgetter("throughput_per_s")
+    unit: Unit = RATE
+
+    def values(self, reports: Reports) -> list[float]:
+        """Returns the number of each round."""
+        return [self.read(report) for report in reports.get(self.row.name, [])]
+
+    def median(self, reports: Reports) -> float | None:
+        values = self.values(reports)
+        return median(values) if values else None
+
+    @property
+    def baseline(self) -> "Figure":
+        return replace(self, work="the baseline", row=Row(self.row.baseline))
+
+
+@dataclass(frozen=True)
+class Floor:
+    """A bound for the ratio of two medians. Without a second figure, it bounds the largest value of any round."""
+
+    figure: Figure
+    other: Figure | None
+    bound: float
+
+    @property
+    def is_lower_bound(self) -> bool:
+        return self.figure.unit is RATE
+
+    def measured(self, reports: Reports) -> float | None:
+        if self.other is None:
+            return max(self.figure.values(reports), default=None)
+        ours, other = self.figure.median(reports), self.other.median(reports)
+        return ours / other if ours is not None and other else None
+
+    def holds(self, measured: float) -> bool:
+        return measured >= self.bound if self.is_lower_bound else measured <= self.bound
+
+    def shown(self, measured: float) -> str:
+        """Returns the number as text. It has more digits if rounding would change the verdict."""
+        if self.other is None:
+            return f"{measured:,.0f}"
+        return f"{measured:.2f}" if self.holds(round(measured, 2)) == self.holds(measured) else f"{measured:.3f}"
+
+
+def burst(work: str, row: Row) -> Figure:
+    return Figure(work, row, lambda it: it["count"] / it["drain_s"])
+
+
+def latency(work: str, row: Row) -> Figure:
+    return Figure(work, row, lambda it: it["latency_ms"]["p50"], MILLISECONDS)
+
+
+def memory(work: str, row: Row, field: str = "rss_bytes_max") -> Figure:
+    return Figure(work, row, lambda it: it[field] / 2**20, MEBIBYTES)
+
+
+def gifts(name: str, row: Row) -> dict[str, Figure]:
+    notified = "news_of_sending_told_after_s"
+    figures = {
+        "reserved": Figure("reservations", row),
+        "sent": Figure("last gift sent after", row, itemgetter("drain_s"), SECONDS),
+        "notified": Figure("last notification after", row, itemgetter(notified), SECONDS),
+        "each": Figure("time per gift until then", row, lambda it: 1e6 * it[notified] / it["count"], MICROSECONDS),
+        "searches": Figure("searches of the provider", row, itemgetter("provider_searches"), COUNT),
+    }
+    count = int(row.command.split()[-1])
+    return {f"{name}-{key}": replace(it, work=f"{count:,} gifts: {it.work}") for key, it in figures.items()}
+
+
+FIGURES = {
+    "calls-256": Figure("single calls, 256 callers", rows.CALLS_256),
+    "etcd-256": Figure("etcd's puts, 256 callers", rows.ETCD_256),
+    "calls-16": Figure("single calls, 16 callers", rows.CALLS_16),
+    "etcd-16": Figure("etcd's puts, 16 callers", rows.ETCD_16),
+    "calls-1": latency("one caller's latency, p50", rows.CALLS_1),
+    "etcd-1": latency("one caller's latency in etcd, p50", rows.ETCD_1),
+    "batch": Figure("batches of 100", rows.BATCH),
+    "etcd-batch": Figure("etcd's batches of 100", rows.ETCD_BATCH),
+    "stream": Figure("streams", rows.STREAM),
+    "burst": burst(f"a burst of {rows.BURST_COUNT:,}", rows.BURST),
+    "postgres": burst("the burst in PostgreSQL", rows.POSTGRES),
+    "python-worker": Figure("the Python worker", rows.PYTHON, itemgetter("worked_per_s")),
+    "dramatiq-worker": Figure("Dramatiq's worker", rows.DRAMATIQ, itemgetter("worked_per_s")),
+    "python-many": Figure("Python's `schedule_many`", rows.PYTHON, itemgetter("scheduled_per_s")),
+    "python-loop": Figure("Python's `schedule` in a loop", rows.PYTHON, itemgetter("scheduled_in_a_loop_per_s")),
+    "dramatiq-loop": Figure("Dramatiq's `send` in a loop", rows.DRAMATIQ, itemgetter("scheduled_per_s")),
+    "java-20": burst("the Java worker, 20 threads", rows.JAVA_20),
+    "java-100": burst("the Java worker, 100 threads", rows.JAVA_100),
+    "rust": burst("the Rust executor", rows.RUST),
+    **gifts("few", rows.FEW_GIFTS),
+    **gifts("many", rows.MANY_GIFTS),
+}
+
+MEMORY = (
+    memory("a node under single calls, 256 callers", rows.CALLS_256),
+    memory("a node under single calls, 16 callers", rows.CALLS_16),
+    memory("a node under batches", rows.BATCH),
+    memory("a node under streams", rows.STREAM),
+    memory("a node in the burst", rows.BURST),
+    memory("a node with 20,000 gifts", rows.FEW_GIFTS),
+    memory("a node with 150,000 gifts", rows.MANY_GIFTS),
+    memory("an executor with 20,000 gifts", rows.FEW_GIFTS, "memory_bytes_of_an_executor"),
+    memory("an executor with 150,000 gifts", rows.MANY_GIFTS, "memory_bytes_of_an_executor"),
+    memory("the Python worker's process", rows.PYTHON, "worker_rss_bytes_max"),
+    memory("Dramatiq's process", rows.DRAMATIQ, "worker_rss_bytes_max"),
+)
+
+FLOORS = (
+    *(
+        Floor(FIGURES[figure], FIGURES[other], bound)
+        for figure, other, bound in (
+            ("calls-256", "etcd-256", 1.1),
+            ("calls-16", "etcd-16", 0.9),
+            ("burst", "postgres", 1.1),
+            ("python-worker", "dramatiq-worker", 2),
+            ("python-many", "dramatiq-loop", 5),
+            ("java-100", "rust", 0.3),
+            ("java-100", "java-20", 1),
+            ("many-each", "few-each", 1.3),
+        )
+    ),
+    *(Floor(FIGURES[figure], None, 0) for figure in ("few-searches", "many-searches")),
+    *(Floor(FIGURES[figure], FIGURES[figure].baseline, 1) for figure in ("calls-1", "batch", "stream")),
+    *(Floor(figure, figure.baseline, 1.2) for figure in MEMORY if figure.row.has_baseline),
+)
