@@ -98,6 +98,12 @@ async fn erasures_of_the_release_are_unknown_during_an_upgrade_and_scrubbed_afte
         site.cluster.ready().await?;
         if node == 1 && release != binary::find("bosingakd")? {
             site.until_listed(&[(1, false, true), (2, false, true), (3, false, true)]).await?;
+            // A node that knows its leaders may still be catching up, which is an alarm.
+            let has_caught_up = || async {
+                let alarms = site.cluster.status(1).await.map_err(|error| error.to_string())?.alarms;
+                if alarms.is_empty() { Ok(()) } else { Err(format!("{alarms:?}")) }
+            };
+            wait::until("a status without alarms", PATIENCE, has_caught_up).await?;
             assert!(site.run(0, "cluster status").await?.contains("runs an older release"));
         }
     }
