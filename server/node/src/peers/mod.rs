@@ -75,8 +75,11 @@ fn clock_report(node: &Node) -> ClockReport {
 
 fn set<C>(node: &Node, Proposal(partition, command): Proposal<C>, change: fn(C) -> Change) -> Result<(), String> {
     let partition = node.partitions().get(partition as usize).ok_or("no such partition")?;
-    // The sender sees in its own replica whether the change was applied.
-    change(command).propose(partition).map(drop).map_err(|error| error.to_string())
+    let awaited = change(command).propose(partition).map_err(|error| error.to_string())?;
+    // The sender waits to see the change in its own replica, so the commit must not wait for the beat.
+    let raft = node.raft().clone();
+    tokio::spawn(async move { awaited.answer().await.map(|_| raft.send_commits()) });
+    Ok(())
 }
 
 /// Polls the other nodes until dropped. With a virtual clock there are no times to compare, so only reachability and
