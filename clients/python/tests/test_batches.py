@@ -91,7 +91,7 @@ class Batches(unittest.TestCase):
 
     def test_a_wrong_key_fails_every_item(self):
         with self.assertLogs("bosingak"):
-            results = Client(api_key="nobody." + "a" * 43).schedule_many([item(), item()])
+            results = Client(api_key="unknown." + "a" * 43).schedule_many([item(), item()])
         self.assertEqual(kinds(results), [UnauthenticatedError] * 2)
 
     def test_the_async_client_reads_the_items_in_the_thread_of_its_caller(self):

@@ -297,7 +297,7 @@ final class Leases {
         if (closed.getCount() == 0) {
             return;
         }
-        // Those that are reported again go to the end, so that a partition without a leader delays no others.
+        // Outcomes that must be sent again go last, so that a partition without a leader delays no others.
         outcomes.putAll(again);
         lastReport = System.nanoTime();
         forget(batch.keySet().stream()
