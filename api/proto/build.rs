@@ -97,7 +97,11 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
         };
         let drawn = if is(&call, "draws_id") {
             let id = format!("Some(&mut self.{})", text(&call, "creates"));
-            if has("if_exists") { format!("if self.restarts() {{ None }} else {{ {id} }}") } else { id }
+            if has("if_exists") {
+                format!("if self.restarts() || self.has_links() {{ None }} else {{ {id} }}")
+            } else {
+                id
+            }
         } else {
             "None".to_owned()
         };

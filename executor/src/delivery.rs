@@ -8,10 +8,10 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use proto::v1::{FencingToken, delivery_outcome};
+use proto::v1::{ChildCounts, Dependency, FencingToken, Progress, delivery_outcome};
 use tokio::time::Instant;
 
-use crate::outcome::{Delay, Outcome, Qualifiers, SNOOZE_MIN};
+use crate::outcome::{DataError, Delay, OUTPUT_BYTES_MAX, Outcome, Qualifiers, SNOOZE_MIN};
 
 /// The delay of a throttled job if the other system names none.
 const THROTTLED_DEFAULT: Duration = Duration::from_secs(1);
@@ -36,6 +36,9 @@ pub(crate) trait Guard: Debug + Send + Sync + RefUnwindSafe {
     fn is_draining(&self) -> bool {
         false
     }
+
+    /// Passes the handler's progress to the executor.
+    fn progress(&self, _progress: Progress) {}
 }
 
 impl Delivery {
@@ -102,6 +105,54 @@ impl Delivery {
         self.facts.first || self.facts.no_earlier_effect
     }
 
+    /// Sets the trigger's output, which is stored if the handler then succeeds. It replaces an earlier one. Fails if it
+    /// is larger than 64 KiB.
+    ///
+    /// ```
+    /// async fn count(delivery: executor::Delivery) -> Result<(), executor::DataError> {
+    ///     let rows = delivery.dependency_output("export-{c9}")?.split(|byte| *byte == b'\n').count();
+    ///     delivery.set_output(rows.to_string())
+    /// }
+    /// ```
+    pub fn set_output(&self, output: impl Into<Bytes>) -> Result<(), DataError> {
+        let output = output.into();
+        if output.len() > OUTPUT_BYTES_MAX {
+            return Err(DataError::OutputTooLarge);
+        }
+        self.qualifiers.lock().output = output;
+        Ok(())
+    }
+
+    /// Reports progress, which Get and List show until this attempt ends. A `total` of 0 means unknown, and the first
+    /// 200 characters of `message` are kept. It gives the handler no more time.
+    ///
+    /// The call does no I/O, so it may be made for every item. The executor sends the newest value every 200 ms.
+    pub fn progress(&self, done: u64, total: u64, message: impl Into<String>) {
+        if let Some(guard) = &self.guard {
+            guard.progress(Progress { done, total, message: message.into() });
+        }
+    }
+
+    /// Returns the results of the trigger's dependencies, in the order of its request.
+    pub fn dependencies(&self) -> &[Dependency] {
+        &self.facts.dependencies
+    }
+
+    /// Returns the output of a dependency, which is empty if it set none or did not complete. Fails if the trigger has
+    /// no such dependency, or if the output is omitted.
+    pub fn dependency_output(&self, id: &str) -> Result<&Bytes, DataError> {
+        match self.dependencies().iter().find(|dependency| dependency.id == id) {
+            None => Err(DataError::UnknownDependency(id.to_owned())),
+            Some(dependency) if dependency.output_omitted => Err(DataError::OutputOmitted(id.to_owned())),
+            Some(dependency) => Ok(&dependency.output),
+        }
+    }
+
+    /// Returns the final counts of the trigger's children, or `None` if it is not a parent.
+    pub fn child_counts(&self) -> Option<ChildCounts> {
+        self.facts.child_counts
+    }
+
     /// Returns the report that the executor sends if the handler returns `outcome`. Use it to test handlers.
     pub fn report(&self, outcome: Outcome) -> delivery_outcome::Outcome {
         self.qualifiers.lock().report(outcome)
@@ -111,6 +162,11 @@ impl Delivery {
     pub(crate) fn interrupted(&self, reason: &str) -> Option<Outcome> {
         let is_draining = self.guard.as_ref().is_some_and(|guard| guard.is_draining());
         is_draining.then(|| self.delayed(Delay::Interrupted, SNOOZE_MIN, reason.to_owned()))
+    }
+
+    /// Returns a success with this output, or a permanent failure if it is too large.
+    pub(crate) fn succeed_with(&self, output: Vec<u8>) -> Outcome {
+        self.set_output(output).map_or_else(Outcome::fail, |()| Outcome::Success)
     }
 
     fn delayed(&self, delay: Delay, after: Duration, error: String) -> Outcome {

@@ -90,7 +90,7 @@ pub use delivery::Delivery;
 pub use engine::Settled;
 pub use handler::Handler;
 pub use monitor::Trouble;
-pub use outcome::Outcome;
+pub use outcome::{DataError, Outcome};
 #[cfg(feature = "cli")]
 pub use reload::Reloader;
 pub use runtime::{Executor, Summary};

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::fmt::Display;
 use std::time::Duration;
 
+use bytes::Bytes;
 use prost::Message;
 use proto::v1::{Failure, Snooze, SnoozeCause, Success, delivery_outcome};
 
@@ -15,6 +16,8 @@ pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3_600);
 pub(crate) const SNOOZE_MIN: Duration = Duration::from_millis(1);
 /// The largest result. A larger one could push its message over the server's size limit, which ends the stream.
 const RESULT_BYTES_MAX: usize = 24 << 10;
+/// The largest output that the server accepts.
+pub(crate) const OUTPUT_BYTES_MAX: usize = 64 << 10;
 /// The number of retries of one delivery whose qualifiers are kept.
 const REMEMBERED_MAX: usize = 16;
 
@@ -68,6 +71,21 @@ impl Outcome {
     }
 }
 
+/// The error for an output that a handler cannot set or read.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum DataError {
+    /// The handler's output is above the limit.
+    #[error("the output is larger than 64 KiB; store it elsewhere, and return a reference to it")]
+    OutputTooLarge,
+    /// The trigger does not depend on this id.
+    #[error("{0:?} is not a dependency of this trigger")]
+    UnknownDependency(String),
+    /// The output of the dependency with this id did not fit into the delivery.
+    #[error("the output of {0:?} is omitted, because the payload and the outputs exceed 64 KiB; get that trigger")]
+    OutputOmitted(String),
+}
+
 /// The meaning of a retry's delay, if it does not simply replace the backoff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Delay {
@@ -81,6 +99,7 @@ pub(crate) enum Delay {
 #[derive(Debug, Default)]
 pub(crate) struct Qualifiers {
     pub no_effect: bool,
+    pub output: Bytes,
     /// The latest retries that the handler has created. It may return any of them, or none.
     retries: VecDeque<(Delay, Duration, String)>,
 }
@@ -102,8 +121,8 @@ impl Qualifiers {
         use delivery_outcome::Outcome as Report;
         let no_effect = self.no_effect;
         within_limits(match outcome {
-            Outcome::Success => Report::Success(Success { result: None }),
-            Outcome::Result(result) => Report::Success(Success { result: Some(result) }),
+            Outcome::Success => Report::Success(Success { result: None, output: self.output.clone() }),
+            Outcome::Result(result) => Report::Success(Success { result: Some(result), output: self.output.clone() }),
             Outcome::Fail { error } => Report::Fail(Failure { error, ..Failure::default() }),
             Outcome::Retry { error, after } => {
                 // A wrapper around the handler may have added to the text.
@@ -142,12 +161,15 @@ pub(crate) fn snooze(after: Duration, reason: String, cause: SnoozeCause) -> del
 pub(crate) fn within_limits(report: delivery_outcome::Outcome) -> delivery_outcome::Outcome {
     use delivery_outcome::Outcome as Report;
     let failure = |failure: Failure| Failure {
-        error: cut(failure.error),
+        error: cut(failure.error, ERROR_CHARS_MAX),
         retry_after: failure.retry_after.and_then(|after| clamp(after, Duration::ZERO)),
         ..failure
     };
     match report {
-        Report::Success(Success { result: Some(result) }) if result.encoded_len() > RESULT_BYTES_MAX => {
+        Report::Success(Success { output, .. }) if output.len() > OUTPUT_BYTES_MAX => {
+            Report::Fail(Failure { error: DataError::OutputTooLarge.to_string(), ..Failure::default() })
+        }
+        Report::Success(Success { result: Some(result), .. }) if result.encoded_len() > RESULT_BYTES_MAX => {
             let error = format!("the result has {} bytes, at most {RESULT_BYTES_MAX}", result.encoded_len());
             Report::Retry(Failure { error, ..Failure::default() })
         }
@@ -156,7 +178,7 @@ pub(crate) fn within_limits(report: delivery_outcome::Outcome) -> delivery_outco
         Report::Fail(fail) => Report::Fail(failure(fail)),
         Report::Snooze(snooze) => {
             let after = clamp(snooze.after.unwrap_or_default(), SNOOZE_MIN);
-            Report::Snooze(Snooze { after, reason: cut(snooze.reason), ..snooze })
+            Report::Snooze(Snooze { after, reason: cut(snooze.reason, ERROR_CHARS_MAX), ..snooze })
         }
     }
 }
@@ -166,10 +188,10 @@ fn clamp(delay: prost_types::Duration, min: Duration) -> Option<prost_types::Dur
     Duration::try_from(delay).unwrap_or_default().clamp(min, RETRY_AFTER_MAX).try_into().ok()
 }
 
-fn cut(error: String) -> String {
-    match error.char_indices().nth(ERROR_CHARS_MAX) {
-        Some((end, _)) => error[..end].to_owned(),
-        None => error,
+pub(crate) fn cut(text: String, chars_max: usize) -> String {
+    match text.char_indices().nth(chars_max) {
+        Some((end, _)) => text[..end].to_owned(),
+        None => text,
     }
 }
 

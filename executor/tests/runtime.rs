@@ -1,6 +1,8 @@
 //! Tests the runtime under a paused clock, with servers and handlers that are slow, faulty or gone.
 
 mod fake;
+#[path = "runtime/outputs.rs"]
+mod outputs;
 #[path = "runtime/pools.rs"]
 mod pools;
 #[path = "runtime/stopping.rs"]

@@ -195,6 +195,23 @@ PANELS = [
         query(f"max by (namespace, topic) (bosingak_paused_seconds{{{CLUSTER}}})", "{{namespace}}/{{topic}}"),
         red_from=3600,
     ),
+    graph(
+        "Blocked",
+        "short",
+        """Triggers that wait for dependencies, children or a concurrency key. Normal is a line that falls while their
+        work is done, or no line.""",
+        query(by_topic(of_partitions(f"bosingak_topic_blocked_triggers{{{CLUSTER}}}")), "{{name}}"),
+        width=12,
+    ),
+    graph(
+        "Longest blocked",
+        "s",
+        """How far the oldest blocked trigger of each topic is past its due time. Normal is below the dashed line. Above
+        it, see BosingakBlockedTooLong.""",
+        query(f"max by (namespace, topic) (bosingak_topic_blocked_seconds{{{CLUSTER}}})", "{{namespace}}/{{topic}}"),
+        red_from=86400,
+        width=12,
+    ),
 ]
 
 DASHBOARD = dashboard(

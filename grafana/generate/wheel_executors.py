@@ -191,8 +191,8 @@ CALLS = [
     graph(
         "Call latency, by method",
         "s",
-        """The 99th percentile of the latency. Normal is a few milliseconds for reads and writes. Poll is slow by
-        design, because it waits for work.""",
+        """The 99th percentile of the latency. Normal is a few milliseconds for reads and writes. Poll and Wait are
+        slow by design, because they wait for work or for its end.""",
         quantiles("bosingak_call_seconds", "", ["method"], "{{method}}", of=(0.99,)),
         width=6,
     ),

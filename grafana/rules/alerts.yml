@@ -407,6 +407,19 @@ groups:
             It has been paused for {{ $value | humanizeDuration }}, and work is waiting or is due within 12 hours.
           runbook_url: docs/runbooks/BosingakPauseForgotten.md
 
+      - alert: BosingakBlockedTooLong
+        # Every replica reports the gauge. The wait outlasts a replica that is catching up after a restart.
+        expr: max by (cluster, namespace, topic) (bosingak_topic_blocked_seconds) >= 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.topic }} has a trigger that stays blocked in cluster {{ $labels.cluster }}"
+          description: >-
+            It is {{ $value | humanizeDuration }} past its due time, and still waits for a dependency, its children or
+            its concurrency key.
+          runbook_url: docs/runbooks/BosingakBlockedTooLong.md
+
       - alert: BosingakSeriesSkipping
         # Only the leader of a partition reports the gauge. The window keeps the alert through a change of leaders.
         expr: sum by (cluster, namespace) (max by (cluster, namespace, partition) (max_over_time(bosingak_series_skipping[2m]))) > 0

@@ -40,6 +40,8 @@ impl Source {
                 snoozes: 0,
                 fired: FIRED,
                 skip_when_later: Default::default(),
+                blocked: Default::default(),
+                has_links: false,
                 value: value.clone(),
             }
         };
@@ -128,8 +130,9 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
                             generation: delivery.row.position.generation,
                             token: delivery.token,
                             attempt: delivery.row.attempt,
+                            progress: None,
                         },
-                        result: Done::Success { business: Bytes::new() },
+                        result: Done::success(Bytes::new()),
                     });
                     let outcomes = outcomes.collect();
                     d.report(NOW, Origin::Session(SessionId(session)), &names[session as usize - 1], outcomes);

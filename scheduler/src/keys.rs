@@ -40,6 +40,17 @@ pub const NAMESPACE: u8 = 0x1a;
 pub const DELETED_VERSION: u8 = 0x1b;
 /// Index of an entry that erased personal data → its time. Since feature level 4.
 pub const ERASED: u8 = 0x1c;
+/// Topic number → counter of its triggers that have links and have not ended. Since feature level 4, as are the next
+/// four tables.
+pub const LINKED: u8 = 0x1d;
+/// Hash of (namespace, id) → the counts of a parent's children, until they are final.
+pub const CHILDREN: u8 = 0x1e;
+/// Hash of (namespace, concurrency key) → the key's limit and holders.
+pub const KEY: u8 = 0x1f;
+/// (hash of a concurrency key, due, first generation) → a trigger that waits for a slot.
+pub const KEY_QUEUE: u8 = 0x20;
+/// Sequence number → moves of linked triggers that an entry has left to the next ones.
+pub const FOLLOW_UP: u8 = 0x21;
 /// Tags from here on belong to the business domains.
 pub const DOMAIN_FIRST: u8 = 0x80;
 
@@ -74,6 +85,12 @@ fn positioned<const N: usize>(tag: u8, lane: LaneId, position: Position) -> [u8;
 fn numbered(tag: u8, number: u32) -> [u8; 5] {
     let mut key = [tag; 5];
     put(&mut key, 1, &number.to_be_bytes());
+    key
+}
+
+fn hashed<const N: usize>(tag: u8, hash: IdHash) -> [u8; N] {
+    let mut key = [tag; N];
+    put(&mut key, 1, &hash.0);
     key
 }
 
@@ -174,8 +191,41 @@ pub fn lane_of(key: &[u8]) -> Option<LaneId> {
 
 /// Returns the key of an id's row.
 pub fn id(hash: IdHash) -> [u8; 17] {
-    let mut key = [ID; 17];
-    put(&mut key, 1, &hash.0);
+    hashed(ID, hash)
+}
+
+/// Returns the key of a topic's counter of triggers with links.
+pub fn linked(topic: TopicId) -> [u8; 5] {
+    numbered(LINKED, topic.0)
+}
+
+/// Returns the topic in a [`linked`] key.
+pub fn linked_topic(key: &[u8]) -> Option<TopicId> {
+    u32_at(key, 1).filter(|_| key.len() == 5).map(TopicId)
+}
+
+/// Returns the key of the counts of a parent's children.
+pub fn children(parent: IdHash) -> [u8; 17] {
+    hashed(CHILDREN, parent)
+}
+
+/// Returns the key of a concurrency key's row.
+pub fn concurrency_key(hash: IdHash) -> [u8; 17] {
+    hashed(KEY, hash)
+}
+
+/// Returns the key of a place in the queue of a concurrency key.
+pub fn key_queue(hash: IdHash, place: Position) -> [u8; 33] {
+    let mut key = hashed(KEY_QUEUE, hash);
+    put(&mut key, 17, &place.due.as_millis().to_be_bytes());
+    put(&mut key, 25, &place.generation.number().to_be_bytes());
+    key
+}
+
+/// Returns the key of a stored follow-up.
+pub fn follow_up(sequence: u64) -> [u8; 9] {
+    let mut key = [FOLLOW_UP; 9];
+    put(&mut key, 1, &sequence.to_be_bytes());
     key
 }
 

@@ -23,6 +23,8 @@ pub enum Class {
     HighRetry = 5,
     /// Retries of low priority. Since feature level 4.
     LowRetry = 6,
+    /// Triggers that their links keep from firing, ordered by their own due time. Never fires. Since feature level 4.
+    Blocked = 7,
 }
 
 /// One lane of one topic.
@@ -57,9 +59,9 @@ impl LaneId {
         self.0
     }
 
-    /// Decodes a stored number. Returns `None` if its class is invalid.
+    /// Decodes a stored number. Returns `None` if its topic number is too large.
     pub fn from_number(number: u32) -> Option<Self> {
-        (number & 7 <= Class::LAST as u32).then_some(LaneId(number))
+        (number >> 3 < 1 << 28).then_some(LaneId(number))
     }
 
     pub fn topic(self) -> TopicId {
@@ -74,18 +76,27 @@ impl LaneId {
             3 => Class::Retry,
             4 => Class::Dead,
             5 => Class::HighRetry,
-            _ => Class::LowRetry,
+            6 => Class::LowRetry,
+            _ => Class::Blocked,
         }
     }
 }
 
 impl Class {
     /// Every class, in order.
-    pub const ALL: [Class; Class::COUNT] =
-        [Class::High, Class::Normal, Class::Low, Class::Retry, Class::Dead, Class::HighRetry, Class::LowRetry];
-    pub const LAST: Class = Class::LowRetry;
+    pub const ALL: [Class; Class::COUNT] = [
+        Class::High,
+        Class::Normal,
+        Class::Low,
+        Class::Retry,
+        Class::Dead,
+        Class::HighRetry,
+        Class::LowRetry,
+        Class::Blocked,
+    ];
+    pub const LAST: Class = Class::Blocked;
     pub const COUNT: usize = Class::LAST as usize + 1;
-    /// Every class except the dead letters, in order.
+    /// Every class except dead letters and blocked triggers, in order.
     pub const DELIVERED: [Class; 6] =
         [Class::High, Class::Normal, Class::Low, Class::Retry, Class::HighRetry, Class::LowRetry];
     /// The classes of retries, by priority.
@@ -104,6 +115,11 @@ impl Class {
     /// Returns whether triggers of this class wait for their first attempt.
     pub fn is_first_attempt(self) -> bool {
         self < Class::Retry
+    }
+
+    /// Returns whether the dispatcher reads lanes of this class.
+    pub fn is_delivered(self) -> bool {
+        !matches!(self, Class::Dead | Class::Blocked)
     }
 
     /// Returns whether triggers of this class wait for another attempt.

@@ -107,10 +107,20 @@ pub enum Bug {
     DispatchesAborted,
     /// A rate limits firing, but not deliveries.
     IgnoresDeliveryRate,
+    /// A dependent goes on as soon as any one of its dependencies has ended.
+    WaitsForOneDependency,
+    /// Closing a parent lets it fire, although children are pending.
+    FinishesParentEarly,
+    /// A trigger gives up the slot of its key when an attempt fails.
+    FreesSlotOnRetry,
+    /// A holder that has not fired keeps its slot when an earlier trigger arrives.
+    KeepsLaterHolder,
+    /// The slot of a cancelled holder is not passed on.
+    ForgetsSuccessor,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 48] = [
+    pub const ALL: [Bug; 53] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
         Bug::SnapshotForgetsIds,
@@ -159,6 +169,11 @@ impl Bug {
         Bug::ClaimsNeverDelivered,
         Bug::DispatchesAborted,
         Bug::IgnoresDeliveryRate,
+        Bug::WaitsForOneDependency,
+        Bug::FinishesParentEarly,
+        Bug::FreesSlotOnRetry,
+        Bug::KeepsLaterHolder,
+        Bug::ForgetsSuccessor,
     ];
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::command::{LocalTime, SetNamespace, Token};
+use crate::command::{Links, LocalTime, SetNamespace, Token};
 use crate::lane::{Generation, LaneId, Position};
 use crate::time::Timestamp;
 
@@ -48,6 +48,8 @@ pub enum Reply {
         /// The positions that did not count, for example because they had already ended. Sorted.
         rejected: Vec<Position>,
     },
+    /// To CloseChildren: the counts, or `None` if the parent has ended.
+    Closed(Option<ChildCounts>),
     /// To Release, RaiseFloor, Clear, SetTopic, SetNamespace, SetShare, SetPause, DeleteTopic.
     Done,
     /// To Business, in the domain's own schema.
@@ -82,6 +84,29 @@ pub struct Receipt {
 pub struct Fired {
     pub time: Timestamp,
     pub index: u64,
+}
+
+/// The children of a parent, by state. Rows store it too.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct ChildCounts {
+    #[prost(bool, tag = "1")]
+    pub closed: bool,
+    #[prost(uint32, tag = "2")]
+    pub pending: u32,
+    #[prost(uint32, tag = "3")]
+    pub completed: u32,
+    /// Dead letters, whether or not they were dropped.
+    #[prost(uint32, tag = "4")]
+    pub failed: u32,
+    /// Cancelled or aborted.
+    #[prost(uint32, tag = "5")]
+    pub cancelled: u32,
+}
+
+impl ChildCounts {
+    pub fn total(&self) -> u32 {
+        [self.completed, self.failed, self.cancelled].into_iter().fold(self.pending, u32::saturating_add)
+    }
 }
 
 /// The state of a trigger.
@@ -151,6 +176,9 @@ pub enum Refusal {
     /// A field is invalid. The server validates requests first, but apply does not rely on that.
     #[error("{field}: {expected}")]
     Invalid { field: &'static str, expected: &'static str },
+    /// The trigger with this id cannot be linked, or closed.
+    #[error("{id} {problem}")]
+    Link { id: String, problem: LinkProblem },
     /// One operation of a Transact was rejected, so none was applied.
     #[error("operation {index}: {refusal}")]
     Operation {
@@ -161,6 +189,25 @@ pub enum Refusal {
     /// A business domain rejected the command. The bytes are in its own schema.
     #[error("refused by the domain")]
     Business(bytes::Bytes),
+}
+
+/// The reason of a [`Refusal::Link`]. Each text follows the id of the other trigger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LinkProblem {
+    #[error("is not found: schedule a dependency first, and depend on it before its retention ends")]
+    UnknownDependency,
+    #[error("is not found: schedule a parent before its children")]
+    UnknownParent,
+    #[error("was cancelled, aborted or dropped: set ignore_failed_dependencies to run anyway")]
+    FailedDependency,
+    #[error("is not a parent: schedule it with `children`")]
+    NotParent,
+    #[error("accepts no more children: it has ended, or it is closed and all its children have ended")]
+    FinishedParent,
+    #[error("has reached the limit of {} dependents: make them depend on another trigger", Links::DEPENDENTS_MAX)]
+    TooManyDependents,
+    #[error("has reached the limit of {} children: divide the work among several parents", Links::CHILDREN_MAX)]
+    TooManyChildren,
 }
 
 /// A change that the leader's wheel, dispatcher or watchers must learn of. Effects are not replicated, and not part of

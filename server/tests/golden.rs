@@ -131,7 +131,7 @@ async fn run_workload(node: &Node<Adapter>, partition: u32) {
     let fail = |id: &str| Kind::Fail(Fail { report: report(id), error: "never".into() });
     let commands = vec![
         Kind::CompleteRun(run_codec::encode(lane, 1, 1, run.iter())),
-        Kind::Complete(Complete { report: report("done"), business: Bytes::new() }),
+        Kind::Complete(Complete { report: report("done"), business: Bytes::new(), output: Bytes::new() }),
         Kind::Retry(Retry {
             report: report("retried"),
             error: "busy".into(),

@@ -10,6 +10,8 @@
 //! The tests:
 //!
 //! - `grpc`, `http`: the two APIs, and compatibility with earlier releases.
+//! - `links`: dependencies, parents and concurrency keys in requests and responses.
+//! - `results`: outputs, progress and Wait.
 //! - `remote_reads`: reads through a node that lacks the partitions.
 //! - `pauses`: pauses, audit entries and partial results while a partition has no leader.
 //! - `series`, `zone_moves`: recurring schedules, and updates of time zone data.
@@ -29,6 +31,7 @@ mod golden;
 mod grpc;
 mod health;
 mod http;
+mod links;
 mod members;
 mod namespaces;
 mod pauses;
@@ -37,6 +40,7 @@ mod placement;
 mod ports;
 mod reference;
 mod remote_reads;
+mod results;
 mod retention_on_disk;
 mod sale;
 mod secure;

@@ -337,7 +337,7 @@ pub fn outcome(delivery: &v1::Delivery, outcome: v1::delivery_outcome::Outcome) 
 /// Returns the lease of a delivery.
 pub fn held_lease(delivery: &v1::Delivery) -> v1::HeldLease {
     let v1::Delivery { namespace, id, generation, token, attempt, .. } = delivery.clone();
-    v1::HeldLease { namespace, id, generation, token, attempt }
+    v1::HeldLease { namespace, id, generation, token, attempt, progress: None }
 }
 
 pub fn poll_request(executor: &str, topic: &str, max: u32, wait_s: i64) -> v1::PollRequest {

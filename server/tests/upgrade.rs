@@ -22,6 +22,7 @@ use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_PREVIOUS, RELEASE_PREVIOUS};
 use server::start::{Listeners, Server};
 
 use crate::ports::Ports;
+use crate::results::{complete, take, with_output};
 use crate::support::{channel, until, within};
 
 const OLD_LEVEL: u32 = LEVEL_PREVIOUS - 1;
@@ -224,4 +225,37 @@ async fn a_majority_starts_from_old_data_and_reports_a_member_that_returns_old()
         assert_eq!(*server.node().raft().fatal().borrow(), None);
         server.stop().await;
     }
+}
+
+/// Fails if an output is proposed at a level that ignores it, or is forwarded to a leader that would.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_output_waits_for_the_end_of_the_upgrade() {
+    let site = Site::new();
+    join_all(site.start_old_cluster().await.map(Old::stop)).await;
+    let servers = [site.start(site.config(1)).await.unwrap(), site.start(site.config(2)).await.unwrap()];
+    let channel = channel(&servers[0].addresses().client.to_string());
+    let success = with_output(&take(&channel, 1).await[0], "42");
+    let report = async || complete(&channel, vec![success.clone()]).await.remove(0);
+    assert_eq!(report().await, "UPGRADE_UNFINISHED");
+    crate::links::assert_refused_during_upgrade(&channel).await;
+
+    let old = site.start_at_level(3, LEVEL_PREVIOUS).await;
+    until(async || {
+        let leader = servers.iter().find(|it| it.node().partitions()[0].leads());
+        drop(join_all(leader.map(|it| it.node().raft().transfer(0, 3))).await);
+        let node = servers[0].node();
+        (node.partitions()[0].leader() == Some(3) && node.levels().of(3).is_some()).then_some(())
+    })
+    .await;
+    assert_eq!(report().await, "UPGRADE_UNFINISHED");
+    crate::links::assert_refused_during_upgrade(&channel).await;
+    crate::links::assert_filter_refused_during_upgrade(&channel).await;
+    old.stop().await;
+
+    let third = site.start(site.config(3)).await.unwrap();
+    until(async || (report().await == "Accepted").then_some(())).await;
+    let get = v1::GetRequest { id: "first".into(), ..Default::default() };
+    let found = SchedulerServiceClient::new(channel.clone()).get(get).await.unwrap().into_inner().trigger.unwrap();
+    assert_eq!(found.output, "42");
+    join_all(servers.into_iter().chain([third]).map(Server::stop)).await;
 }

@@ -80,7 +80,7 @@ async fn run_workload(node: &Node<Adapter>, partition: u32) {
             .into();
         let mut commands = vec![
             Kind::CompleteRun(run_codec::encode(lane, 1, 1, successes.iter())),
-            Kind::Complete(Complete { report: Some(report(10)), business: Bytes::new() }),
+            Kind::Complete(Complete { report: Some(report(10)), business: Bytes::new(), output: Bytes::new() }),
             Kind::Retry(Retry { report: Some(report(12)), retry_after_ms: 70_000, ..Retry::default() }),
             Kind::Fail(Fail { report: Some(report(14)), error: "no".into() }),
             cancel(format!("{round}-1")),

@@ -235,7 +235,7 @@ pub async fn play(mut work: Work, channel: Channel, script: Arc<Mutex<Script>>) 
         let Some(v1::work_response::Message::Deliveries(found)) = message else { continue };
         for delivery in found.deliveries {
             let reported = match done(&delivery, &channel, &script).await {
-                Ok(result) => v1::delivery_outcome::Outcome::Success(v1::Success { result }),
+                Ok(result) => v1::delivery_outcome::Outcome::Success(v1::Success { result, ..Default::default() }),
                 Err(error) => v1::delivery_outcome::Outcome::Fail(v1::Failure { error, ..Default::default() }),
             };
             work.report(vec![outcome(&delivery, reported)]).await;

@@ -188,3 +188,24 @@ async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term()
     }
     futures::future::join_all(servers.into_iter().map(Server::stop)).await;
 }
+
+/// The holder of a key moves past its successor, which takes the slot and so moves behind the cursor of the pass.
+#[tokio::test(flavor = "multi_thread")]
+async fn blocked_triggers_follow_new_zone_data() {
+    use serde_json::json;
+    let world =
+        World::open(tempfile::tempdir().unwrap(), ms("2027-01-10T00:00Z"), |config| config.partitions = 1).await;
+    let keyed = ["00", "10", "20"].map(|minute| {
+        let local = json!({ "dateTime": format!("2027-01-15T09:{minute}"), "timeZone": VANCOUVER });
+        json!({ "id": format!("{{k}}{minute}"), "when": { "local": local }, "concurrency": { "key": "k" } })
+    });
+    crate::links::schedule_all(&world.one.channel, keyed).await;
+    let page = (0..1_000).map(|number| json!({ "id": format!("t{number}"), "when": { "after": "2400h" } }));
+    crate::links::schedule_all(&world.one.channel, page).await;
+    let world = restarted(world, "2027-01-11T00:00Z", "2999a", "America/Los_Angeles").await;
+    for minute in ["00", "10", "20"] {
+        until_due(&world.one.channel, &format!("{{k}}{minute}"), &format!("2027-01-15T17:{minute}:00Z")).await;
+    }
+    assert_eq!(get(&world.one.channel, "{k}10").await.blocked.unwrap().key_holders, ["{k}00"]);
+    world.one.stop().await;
+}

@@ -49,15 +49,16 @@ fn whole(field: &Field, value: Json<'_>, text: Option<&str>, max: u64) -> Result
     // A larger float may have been rounded.
     let is_whole = |number: &f64| number.fract() == 0.0 && (0.0..1e15).contains(number);
     let digits = Some(text.unwrap_or(value.0)).filter(|digits| !digits.starts_with('+'));
+    let is_money = || field.name.ends_with("_won");
     let number = digits.and_then(|digits| digits.parse().ok()).or_else(|| match text {
-        Some(text) if field.form.number => input::number::won(text),
+        Some(text) if is_money() => input::number::won(text),
         Some(text) => input::number::whole(text),
         None => value.0.parse().ok().filter(is_whole).map(|number| number as u64),
     });
     match number.filter(|number| *number <= max) {
         Some(0) if field.form.none && field.shape == Shape::Single => Ok(proto::NONE.into()),
         Some(number) => Ok(number),
-        None if field.form.number => Err(value.expected("a whole number of won such as 4500")),
+        None if is_money() => Err(value.expected("a whole number of won such as 4500")),
         None => Err(value.expected(&format!("a whole number from 0 to {max}"))),
     }
 }

@@ -348,3 +348,14 @@ fn fields_of_an_encoded_message_can_be_read_and_set() {
     assert_eq!(request.text("id"), Some("b"));
     assert_eq!(ScheduleRequest::decode(request.into_bytes().as_slice()).expect("valid").id, "b");
 }
+
+#[test]
+fn only_an_error_about_money_mentions_won() {
+    for (name, text, is_money) in [
+        ("bosingak.v1.Progress", r#"{"done": -1}"#, false),
+        ("bosingak.product.v1.Product", r#"{"priceWon": -1}"#, true),
+    ] {
+        let error = encoded(name, text).map(drop).expect_err(name);
+        assert_eq!(error.expected.contains("won"), is_money, "{error:?}");
+    }
+}

@@ -13,6 +13,12 @@ impl ScheduleRequest {
     pub fn restarts(&self) -> bool {
         self.if_exists() == IfExists::Restart
     }
+
+    /// Returns whether it sets a field of dependencies, parents or concurrency keys. It then needs an id.
+    pub fn has_links(&self) -> bool {
+        let has_dependencies = !self.depends_on.is_empty() || self.ignore_failed_dependencies;
+        has_dependencies || !self.parent.is_empty() || self.children.is_some() || self.concurrency.is_some()
+    }
 }
 
 impl Operation {

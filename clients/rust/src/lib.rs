@@ -37,7 +37,7 @@
 //! | `builder` | [`Builder`] |
 //! | [`window`] | the state of the items of a [`StreamScheduler`] |
 //! | [`zoned`] | local times and time zones as `chrono` and `chrono-tz` types |
-//! | `scheduling` | calls for triggers, topics, series and executors |
+//! | `scheduling` | calls for triggers, their links, topics, series and executors |
 //! | `commerce` | calls for gifts, orders, payments, products and shops |
 //! | `admin` | calls for operators |
 
@@ -71,6 +71,7 @@ pub use call::ids::new_id;
 pub use commerce::record_watch::{GiftWatch, OrderWatch, RecordWatch, WatchRecord};
 pub use error::{Error, FieldViolation, Reason, Refusal, Repeat};
 pub use proto;
+pub use scheduling::links::id_for;
 pub use scheduling::schedule::Schedule;
 pub use scheduling::stream::{StreamOptions, StreamScheduler};
 pub use scheduling::watch::Watch;

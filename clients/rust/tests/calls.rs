@@ -182,3 +182,65 @@ async fn a_bulk_change_follows_all_pages_and_returns_the_total() {
     let client = Net::with(&["a:1"]).client(&["a:1"]).connect_lazy().unwrap();
     assert_eq!(client.requeue_dead_letters(TriggerFilter::default()).await.unwrap(), 5);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_generated_id_has_the_tag_of_its_links() {
+    let (net, client) = Net::with_client(&["a:1"]);
+    let stream = client.stream_scheduler(Default::default()).await;
+    let batch = client.batch_schedule(vec![client.schedule("t", "").depends_on(["a-{o7}"]).into_request().unwrap()]);
+    let made = [
+        (client.schedule("t", "").parent("report-{c9}").send().await, "{c9}-"),
+        (stream.schedule("t", "").strict().concurrency("shop-3", 5).send().await, "{shop-3}-"),
+        (batch.await.unwrap().remove(0), "{o7}-"),
+        (client.schedule("t", "").wait_for_dead_letters().children().send().await, ""),
+    ];
+    let ids = made.map(|(made, prefix)| {
+        let id = made.unwrap().id;
+        assert_eq!(id.strip_prefix(prefix).map(str::len), Some(36), "{id}");
+        id
+    });
+    let sent = ids.map(|id| net.truth.lock().triggers[&id].clone());
+    assert_eq!(sent[1].concurrency, Some(proto::v1::Concurrency { key: "shop-3".into(), limit: 5, strict: true }));
+    assert_eq!(sent[3].children, Some(proto::v1::Children { wait_for_dead_letters: true }));
+    assert!(sent.iter().all(|request| request.when.is_none()));
+    for (key, length) in [("k".repeat(89), 128), ("k".repeat(90), 0), ("a}b".to_owned(), 0)] {
+        assert_eq!(stream.schedule("t", "").concurrency(key, 1).send().await.unwrap().id.len(), length);
+    }
+    let unlinked = client.schedule("t", "").after(Duration::ZERO).parent("").send().await;
+    assert_eq!(unlinked.unwrap_err().to_string(), "parent: is empty");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_outlasts_hanging_nodes_and_an_outage() {
+    let (net, client) = Net::with_client(&["a:1", "b:1"]);
+    let (begun, second) = (tokio::time::Instant::now(), Duration::from_secs(1));
+    net.truth.lock().ends_at = Some(begun + 100 * second);
+    net.fault("a:1", Fault::Hang);
+    let outage = async {
+        tokio::time::sleep(20 * second).await;
+        assert!(net.calls("wait").contains(&"http://b:1".into()), "it has left the node that hangs");
+        net.kill("a:1");
+        net.kill("b:1");
+        tokio::time::sleep(60 * second).await;
+        net.start("a:1");
+    };
+    let (trigger, ()) = tokio::join!(client.wait(Default::default(), Duration::MAX), outage);
+    assert_eq!((trigger.unwrap().state(), begun.elapsed().as_secs()), (proto::v1::TriggerState::Cancelled, 100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_ends_at_its_deadline_or_with_a_permanent_error() {
+    let (net, client) = Net::with_client(&["a:1"]);
+    let not_found = Fault::Refuse(refusal(Code::NotFound, "NOT_FOUND", &[]));
+    for (fault, timeout, expected) in [
+        (None, 0, (0, "no answer within 0 ms")),
+        (None, 12, (12, "no answer within 12000 ms")),
+        (Some(not_found), 12, (0, "no (NOT_FOUND)")),
+        (Some(Fault::Hang), 1, (4, "no answer within 1000 ms")),
+    ] {
+        fault.into_iter().for_each(|fault| net.fault("a:1", fault));
+        let begun = tokio::time::Instant::now();
+        let error = client.wait(Default::default(), Duration::from_secs(timeout)).await.unwrap_err();
+        assert_eq!((begun.elapsed().as_secs(), error.to_string().as_str()), expected);
+    }
+}

@@ -46,7 +46,7 @@ pub fn done(trigger: &str, result: Kind) -> Result<Done, String> {
     let kind = of_trigger(trigger, result)?;
     let is_nothing = matches!(&kind, Kind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
     let business = Command { kind: Some(kind) }.encode_to_vec().into();
-    Ok(if is_nothing { Done::Nothing { business } } else { Done::Success { business } })
+    Ok(if is_nothing { Done::Nothing { business } } else { Done::success(business) })
 }
 
 /// Turns the outcome of an order's approval trigger into the decision: success approves the order, and a permanent
@@ -61,7 +61,7 @@ pub fn with_approval(trigger: &str, done: Done) -> Done {
     };
     let decide = sale::DecideOrder { sale: sale.to_owned(), order: order.to_owned(), approved, reason };
     let own = Own::of::<sale::Sales>(&sale::Command { kind: Some(sale::Kind::DecideOrder(decide)) });
-    Done::Success { business: Command { kind: Some(Kind::Own(own)) }.encode_to_vec().into() }
+    Done::success(Command { kind: Some(Kind::Own(own)) }.encode_to_vec().into())
 }
 
 /// Returns whether a trigger must be completed with a result, because its gift or order would otherwise wait forever. A

@@ -55,6 +55,7 @@ fn a_provider_that_was_not_reached_leaves_nothing_and_the_id_is_free_at_once() {
             executor: "e".into(),
         }),
         business: encoded(settle("g1", Outcome::NotReached, 0)),
+        output: Default::default(),
     };
     let answers = world.entry(vec![scheduler::command::Kind::Complete(completed), again]);
     assert!(matches!(answers[..], [Answer::Decided(_), Answer::Business(_)]), "{answers:?}");

@@ -90,7 +90,7 @@ fn sending_reads_no_row_alone() {
     let report = |work: &Work| {
         let id = triggers::parse(&work.id).expect("of a gift").subject;
         let business = encoded(taken(&id, 1, Channel::Kakao.into()));
-        Asked::Complete(Complete { report: work.report(), business })
+        Asked::Complete(Complete { report: work.report(), business, output: Default::default() })
     };
     let done = works.iter().map(report).collect();
     assert_eq!(single(&mut world, done), 0);

@@ -214,7 +214,8 @@ impl World {
     /// Completes a trigger with an optional result.
     pub fn done(&mut self, work: &Work, what: Option<Kind>) -> Answer {
         let business = what.map(encoded).unwrap_or_default();
-        self.entry(vec![Asked::Complete(Complete { report: work.report(), business })]).remove(0)
+        self.entry(vec![Asked::Complete(Complete { report: work.report(), business, output: Default::default() })])
+            .remove(0)
     }
 
     /// Lets the lease of a trigger expire, as if its executor had crashed.

@@ -25,12 +25,14 @@ fn report(world: &mut World, done: Done) {
     let [work] = &world.due(Purpose::Approve)[..] else { panic!("one approval") };
     let payload: serde_json::Value = serde_json::from_slice(&work.payload).expect("JSON");
     assert_eq!((work.topic.as_str(), &payload["userId"]), ("check", &"kim".into()));
-    let Done::Success { business } = with_approval(&work.id, done) else { panic!("a decision completes the trigger") };
+    let Done::Success { business, .. } = with_approval(&work.id, done) else {
+        panic!("a decision completes the trigger")
+    };
     world.done(work, Command::decode(business).expect("a command").kind);
 }
 
 fn approve(world: &mut World) {
-    report(world, Done::Success { business: bytes::Bytes::new() });
+    report(world, Done::success(bytes::Bytes::new()));
 }
 
 #[test]

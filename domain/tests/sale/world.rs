@@ -124,7 +124,11 @@ impl World {
 
     /// Completes a trigger with an optional result.
     pub fn done(&mut self, work: &Work, what: Option<Asked>) {
-        let complete = Complete { report: work.report(), business: what.map(encoded).unwrap_or_default() };
+        let complete = Complete {
+            report: work.report(),
+            business: what.map(encoded).unwrap_or_default(),
+            output: Default::default(),
+        };
         let replies = self.apply(vec![Proposed::Complete(complete)]).expect("no entry of these tests halts");
         assert!(matches!(replies[0], Replied::Decided(_)), "{replies:?}");
     }

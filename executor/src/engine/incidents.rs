@@ -13,6 +13,8 @@ pub(crate) enum Incident {
     Failed { error: String, is_permanent: bool },
     /// The handler snoozed, or was throttled.
     Postponed { reason: String },
+    /// The server does not accept the handler's output yet.
+    OutputDelayed { error: String },
     /// A shutdown stopped the handler.
     Interrupted,
     /// The server took the lease away from a running handler.

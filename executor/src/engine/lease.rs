@@ -2,7 +2,8 @@
 //!
 //! The server counts a lease from dispatch, but a handler gets its whole time from its own start. An extension makes up
 //! the difference. It is requested only when half of the lease has passed, so a fast handler causes no message. The
-//! exception is a topic with a maximum run time, which the server has to count from the handler's start.
+//! exception is a topic with a maximum run time, which the server has to count from the handler's start. New
+//! progress also causes an extension, which carries it. No extension gives the handler more time than it is allowed.
 
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ pub(super) struct Lease {
     started: Option<Duration>,
     /// The server still counts the maximum run time from before the handler's start.
     start_unreported: bool,
+    progress_unsent: bool,
     pending: Option<Extension>,
 }
 
@@ -44,9 +46,14 @@ struct Extension {
     reports_start: bool,
 }
 
+/// Returns the length of a delivery's lease.
+pub(super) fn length(delivery: &Delivery) -> Duration {
+    delivery.lease.and_then(|lease| lease.try_into().ok()).unwrap_or(LEASE_DEFAULT)
+}
+
 impl Lease {
     pub fn new(now: Duration, delivery: &Delivery, settings: &Settings, renews_to_max_run_time: bool) -> Self {
-        let length = delivery.lease.and_then(|lease| lease.try_into().ok()).unwrap_or(LEASE_DEFAULT);
+        let length = length(delivery);
         let max_run_time = delivery.max_run_time.and_then(|limit| Duration::try_from(limit).ok());
         let max_run_time = max_run_time.filter(|limit| !limit.is_zero());
         let extended = settings.extend_up_to.or(max_run_time.filter(|_| renews_to_max_run_time));
@@ -66,6 +73,7 @@ impl Lease {
             renewed: now,
             started: None,
             start_unreported: false,
+            progress_unsent: false,
             pending: None,
         }
     }
@@ -90,9 +98,15 @@ impl Lease {
         self.needed_until().saturating_sub(self.margin)
     }
 
+    /// Makes an extension due at once, or after the response to the pending one.
+    pub fn progressed(&mut self) {
+        self.progress_unsent = true;
+    }
+
     /// Records a request for an extension, and returns its `not_started` flag.
     pub fn request_extension(&mut self, now: Duration) -> bool {
         self.pending = Some(Extension { requested: now, reports_start: self.start_unreported });
+        self.progress_unsent = false;
         self.started.is_none() || self.start_unreported
     }
 
@@ -119,7 +133,7 @@ impl Lease {
     pub fn next_timer(&self) -> Duration {
         let extend_at = match self.started {
             _ if self.pending.is_some() => Duration::MAX,
-            Some(started) if self.start_unreported => started,
+            Some(started) if self.start_unreported || self.progress_unsent => started,
             _ if self.needed_until() > self.granted_until() => self.renewed.saturating_add(self.length / 2),
             _ => Duration::MAX,
         };

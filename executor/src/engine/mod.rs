@@ -34,8 +34,8 @@ use std::time::Duration;
 
 use client::retry::Backoff;
 use proto::v1::{
-    Deliveries, Delivery, ExtendResults, GoAway, OutcomeResult, OutcomeResults, OutcomeVerdict, SnoozeCause, Welcome,
-    WorkResponse, delivery_outcome, work_response,
+    Deliveries, Delivery, ExtendResults, GoAway, OutcomeResult, OutcomeResults, OutcomeVerdict, Progress, SnoozeCause,
+    Welcome, WorkResponse, delivery_outcome, work_response,
 };
 
 use crate::outcome::{self, Outcome};
@@ -50,6 +50,9 @@ use works::{Due, Work, Works};
 /// The backoff of a report that got a transient error.
 const REPORT_BACKOFF: Backoff =
     Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(2), multiplier_percent: 200 };
+
+/// The number of characters of a progress message that the server keeps.
+const PROGRESS_CHARS_MAX: usize = 200;
 
 /// The decisions of one executor over all partitions.
 #[derive(Debug)]
@@ -151,6 +154,13 @@ impl Engine {
     /// support this gets a retry with the same delay.
     pub fn snoozed(&mut self, now: Duration, work: WorkId, after: Duration, reason: String) {
         self.report(now, work, outcome::snooze(after, reason, SnoozeCause::Unspecified));
+    }
+
+    /// Records the progress of a running handler. The next [`Engine::advance`] sends it with an extension of the lease,
+    /// unless one is in flight. Every later extension and stream repeats it.
+    pub fn progress(&mut self, work: WorkId, progress: Progress) {
+        let message = outcome::cut(progress.message, PROGRESS_CHARS_MAX);
+        self.works.progressed(work, Progress { message, ..progress });
     }
 
     /// Moves to `now` and adds all actions that are due. Call it after events and at [`Engine::wake_at`].
@@ -315,7 +325,27 @@ impl Engine {
                 error.is_none_or(|error| error.is_retryable())
             }
         };
-        if is_transient {
+        if let Some(error) = result.error.as_ref().filter(|_| verdict == OutcomeVerdict::Error)
+            && let Some(report) = partition.outbox.with_output(result.sequence)
+        {
+            let (delivery, is_first, error) =
+                (report.delivery.clone(), report.failures == 0, client::Error::from_item(error));
+            if is_transient {
+                // The server takes no output while it is overloaded or being upgraded, which can outlast the lease.
+                let max = REPORT_BACKOFF.max.min(lease::length(&delivery) / 3);
+                partition.outbox.unsettled(now, result.sequence, &Backoff { max, ..REPORT_BACKOFF }, random);
+                partition.extend(held_lease(&delivery), false);
+                if is_first && error.reason().is_some_and(|reason| reason.as_str() == "UPGRADE_UNFINISHED") {
+                    self.record(&delivery, || Incident::OutputDelayed { error: error.to_string() });
+                }
+            } else {
+                // Another attempt would repeat the work, and its output would be rejected again.
+                let failure = Outcome::fail(format!("the server rejected the output: {error}")).into_proto();
+                partition.outbox.settled(result.sequence);
+                partition.outbox.report(delivery.clone(), failure.clone());
+                self.record_report(&delivery, &failure);
+            }
+        } else if is_transient {
             partition.outbox.unsettled(now, result.sequence, &REPORT_BACKOFF, random);
         } else if let Some(report) = partition.outbox.settled(result.sequence) {
             partition.forgotten += u64::from(verdict == OutcomeVerdict::Error);
@@ -379,7 +409,7 @@ impl Engine {
             };
             let partition = self.partitions.entry(work.delivery.partition).or_default();
             match due {
-                Due::Extend { not_started, .. } => partition.extend(held_lease(&work.delivery), not_started),
+                Due::Extend { not_started, .. } => partition.extend(work.held(), not_started),
                 Due::Expired(_) if !work.is_running() && partition.accepts_release => {
                     partition.release(work.delivery.clone());
                     self.works.remove(id);

@@ -10,9 +10,9 @@ use proto::v1::{Delivery, DeliveryOutcome, Failure, HeldLease, delivery_outcome}
 
 /// The maximum number of outcomes in one message: enough to amortize its cost, but too few to delay deliveries.
 pub(super) const REPORT_MAX: usize = 1_000;
-/// A message is full once its outcomes have this many bytes. Including the last outcome, it stays below 128 KiB, the
-/// lowest message size limit that a server can be configured with.
-const REPORT_BYTES: usize = 96 << 10;
+/// The most bytes of outcomes or leases in one message. It then stays below 128 KiB, the lowest message size limit that
+/// a server can be configured with. The largest outcome fits.
+pub(super) const MESSAGE_BYTES: usize = 96 << 10;
 
 /// The reports of one partition.
 #[derive(Debug, Default)]
@@ -35,7 +35,8 @@ type Position = (String, u32, (i64, i32), u64);
 pub(super) struct Report {
     pub delivery: Arc<Delivery>,
     pub outcome: delivery_outcome::Outcome,
-    failures: u32,
+    /// The number of transient errors so far.
+    pub failures: u32,
     retry_at: Option<Duration>,
 }
 
@@ -80,12 +81,15 @@ impl Outbox {
         let mut outcomes = Vec::with_capacity(self.unsent.len().min(REPORT_MAX));
         let mut bytes = 0;
         while outcomes.len() < REPORT_MAX
-            && bytes < REPORT_BYTES
             && let Some(sequence) = self.unsent.pop_first()
         {
             if let Some(report) = self.reports.get(&sequence) {
                 let outcome = report.outcome(sequence, accepts_snooze);
                 bytes += outcome.encoded_len();
+                if bytes > MESSAGE_BYTES && !outcomes.is_empty() {
+                    self.unsent.insert(sequence);
+                    break;
+                }
                 outcomes.push(outcome);
             }
         }
@@ -166,6 +170,12 @@ impl Outbox {
     pub fn find(&self, id: &str, generation: u64) -> Option<(u64, &Report)> {
         let sequence = *self.by_key.get(&(id.to_owned(), generation))?;
         self.reports.get(&sequence).map(|report| (sequence, report))
+    }
+
+    /// Returns a pending report if it is a success with an output.
+    pub fn with_output(&self, sequence: u64) -> Option<&Report> {
+        let report = self.reports.get(&sequence)?;
+        matches!(&report.outcome, delivery_outcome::Outcome::Success(it) if !it.output.is_empty()).then_some(report)
     }
 
     /// Resends a report under the newer lease, for work that was delivered again after it had succeeded.

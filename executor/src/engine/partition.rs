@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use prost::Message as _;
 use proto::v1::work_request::Message;
 use proto::v1::{Delivery, Drain, Extend, HeldLease, OutcomeReport, Release, WorkRequest, delivery_outcome};
 
 use super::Action;
 use super::link::Link;
-use super::outbox::Outbox;
+use super::outbox::{MESSAGE_BYTES, Outbox};
 use super::window::Window;
 
 /// The longest wait for the server to confirm a drain.
@@ -84,8 +85,16 @@ impl Partition {
         if let Some(credit) = self.window.take_unsent() {
             send(Message::Credit(credit));
         }
-        for (leases, not_started) in std::mem::take(&mut self.extend).into_iter().zip([false, true]) {
-            if !leases.is_empty() {
+        for (all, not_started) in std::mem::take(&mut self.extend).into_iter().zip([false, true]) {
+            let mut all = all.into_iter().peekable();
+            while all.peek().is_some() {
+                let mut bytes = 0;
+                let mut fits = |lease: &HeldLease| {
+                    let is_first = bytes == 0;
+                    bytes += lease.encoded_len();
+                    is_first || bytes <= MESSAGE_BYTES
+                };
+                let leases = std::iter::from_fn(|| all.next_if(&mut fits)).collect();
                 send(Message::Extend(Extend { leases, not_started }));
             }
         }
@@ -122,5 +131,6 @@ pub(super) fn held_lease(delivery: &Delivery) -> HeldLease {
         generation: delivery.generation,
         token: delivery.token,
         attempt: delivery.attempt,
+        progress: None,
     }
 }

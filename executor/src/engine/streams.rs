@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use prost::Message;
 use proto::v1::{Hello, work_request};
 
-use super::partition::{held_lease, request};
+use super::outbox::MESSAGE_BYTES;
+use super::partition::request;
 use super::window::Window;
+use super::works::Work;
 use super::{Action, Engine, StreamId};
 
 /// The interval at which leaders are requested while a partition has no stream.
@@ -165,8 +168,11 @@ impl Engine {
     pub(super) fn hello(&self, number: u32) -> Hello {
         let partition = &self.partitions[&number];
         let unfinished = self.works.of_partition(number).into_iter().filter_map(|id| self.works.get(id));
-        let mut held: Vec<_> =
-            unfinished.map(|work| held_lease(&work.delivery)).chain(partition.outbox.held()).collect();
+        let mut held: Vec<_> = unfinished.map(Work::held).chain(partition.outbox.held()).collect();
+        // Progress must not make the hello too large. The extensions after the welcome repeat it.
+        if held.iter().map(Message::encoded_len).sum::<usize>() > MESSAGE_BYTES {
+            held.iter_mut().for_each(|lease| lease.progress = None);
+        }
         // The server concludes that work of the same instance has never run if it is missing from `held`. Forgotten
         // work may have run, so it changes the instance. The multiplier keeps the new instance different from that of a
         // process with a neighbouring seed.

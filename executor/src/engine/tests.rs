@@ -2,6 +2,7 @@
 
 mod backlog;
 mod control;
+mod outputs;
 mod routes;
 mod stopping;
 
@@ -21,12 +22,13 @@ struct Script {
     logged: Vec<String>,
     last_work: WorkId,
     counter: u64,
+    largest_message: usize,
 }
 
 impl Script {
     fn new(settings: Settings) -> Self {
         let engine = Engine::new(settings);
-        Script { engine, now: Duration::ZERO, logged: Vec::new(), last_work: 0, counter: 0 }
+        Script { engine, now: Duration::ZERO, logged: Vec::new(), last_work: 0, counter: 0, largest_message: 0 }
     }
 
     /// Returns an engine whose stream 1 is connected to partition 0 at node `a`. The server accepts no releases.
@@ -127,15 +129,19 @@ impl Script {
                     continue;
                 }
                 Action::Dial { stream, endpoint, hello } => {
+                    self.largest_message = self.largest_message.max(prost::Message::encoded_len(&hello));
                     let Some(work_request::Message::Hello(hello)) = hello.message else {
                         panic!("the first message is the hello")
                     };
-                    let held: Vec<_> = hello.held.iter().map(|lease| lease.id.as_str()).collect();
+                    let held: Vec<_> = hello.held.iter().map(held).collect();
                     let route = if hello.direct { "" } else { " forwarded" };
                     format!("dial {stream} {endpoint} held [{}]{route}", held.join(" "))
                 }
                 Action::HangUp { stream } => format!("hang up {stream}"),
-                Action::Send { stream, request } => format!("send {stream} {}", sent(&request)),
+                Action::Send { stream, request } => {
+                    self.largest_message = self.largest_message.max(prost::Message::encoded_len(&request));
+                    format!("send {stream} {}", sent(&request))
+                }
                 Action::Start { work, delivery, .. } => {
                     self.last_work = work;
                     format!("start {} attempt {}", delivery.id, delivery.attempt)
@@ -149,6 +155,11 @@ impl Script {
             self.logged.push(line);
         }
     }
+}
+
+/// Describes a lease as `ID`, or as `ID@DONE` if it has progress.
+fn held(lease: &HeldLease) -> String {
+    lease.progress.as_ref().map_or_else(|| lease.id.clone(), |progress| format!("{}@{}", lease.id, progress.done))
 }
 
 fn sent(request: &WorkRequest) -> String {
@@ -172,7 +183,7 @@ fn sent(request: &WorkRequest) -> String {
             format!("outcomes {}", outcomes.collect::<Vec<_>>().join(", "))
         }
         Message::Extend(extend) => {
-            let ids: Vec<_> = extend.leases.iter().map(|lease| lease.id.as_str()).collect();
+            let ids: Vec<_> = extend.leases.iter().map(held).collect();
             format!("extend {}{}", ids.join(" "), if extend.not_started { " not started" } else { "" })
         }
         Message::Drain(_) => "drain".to_owned(),

@@ -4,9 +4,10 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::v1::{Delivery, HeldLease};
+use proto::v1::{Delivery, HeldLease, Progress};
 
 use super::lease::Lease;
+use super::partition::held_lease;
 use super::stopping::Stopping;
 use super::{Settings, WorkId};
 
@@ -34,6 +35,7 @@ pub(super) struct Works {
 pub(super) struct Work {
     pub delivery: Arc<Delivery>,
     pub lease: Lease,
+    progress: Option<Box<Progress>>,
     timer: Duration,
 }
 
@@ -53,7 +55,7 @@ impl Works {
         if delivery.run_alone {
             self.alone.get_or_insert(id);
         }
-        let work = Work { timer: lease.next_timer(), lease, delivery };
+        let work = Work { timer: lease.next_timer(), lease, delivery, progress: None };
         self.timers.insert((work.timer, id));
         self.by_key.insert((work.delivery.id.clone(), work.delivery.generation), id);
         self.queue.push_back(id);
@@ -147,10 +149,23 @@ impl Works {
         }
     }
 
+    /// Records the newest progress of a running handler.
+    pub fn progressed(&mut self, id: WorkId, progress: Progress) {
+        if let Some(work) = self.works.get_mut(&id).filter(|work| work.progress.as_deref() != Some(&progress)) {
+            work.progress = Some(Box::new(progress));
+            work.lease.progressed();
+            self.set_timer(id);
+        }
+    }
+
     /// Records that a new stream has adopted a lease.
     pub fn adopted(&mut self, id: WorkId) {
         if let Some(work) = self.works.get_mut(&id) {
             work.lease.adopted();
+            // The hello may have had no room for it.
+            if work.progress.is_some() {
+                work.lease.progressed();
+            }
             self.set_timer(id);
         }
     }
@@ -213,6 +228,11 @@ impl Works {
 }
 
 impl Work {
+    /// Returns the lease, with the newest progress.
+    pub fn held(&self) -> HeldLease {
+        HeldLease { progress: self.progress.as_deref().cloned(), ..held_lease(&self.delivery) }
+    }
+
     pub fn is_running(&self) -> bool {
         self.lease.started().is_some()
     }

@@ -1,24 +1,25 @@
 //! The handler that runs a command for each trigger.
 
+mod pipes;
 mod process_group;
-mod stderr;
 
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use rustix::process::Signal;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use crate::delivery::Delivery;
 use crate::handler::Handler;
-use crate::handlers::token_text;
+use crate::handlers::{links, token_text};
 use crate::outbound::{delay_seconds, rfc3339};
-use crate::outcome::Outcome;
+use crate::outcome::{DataError, OUTPUT_BYTES_MAX, Outcome};
 use process_group::ProcessGroup;
 
 /// The exit code of sysexits.h for invalid input. The trigger fails permanently.
@@ -33,12 +34,15 @@ const GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
 const SIGNAL_SPREAD: Duration = Duration::from_millis(250);
 /// The delay for `retry-after: 0`. Rate limiters that round down ask for 0, which would be a busy loop.
 const SNOOZE_FOR_ZERO: Duration = Duration::from_secs(1);
+/// The size of `BOSINGAK_DEPENDENCIES`. All outputs of a delivery fit, and Linux allows 128 KiB in one variable.
+const DEPENDENCIES_BYTES_MAX: usize = 120 << 10;
 
 /// A handler that runs a command for each trigger. The command gets the payload on standard input, and the trigger's
 /// metadata in `BOSINGAK_*` environment variables.
 ///
 /// Exit code 0 is success, and 65 (EX_DATAERR) is a permanent failure. Any other exit, such as 75 (EX_TEMPFAIL), is
-/// retried. The end of standard error becomes the error text. The command shares the executor's standard output.
+/// retried. The end of standard error becomes the error text. The command shares the executor's standard output,
+/// except with [`Exec::keep_output`].
 ///
 /// To snooze, the command writes `retry-after: SECONDS` as the last line of standard error and exits with 75.
 ///
@@ -48,17 +52,19 @@ const SNOOZE_FOR_ZERO: Duration = Duration::from_secs(1);
 ///
 /// Environment: `BOSINGAK_NAMESPACE`, `_ID`, `_TOPIC`, `_SHARD_KEY`, `_PARTITION`, `_GENERATION`, `_ATTEMPT`, `_DUE`
 /// and `_FIRED` (RFC 3339, UTC), `_FENCING_TOKEN` (`epoch.term.counter`), `_IDEMPOTENCY_KEY`, `_LEASE_MS` (time left),
-/// `_LABELS` (a JSON object) and `_TRACEPARENT` (empty without a trace).
+/// `_LABELS` (a JSON object), `_TRACEPARENT` (empty without a trace), `_DEPENDENCIES` (a JSON list) and `_CHILD_COUNTS`
+/// (a JSON object, or empty).
 #[derive(Clone, Debug)]
 pub struct Exec {
     program: OsString,
     args: Vec<OsString>,
+    keeps_output: bool,
 }
 
 impl Exec {
     /// Creates a handler that runs a program with these arguments.
     pub fn new(program: impl Into<OsString>, args: impl IntoIterator<Item = impl Into<OsString>>) -> Self {
-        Exec { program: program.into(), args: args.into_iter().map(Into::into).collect() }
+        Exec { program: program.into(), args: args.into_iter().map(Into::into).collect(), keeps_output: false }
     }
 
     /// Creates a handler that runs `sh -c LINE`.
@@ -66,12 +72,19 @@ impl Exec {
         Exec::new("sh", [OsString::from("-c"), line.into()])
     }
 
+    /// Stores the standard output of a successful command as the trigger's output. More than 64 KiB stops the command,
+    /// and is a permanent failure.
+    #[must_use]
+    pub fn keep_output(self) -> Self {
+        Exec { keeps_output: true, ..self }
+    }
+
     fn spawn(&self, delivery: &Delivery) -> std::io::Result<Child> {
         Command::new(&self.program)
             .args(&self.args)
             .envs(environment(delivery))
             .stdin(Stdio::piped())
-            .stdout(Stdio::inherit())
+            .stdout(if self.keeps_output { Stdio::piped() } else { Stdio::inherit() })
             .stderr(Stdio::piped())
             .process_group(0)
             .spawn()
@@ -103,15 +116,17 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut result: oneshot::S
         // The job does not wait for this task: a background program may hold the pipe without reading it.
         tokio::spawn(async move { stdin.write_all(&payload).await });
     }
-    let pipe = child.stderr.take().expect("standard error is piped");
+    let (stdout, stderr) = (child.stdout.take(), child.stderr.take().expect("standard error is piped"));
     let mut group = ProcessGroup::new(child);
     let (ended, has_ended) = oneshot::channel();
+    let too_large = Notify::new();
     let run = async {
         let status = tokio::select! {
             // A command that has just ended by itself keeps its background programs.
             biased;
             status = group.wait() => Some(status),
             () = result.closed() => None,
+            () = too_large.notified() => None,
         };
         if status.is_none() {
             group.terminate(if delivery.time_left().is_zero() { GRACE_AT_LEASE_END } else { GRACE }).await;
@@ -119,8 +134,12 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut result: oneshot::S
         let _ = ended.send(());
         status
     };
-    let (status, tail) = tokio::join!(run, stderr::relay(pipe, has_ended));
+    let has_ended = has_ended.shared();
+    let (status, output, tail) =
+        tokio::join!(run, pipes::collect(stdout, has_ended.clone(), &too_large), pipes::relay(stderr, has_ended));
     let _ = result.send(match status {
+        _ if output.as_ref().is_some_and(|it| it.len() > OUTPUT_BYTES_MAX) => Outcome::fail(DataError::OutputTooLarge),
+        Some(Ok(status)) if status.success() => output.map_or(Outcome::Success, |output| delivery.succeed_with(output)),
         Some(Ok(status)) if is_terminated(status) => {
             // A supervisor signals all processes of a service, and the command may get its signal first.
             tokio::time::sleep(SIGNAL_SPREAD).await;
@@ -139,10 +158,8 @@ fn is_terminated(status: ExitStatus) -> bool {
     [Signal::TERM, Signal::INT].iter().any(|known| signal == Some(known.as_raw()))
 }
 
+/// Returns the outcome of a command that has failed.
 fn outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
-    if status.success() {
-        return Outcome::Success;
-    }
     let ended = match (status.code(), status.signal()) {
         (Some(code), _) => format!("exit code {code}"),
         (None, Some(signal)) => format!("killed by signal {signal}"),
@@ -184,6 +201,8 @@ fn environment(delivery: &Delivery) -> Vec<(&'static str, String)> {
         ("BOSINGAK_LEASE_MS", delivery.time_left().as_millis().to_string()),
         ("BOSINGAK_LABELS", serde_json::json!(delivery.labels()).to_string()),
         ("BOSINGAK_TRACEPARENT", delivery.traceparent().unwrap_or_default().to_owned()),
+        ("BOSINGAK_DEPENDENCIES", links::dependencies(delivery, DEPENDENCIES_BYTES_MAX).unwrap_or_else(|| "[]".into())),
+        ("BOSINGAK_CHILD_COUNTS", links::child_counts(delivery).unwrap_or_default()),
     ]
 }
 

@@ -16,7 +16,7 @@ use reqwest::{Client, Url};
 use crate::delivery::Delivery;
 use crate::handler::Handler;
 use crate::outbound::{self, Roots};
-use crate::outcome::Outcome;
+use crate::outcome::{OUTPUT_BYTES_MAX, Outcome};
 pub use headers::HeaderError;
 use response::Redirect;
 use signature::Signer;
@@ -52,6 +52,7 @@ pub struct UrlError(String);
 ///
 /// - `bosingak-namespace`, `-id`, `-topic`, `-partition`, `-generation`, `-attempt`, `-due` and `-fired` (RFC 3339,
 ///   UTC), `-fencing-token` (`epoch.term.counter`), and `-traceparent` if the trigger has one.
+/// - `bosingak-dependencies` and `bosingak-child-counts`, as JSON, if the trigger has dependencies or children.
 /// - `idempotency-key`, and the headers added with [`Http::header`].
 /// - `content-type`, from the trigger's label of that name, or else from [`Http::header`]. Without either, it is
 ///   `application/json` for JSON, `application/octet-stream` for other data, and absent for an empty payload.
@@ -64,6 +65,7 @@ pub struct Http {
     own: HeaderMap,
     signer: Signer,
     retried: Statuses,
+    keeps_output: bool,
 }
 
 impl Http {
@@ -82,7 +84,14 @@ impl Http {
 
     fn with(client: reqwest::ClientBuilder, url: Url) -> Result<Self, UrlError> {
         let client = client.build().map_err(|error| UrlError(outbound::cause_of(&error)))?;
-        Ok(Http { client, url, own: HeaderMap::new(), signer: Signer::default(), retried: Statuses::transient() })
+        Ok(Http {
+            client,
+            url,
+            own: HeaderMap::new(),
+            signer: Signer::default(),
+            retried: Statuses::transient(),
+            keeps_output: false,
+        })
     }
 
     /// Adds a header to each request. A name that is added twice is sent twice. Returns an error for an invalid name or
@@ -120,6 +129,12 @@ impl Http {
         self
     }
 
+    /// Stores the body of a 2xx response as the trigger's output. More than 64 KiB is a permanent failure.
+    #[must_use]
+    pub fn keep_output(self) -> Self {
+        Http { keeps_output: true, ..self }
+    }
+
     async fn post(self, delivery: Delivery) -> Outcome {
         let mut headers = match headers::of(&delivery, &self.own) {
             Ok(headers) => headers,
@@ -137,10 +152,15 @@ impl Http {
                 .body(delivery.payload().clone());
             let response = match request.send().await {
                 Ok(response) => response,
-                Err(error) if error.is_timeout() && !error.is_connect() => return timed_out(&delivery),
-                Err(error) => return Outcome::retry(outbound::cause_of(&error)),
+                Err(error) => return failed(&delivery, &error),
             };
             match response::redirect(&url, response.status(), response.headers()) {
+                Redirect::None if self.keeps_output && response.status().is_success() => {
+                    return match response::beginning(response, OUTPUT_BYTES_MAX + 1).await {
+                        (body, None) => delivery.succeed_with(body),
+                        (_, Some(error)) => failed(&delivery, &error),
+                    };
+                }
                 Redirect::None => return response::outcome(&delivery, response, &self.retried).await,
                 Redirect::Follow(next) => url = next,
                 Redirect::Refuse(why) => return response::retry(&delivery, response::delay(response.headers()), why),
@@ -156,8 +176,11 @@ impl Handler for Http {
     }
 }
 
-/// Returns the outcome of a request that got no response before the handler's deadline.
-fn timed_out(delivery: &Delivery) -> Outcome {
+/// Returns the outcome of a request that got no complete response.
+fn failed(delivery: &Delivery, error: &reqwest::Error) -> Outcome {
+    if !error.is_timeout() || error.is_connect() {
+        return Outcome::retry(outbound::cause_of(error));
+    }
     Outcome::retry(if delivery.as_proto().max_run_time.is_some_and(|limit| limit != Default::default()) {
         "no response in time: the limit is the topic's maximum run time, or --extend-leases if that is shorter"
     } else {

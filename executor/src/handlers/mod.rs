@@ -2,6 +2,7 @@
 
 mod exec;
 mod http;
+mod links;
 
 pub use exec::Exec;
 pub use http::{HeaderError, Http, StatusError, UrlError};
@@ -20,7 +21,8 @@ fn describe(delivery: &crate::Delivery, outcome: crate::Outcome) -> String {
 
     let delay = |after: prost_types::Duration| std::time::Duration::try_from(after).expect("a delay");
     match delivery.report(outcome) {
-        Report::Success(_) => "done".to_owned(),
+        Report::Success(success) if success.output.is_empty() => "done".to_owned(),
+        Report::Success(success) => format!("done with {}", success.output.escape_ascii()),
         Report::Fail(failure) => format!("never: {}", failure.error),
         Report::Retry(Failure { error, retry_after: None, .. }) => format!("again: {error}"),
         Report::Retry(Failure { error, retry_after: Some(after), at_least, .. }) => {

@@ -111,7 +111,8 @@ impl WorkerOptions {
             crate::metrics::serve(address).map_err(refuse)?;
         }
         if let Some(command) = &run.exec {
-            builder = self.for_each_topic(builder, Exec::shell(command));
+            let exec = Exec::shell(command);
+            builder = self.for_each_topic(builder, if self.keep_output { exec.keep_output() } else { exec });
         } else if let Some(url) = &run.http {
             builder = self.for_each_topic(builder, self.http(url)?);
         } else if let Some(file) = &run.gift {
@@ -142,6 +143,7 @@ impl WorkerOptions {
             let keys = signing_keys(key.expose()).map_err(|message| Error { field: "sign_key_file", message })?;
             http = keys.iter().fold(http, |http, key| http.also_signed_with(key.as_bytes()));
         }
+        let http = if self.keep_output { http.keep_output() } else { http };
         Ok(self.retry_status.iter().fold(http, Http::retry_statuses))
     }
 }

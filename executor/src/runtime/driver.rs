@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::Observers;
 use super::connections::{Connections, NodeEvent};
-use super::jobs::{JobEnd, Jobs};
+use super::jobs::{JobEnd, JobEvent, Jobs};
 use super::log::JobLog;
 use super::{Executor, PoolId, Summary};
 use crate::delivery::Delivery;
@@ -24,6 +24,8 @@ use crate::outcome::Outcome;
 const EPOCH_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The latest deadline of a handler, a century. An unlimited extension would overflow the clock.
 const DEADLINE_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
+/// How long progress is collected before it is sent.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct Driver {
     pools: Vec<Pool>,
@@ -31,6 +33,8 @@ pub(super) struct Driver {
     started: Instant,
     connections: Connections,
     jobs: Jobs,
+    /// The time at which the collected progress goes to the engines.
+    progress_at: Option<Duration>,
     log: JobLog,
     observers: Observers,
     trouble: Monitor,
@@ -76,7 +80,11 @@ impl Pool {
 }
 
 impl Driver {
-    pub fn new(executor: Executor, events: mpsc::Sender<NodeEvent>, job_ends: mpsc::UnboundedSender<JobEnd>) -> Self {
+    pub fn new(
+        executor: Executor,
+        events: mpsc::Sender<NodeEvent>,
+        job_events: mpsc::UnboundedSender<JobEvent>,
+    ) -> Self {
         let Executor { client, pools, handlers, never_alone, renews_to_max_run_time, observers, .. } = executor;
         let pool = |settings| {
             // The seed identifies this process, and keeps executors from reconnecting in step after a failover.
@@ -91,7 +99,8 @@ impl Driver {
             pools: pools.into_iter().map(pool).collect(),
             started: Instant::now(),
             connections: Connections::new(client, events),
-            jobs: Jobs::new(handlers, job_ends),
+            jobs: Jobs::new(handlers, job_events),
+            progress_at: None,
             log: JobLog::default(),
             observers,
             trouble: Monitor::default(),
@@ -127,7 +136,14 @@ impl Driver {
         }
     }
 
-    pub fn on_job_end(&mut self, JobEnd { pool, work, report }: JobEnd) {
+    pub fn on_job_event(&mut self, event: JobEvent) {
+        match event {
+            JobEvent::End(end) => self.on_job_end(end),
+            JobEvent::Progress => self.progress_at = Some(self.started.elapsed() + PROGRESS_INTERVAL),
+        }
+    }
+
+    fn on_job_end(&mut self, JobEnd { pool, work, report }: JobEnd) {
         let was_aborted = !self.jobs.remove(pool, work);
         let (now, pool) = (self.started.elapsed(), &mut self.pools[pool]);
         pool.wake_at = Some(Duration::ZERO);
@@ -158,6 +174,12 @@ impl Driver {
     pub fn advance(&mut self) {
         let now = self.started.elapsed();
         self.log.advance(now);
+        if self.progress_at.take_if(|at| *at <= now).is_some() {
+            for ((pool, work), progress) in self.jobs.take_progress() {
+                self.pools[pool].engine.progress(work, progress);
+                self.pools[pool].wake_at = Some(Duration::ZERO);
+            }
+        }
         for id in 0..self.pools.len() {
             let pool = &mut self.pools[id];
             if pool.wake_at.is_none_or(|at| at > now) {
@@ -176,7 +198,7 @@ impl Driver {
 
     pub fn wake_at(&self) -> Option<Instant> {
         let pools = self.pools.iter().map(|pool| pool.wake_at);
-        self.started.checked_add(pools.chain([self.trouble.wake_at()]).flatten().min()?)
+        self.started.checked_add(pools.chain([self.trouble.wake_at(), self.progress_at]).flatten().min()?)
     }
 
     pub fn has_handlers(&self) -> bool {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::FutureExt;
-use proto::v1::delivery_outcome;
+use parking_lot::Mutex;
+use proto::v1::{Progress, delivery_outcome};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 
@@ -20,11 +21,27 @@ use crate::outcome::{Outcome, RETRY_AFTER_MAX};
 /// The handlers of all pools. Their tasks end when this is dropped.
 pub(super) struct Jobs {
     handlers: HashMap<String, Arc<dyn Handler>>,
-    /// The concurrency bounds this queue.
-    ends: mpsc::UnboundedSender<JobEnd>,
     tasks: JoinSet<()>,
     running: HashMap<(PoolId, WorkId), AbortHandle>,
-    is_draining: Arc<AtomicBool>,
+    shared: Arc<Shared>,
+}
+
+/// The state that all handlers share with the executor.
+#[derive(Debug)]
+struct Shared {
+    /// The concurrency bounds this queue.
+    events: mpsc::UnboundedSender<JobEvent>,
+    is_draining: AtomicBool,
+    /// The newest progress of each handler, until the executor takes it. The wrapper keeps deliveries unwind safe.
+    progress: AssertUnwindSafe<Mutex<HashMap<(PoolId, WorkId), Progress>>>,
+}
+
+/// A message from the handlers to the executor.
+#[derive(Debug)]
+pub(super) enum JobEvent {
+    End(JobEnd),
+    /// [`Jobs::take_progress`] has values again.
+    Progress,
 }
 
 /// The end of a handler.
@@ -41,25 +58,29 @@ pub(super) struct JobEnd {
 struct EndSender {
     pool: PoolId,
     work: WorkId,
-    ends: mpsc::UnboundedSender<JobEnd>,
     has_sent: AtomicBool,
-    is_draining: Arc<AtomicBool>,
+    shared: Arc<Shared>,
 }
 
 impl Jobs {
-    pub fn new(handlers: HashMap<String, Arc<dyn Handler>>, ends: mpsc::UnboundedSender<JobEnd>) -> Self {
-        Jobs { handlers, ends, tasks: JoinSet::new(), running: HashMap::new(), is_draining: Arc::default() }
+    pub fn new(handlers: HashMap<String, Arc<dyn Handler>>, events: mpsc::UnboundedSender<JobEvent>) -> Self {
+        let shared = Arc::new(Shared { events, is_draining: AtomicBool::new(false), progress: Default::default() });
+        Jobs { handlers, tasks: JoinSet::new(), running: HashMap::new(), shared }
+    }
+
+    /// Returns the progress that was reported since the last call.
+    pub fn take_progress(&self) -> HashMap<(PoolId, WorkId), Progress> {
+        std::mem::take(&mut self.shared.progress.lock())
     }
 
     /// Tells the handlers that the executor is shutting down.
     pub fn drain(&self) {
-        self.is_draining.store(true, Ordering::Relaxed);
+        self.shared.is_draining.store(true, Ordering::Relaxed);
     }
 
     pub fn start(&mut self, pool: PoolId, work: WorkId, delivery: Delivery) {
         self.reap();
-        let (ends, is_draining) = (self.ends.clone(), self.is_draining.clone());
-        let end = Arc::new(EndSender { pool, work, ends, has_sent: AtomicBool::new(false), is_draining });
+        let end = Arc::new(EndSender { pool, work, has_sent: AtomicBool::new(false), shared: self.shared.clone() });
         let delivery = delivery.with_guard(end.clone());
         let handler = self.handlers.get(delivery.topic()).cloned();
         let task = self.tasks.spawn(async move {
@@ -98,14 +119,22 @@ impl EndSender {
     fn send(&self, report: Option<delivery_outcome::Outcome>) {
         if !self.has_sent.swap(true, Ordering::Relaxed) {
             // This fails only if the executor has ended.
-            let _ = self.ends.send(JobEnd { pool: self.pool, work: self.work, report });
+            let _ = self.shared.events.send(JobEvent::End(JobEnd { pool: self.pool, work: self.work, report }));
         }
     }
 }
 
 impl Guard for EndSender {
     fn is_draining(&self) -> bool {
-        self.is_draining.load(Ordering::Relaxed)
+        self.shared.is_draining.load(Ordering::Relaxed)
+    }
+
+    fn progress(&self, progress: Progress) {
+        let mut all = self.shared.progress.lock();
+        if all.is_empty() {
+            let _ = self.shared.events.send(JobEvent::Progress);
+        }
+        all.insert((self.pool, self.work), progress);
     }
 }
 

@@ -115,13 +115,13 @@ impl Executor {
         interrupt: impl Future<Output = ()>,
     ) -> Summary {
         let (events, mut inbox) = mpsc::channel(EVENTS_MAX);
-        let (job_ends, mut ended_jobs) = mpsc::unbounded_channel();
+        let (job_events, mut job_inbox) = mpsc::unbounded_channel();
         let drain_timeout = self.drain_timeout;
-        let mut driver = Driver::new(self, events, job_ends);
+        let mut driver = Driver::new(self, events, job_events);
         tokio::pin!(shutdown, interrupt);
         let mut deadline: Option<Deadline> = None;
         let mut is_interrupted = false;
-        let (mut received, mut ended) = (Vec::new(), Vec::new());
+        let (mut received, mut of_jobs) = (Vec::new(), Vec::new());
         loop {
             if deadline.as_mut().is_some_and(|deadline| deadline.take_interrupt(Instant::now())) {
                 driver.interrupt();
@@ -146,12 +146,12 @@ impl Executor {
                     deadline.get_or_insert_with(|| Deadline::new(Instant::now(), None)).expire();
                 }
                 _ = inbox.recv_many(&mut received, EVENT_BATCH) => {}
-                _ = ended_jobs.recv_many(&mut ended, EVENT_BATCH) => {}
+                _ = job_inbox.recv_many(&mut of_jobs, EVENT_BATCH) => {}
                 () = sleep_until(wake.into_iter().flatten().min()) => {}
             }
             // A busy inbox must not delay the outcomes, or a job that has finished could reach its time limit.
-            ended.extend(std::iter::from_fn(|| ended_jobs.try_recv().ok()));
-            ended.drain(..).for_each(|end| driver.on_job_end(end));
+            of_jobs.extend(std::iter::from_fn(|| job_inbox.try_recv().ok()));
+            of_jobs.drain(..).for_each(|event| driver.on_job_event(event));
             received.drain(..).for_each(|event| driver.on_node_event(event));
         }
     }

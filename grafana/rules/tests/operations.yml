@@ -80,6 +80,26 @@ tests:
               summary: 'shop/mail is still paused in cluster c'
               description: 'It has been paused for 1h 1m 0s, and work is waiting or is due within 12 hours.'
               runbook_url: 'docs/runbooks/BosingakPauseForgotten.md'
+  - name: 'a trigger stays blocked for a day; a busy key moves on; a restarted replica is briefly behind'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_topic_blocked_seconds{cluster="c", node="1", partition="0", namespace="shop", topic="ship"}', values: '86100+60x20'}
+      - {series: 'bosingak_topic_blocked_seconds{cluster="c", node="2", partition="0", namespace="shop", topic="ship"}', values: '86100+60x20'}
+      - {series: 'bosingak_topic_blocked_seconds{cluster="c", node="1", partition="1", namespace="shop", topic="ship"}', values: '0x20'}
+      - {series: 'bosingak_topic_blocked_seconds{cluster="c", node="1", partition="0", namespace="shop", topic="sync"}', values: '80000x20'}
+      - {series: 'bosingak_topic_blocked_seconds{cluster="c", node="2", partition="0", namespace="shop", topic="sync"}', values: '_x7 200000x2 80000x10'}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: BosingakBlockedTooLong
+        exp_alerts: []
+      - eval_time: 11m
+        alertname: BosingakBlockedTooLong
+        exp_alerts:
+          - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'ship', severity: 'warning'}
+            exp_annotations:
+              summary: 'shop/ship has a trigger that stays blocked in cluster c'
+              description: 'It is 1d 0h 6m 0s past its due time, and still waits for a dependency, its children or its concurrency key.'
+              runbook_url: 'docs/runbooks/BosingakBlockedTooLong.md'
   - name: 'an old and a new topic fail; one also completes; the few failures of another are reported by two replicas'
     interval: 1m
     input_series:

@@ -40,7 +40,7 @@ impl Fed {
 /// When the leader must propose an entry even if there are no commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextEntry {
-    /// Soon, because a sweep is unfinished.
+    /// Soon, because a sweep or the moves of linked triggers are unfinished.
     Owed,
     /// At this time.
     At(Timestamp),
@@ -77,11 +77,12 @@ impl Default for Dues {
 impl Dues {
     /// Rebuilds the wheel from the rows, after a start or after installing a snapshot.
     pub fn restore(&mut self, rows: &dyn Read) -> Result<(), StoreError> {
-        let mut wheel = Wheel::new(read::status(rows)?.watermark());
+        let status = read::status(rows)?;
+        let mut wheel = Wheel::new(status.watermark());
         for row in read::minute_counts(rows)? {
             wheel.load_minute(row.lane, row.minute, signed(row.count));
         }
-        *self = Dues { wheel, wheels: self.wheels + 1, owed: false };
+        *self = Dues { wheel, wheels: self.wheels + 1, owed: status.follow_ups_end > 0 };
         Ok(())
     }
 
@@ -106,7 +107,7 @@ impl Dues {
                 }
                 // From this effect the dispatcher learns of new topics, and of triggers that were already due when
                 // inserted.
-                Some(effect)
+                (lane.class() != Class::Blocked).then_some(effect)
             }
             Effect::Removed { lane, position } => {
                 if waits(lane, position, applied.watermark) {
@@ -167,6 +168,7 @@ impl Dues {
             self.wheel.advance(next.at);
         }
         self.wheel.advance(watermark);
+        lanes.retain(|lane| lane.class().is_delivered());
         lanes.sort_unstable();
         lanes.dedup();
         lanes
@@ -215,6 +217,16 @@ mod tests {
         let inserted = Effect::Inserted { lane: LaneId::new(TopicId(2), Class::Normal), position };
         let fed = Dues::default().take_in(Applied { effects: vec![inserted.clone()], ..Applied::default() }, |_, _| ());
         assert_eq!(fed.effects, [inserted]);
+    }
+
+    /// Fails if a leader that has restarted leaves linked triggers blocked until some command causes an entry.
+    #[test]
+    fn stored_follow_ups_are_owed_after_a_restart() {
+        let (mut rows, mut dues) = (MemoryStore::default(), Dues::default());
+        let meta = scheduler::record::Meta { follow_ups_end: 1, ..scheduler::record::Meta::first() };
+        rows.write(vec![Write::Put { key: keys::meta().to_vec(), value: meta.to_value() }]);
+        dues.restore(&rows).expect("readable");
+        assert_eq!(dues.next_entry(), NextEntry::Owed);
     }
 
     /// A snapshot replaces the rows while a slot is being counted. Fails if `finish_split` does not check which wheel

@@ -80,6 +80,13 @@ impl Commands {
         true
     }
 
+    /// Adds commands whatever their size and their due times. While the clock is on hold, one relative time rejects all.
+    pub fn append(&mut self, other: Commands) {
+        self.fields.extend(other.fields);
+        (self.count, self.places) = (self.count + other.count, self.places + other.places);
+        self.is_relative |= other.is_relative;
+    }
+
     pub fn count(&self) -> usize {
         self.count
     }

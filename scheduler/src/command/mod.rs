@@ -5,6 +5,7 @@
 //! halts; it never skips the entry.
 
 mod lane;
+mod links;
 mod outcome;
 mod pause;
 pub mod run_codec;
@@ -16,6 +17,7 @@ mod trigger;
 use bytes::Bytes;
 
 pub use lane::{Clear, RaiseFloor, Release};
+pub use links::{Children, CloseChildren, Concurrency, Links};
 pub use outcome::{Complete, CompleteRun, Fail, Report, Retry, SkipLate, Token};
 pub use pause::SetPause;
 pub use settings::{DeleteTopic, NamespaceSettings, Pause, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
@@ -45,7 +47,7 @@ pub struct Entry {
 pub struct Command {
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
     )]
     pub kind: Option<Kind>,
 }
@@ -125,6 +127,9 @@ pub enum Kind {
     /// Deletes a topic and its settings. Since feature level 4.
     #[prost(message, tag = "24")]
     DeleteTopic(DeleteTopic),
+    /// Lets a parent fire once its children have ended. Since feature level 4.
+    #[prost(message, tag = "25")]
+    CloseChildren(CloseChildren),
 }
 
 /// A command for the business domains.

@@ -42,9 +42,12 @@ pub struct Complete {
     /// A business command that is applied atomically with the completion, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub business: Bytes,
+    /// The trigger's output, which may be sealed. Ignored below feature level 4.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub output: Bytes,
 }
 
-/// Completes many first attempts in one lane, in order of position. None of them carries a business command.
+/// Completes many first attempts in one lane, in order of position. None of them has a business command or an output.
 ///
 /// [`run_codec`](crate::command::run_codec) encodes and decodes it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]

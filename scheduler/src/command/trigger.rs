@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::links::Links;
 use super::settings::RetryPolicy;
 
 /// Creates a trigger.
@@ -48,6 +49,9 @@ pub struct Schedule {
     /// W3C trace context, or empty.
     #[prost(string, tag = "14")]
     pub traceparent: String,
+    /// Ignored below feature level 4.
+    #[prost(message, optional, boxed, tag = "15")]
+    pub links: Option<Box<Links>>,
 }
 
 /// A due time as requested, before apply resolves it.

@@ -59,6 +59,7 @@ impl Dispatcher {
             deadline: Uptime::MAX,
             phase: Phase::Deciding,
             late: false,
+            progress: None,
         });
     }
 
@@ -72,6 +73,7 @@ impl Dispatcher {
             generation: position.generation,
             token: held.token,
             attempt: held.attempt,
+            progress: None,
         };
         self.proposed.push(Action::Revoke { session: held.session, lease });
     }

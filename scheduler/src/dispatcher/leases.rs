@@ -7,7 +7,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
 
 use super::Dispatcher;
-use super::types::{Extended, HeldLease, SessionId};
+use super::types::{Extended, HeldLease, SessionId, WorkProgress};
 use crate::command::{Kind, Report, Retry, Token};
 use crate::lane::{Generation, LaneId, Position};
 use crate::reply::Fired;
@@ -36,6 +36,7 @@ pub(super) struct Held {
     pub phase: Phase,
     /// Whether this was a late first delivery, and has been counted as late.
     pub late: bool,
+    pub progress: Option<Arc<WorkProgress>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,8 +178,8 @@ impl Hasher for GenerationHasher {
 }
 
 impl Dispatcher {
-    /// Renews the leases of work in flight, and returns which are lost. The token identifies a lease, regardless of the
-    /// caller.
+    /// Renews the leases of work in flight, records their progress, and returns which are lost. The token identifies a
+    /// lease, regardless of the caller.
     pub fn extend(&mut self, now: Now, leases: Vec<HeldLease>) -> Extended {
         let mut answer = Extended::default();
         for lease in leases {
@@ -186,6 +187,11 @@ impl Dispatcher {
                 Some(held) => {
                     let deadline = self.deadline(now, held.lane, held.started);
                     self.leases.extend(lease.generation, deadline);
+                    if lease.progress.is_some()
+                        && let Some(held) = self.leases.get_mut(lease.generation)
+                    {
+                        held.progress.clone_from(&lease.progress);
+                    }
                     answer.extended.push(lease);
                 }
                 None => answer.lost.push(lease),
@@ -353,6 +359,7 @@ mod tests {
             deadline: Uptime::from_millis(deadline),
             phase: Phase::Working,
             late: false,
+            progress: None,
         }
     }
 

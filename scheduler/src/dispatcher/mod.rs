@@ -52,7 +52,7 @@ pub use readiness::Readiness;
 pub use status::{LaneStatus, SessionStatus, Status, Unattended};
 pub use types::{
     Action, Cause, Config, Decision, Delivery, Done, Extended, HeldLease, Hello, Hints, Located, Marks, Origin,
-    Outcome, OutcomeResult, Row, RowSource, Scanned, SessionId, Term, Ticket, Topic, Verdict, Welcome,
+    Outcome, OutcomeResult, Row, RowSource, Scanned, SessionId, Term, Ticket, Topic, Verdict, Welcome, WorkProgress,
 };
 pub use withdraw::Withdrawal;
 

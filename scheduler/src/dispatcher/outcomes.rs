@@ -1,7 +1,9 @@
-//! Turns reported outcomes into commands. Successes of first attempts without a business command are merged into runs,
-//! and every other outcome gets its own command. The executor receives a verdict when the log has decided.
+//! Turns reported outcomes into commands. Successes of first attempts without a business command or an output are merged
+//! into runs, and every other outcome gets its own command. The executor receives a verdict when the log has decided.
 
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use super::Dispatcher;
 use super::floors::Removal;
@@ -102,7 +104,8 @@ impl Dispatcher {
             if lease.token == known.token && known.phase == Phase::Working {
                 attempt = known.attempt;
                 held = Some(generation);
-                let plain = matches!(&result, Done::Success { business } if business.is_empty());
+                let plain =
+                    matches!(&result, Done::Success { business, output } if business.is_empty() && output.is_empty());
                 let first = known.attempt == 1 && !known.lane.class().is_retry();
                 if plain && first && known.token.term == self.term.term && known.token.epoch == self.term.epoch {
                     let (lane, position, fired) = (known.lane, known.position, known.fired);
@@ -130,7 +133,8 @@ impl Dispatcher {
         // Only the current holder can know that no other executor has done the work.
         let believed = |hints: Hints| Hints { no_effect: hints.no_effect && held.is_some(), ..hints };
         let command = match result {
-            Done::Success { business } | Done::Nothing { business } => Kind::Complete(Complete { report, business }),
+            Done::Success { business, output } => Kind::Complete(Complete { report, business, output }),
+            Done::Nothing { business } => Kind::Complete(Complete { report, business, output: Bytes::new() }),
             Done::Retry { error, after, hints } => retry(report, error, after, false, believed(hints)),
             Done::Snooze { reason, after, hints } => retry(report, reason, after, true, believed(hints)),
             Done::Release { .. } => unreachable!("a release was answered above"),
@@ -400,6 +404,7 @@ fn verdict(reply: Reply) -> (Verdict, Option<Receipt>) {
         | Reply::Moved(_)
         | Reply::Ended(_)
         | Reply::RunDecided { .. }
+        | Reply::Closed(_)
         | Reply::Done
         | Reply::Business(_) => {
             let expected = "an answer to an outcome";

@@ -200,6 +200,7 @@ impl Dispatcher {
         }
         // A new leader does not know when the work started, so its maximum run time counts from the adoption.
         let started = self.leases.get(lease.generation).map_or(now.up, |held| held.started);
+        let progress = lease.progress.clone().or_else(|| self.working(lease)?.progress.clone());
         self.forget(now, lease.generation);
         let deadline = self.deadline(now, lane, started);
         if self.lane(lane).is_none() {
@@ -231,6 +232,7 @@ impl Dispatcher {
             phase: Phase::Working,
             // The previous leader's lateness records are lost.
             late: false,
+            progress,
         };
         topic.begins(&held);
         self.leases.insert(held);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::leases::{Held, Phase};
 use super::limits::rate;
-use super::types::{Cause, SessionId};
+use super::types::{Cause, SessionId, WorkProgress};
 use super::{Dispatcher, TopicState};
 use crate::lane::{LaneId, Position};
 use crate::time::{Now, Timestamp};
@@ -100,6 +100,11 @@ impl Dispatcher {
     /// reported.
     pub fn holds(&self, lane: LaneId, position: Position) -> bool {
         self.leases.at(lane, position).is_some()
+    }
+
+    /// Returns the latest progress of the row at this position, if it is [held](Self::holds).
+    pub fn progress(&self, lane: LaneId, position: Position) -> Option<&WorkProgress> {
+        self.leases.at(lane, position)?.progress.as_deref()
     }
 
     /// Returns the status for operators. It costs one pass over all topics and sessions.

@@ -130,6 +130,10 @@ pub struct Row {
     pub fired: Fired,
     /// If the first delivery would be more than this late, the trigger is dead-lettered instead. Zero means no limit.
     pub skip_when_later: Delay,
+    /// How far its links have moved it past its own due time. Only the late policy counts this as lateness.
+    pub blocked: Delay,
+    /// Whether `value` has links, which may hold the outputs of dependencies.
+    pub has_links: bool,
     /// The encoded trigger, which the dispatcher passes through unchanged.
     pub value: Bytes,
 }
@@ -138,6 +142,13 @@ impl Row {
     /// Returns the number that selects the executor of a retry. Snoozes count, so snoozed work changes executors too.
     pub(super) fn turn(&self) -> u32 {
         self.attempt.saturating_add(self.snoozes)
+    }
+
+    /// Returns whether its late policy forbids a first delivery this long after its position's time. Apply checks the
+    /// same condition for SkipLate.
+    pub(super) fn is_too_late(&self, overdue: Delay) -> bool {
+        let allowed_ms = self.skip_when_later.as_millis();
+        allowed_ms > 0 && overdue.as_millis().saturating_add(self.blocked.as_millis()) > allowed_ms
     }
 }
 
@@ -229,6 +240,17 @@ pub struct HeldLease {
     pub token: Token,
     /// The attempt number, counted from 1.
     pub attempt: u32,
+    /// In a renewal or a hello: the handler's latest progress. `None` keeps the previous one.
+    pub progress: Option<Arc<WorkProgress>>,
+}
+
+/// The progress that a handler reports. It is kept only in the lease, never in the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorkProgress {
+    pub done: u64,
+    /// 0 if it is unknown.
+    pub total: u64,
+    pub message: String,
 }
 
 /// Identifies a session. Never reused within a term.
@@ -279,6 +301,8 @@ pub enum Done {
     Success {
         /// A business command to apply atomically with the completion, or empty.
         business: Bytes,
+        /// The trigger's output as it is stored, or empty.
+        output: Bytes,
     },
     /// The work ended, and certainly had no effect. This counts only if it comes from the current lease holder, because
     /// otherwise another executor may be doing the work.
@@ -305,6 +329,11 @@ pub enum Done {
 }
 
 impl Done {
+    /// Returns a success without an output. `business` may be empty.
+    pub fn success(business: Bytes) -> Self {
+        Done::Success { business, output: Bytes::new() }
+    }
+
     /// Returns a failure that is retried after the policy's backoff.
     pub fn retry(error: String) -> Self {
         Done::Retry { error, after: Delay::ZERO, hints: Hints::default() }

@@ -41,7 +41,8 @@ impl Dispatcher {
         self.withhold(&id, row);
         let (attempt, executor) = (row.attempt, EXECUTOR.to_owned());
         let report = Some(Report { namespace, id, generation: generation.number(), token: None, attempt, executor });
-        self.propose_single(Kind::Complete(Complete { report, business }), Some(generation), None);
+        let command = Complete { report, business, output: Bytes::new() };
+        self.propose_single(Kind::Complete(command), Some(generation), None);
         Ok(true)
     }
 }

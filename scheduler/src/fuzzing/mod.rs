@@ -47,6 +47,10 @@ fn survives<T: Debug + PartialEq, E: Debug>(
     true
 }
 
+fn link_row<T: Message + Default + Debug + PartialEq>(bytes: &[u8]) -> bool {
+    survives(links::decode::<T>(bytes), links::encode, |b| links::decode(&b))
+}
+
 fn values(bytes: &[u8]) -> bool {
     let shared = Bytes::copy_from_slice(bytes);
     let topic = |bytes: &[u8]| Topic::decode(TopicId(1), bytes);
@@ -59,6 +63,9 @@ fn values(bytes: &[u8]) -> bool {
     read |= survives(decode_fired(bytes), |index| encode_fired(*index), |b| decode_fired(&b));
     read |= survives(decode_release(bytes), |row| encode_release(row.0, row.1), |b| decode_release(&b));
     read |= survives(decode_topic_number(bytes), |id| encode_topic_number(*id), |b| decode_topic_number(&b));
+    read |= survives(decode_history(&shared), |row| encode_history("a", row), |b| decode_history(&b));
+    read |= link_row::<links::Parent>(bytes) | link_row::<links::Key>(bytes);
+    read |= link_row::<links::Queued>(bytes) | link_row::<links::FollowUp>(bytes);
     let counter = decode_counter(bytes);
     assert_eq!(decode_counter(&encode_counter(counter)), counter);
 
@@ -74,7 +81,8 @@ fn values(bytes: &[u8]) -> bool {
             let _ = (group.executor(item), group.token(item), group.fired());
         }
     }
-    if let Ok((id, _)) = decode_trigger(&shared) {
+    if let Ok((id, trigger)) = decode_trigger(&shared) {
+        assert_eq!(decode_links(bytes).expect("part of a row that was read"), trigger.links);
         assert_eq!(trigger_id(bytes).expect("part of a row that was read"), id);
     }
     read

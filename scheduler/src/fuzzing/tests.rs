@@ -44,8 +44,12 @@ fn any_entry_is_read_or_rejected() {
 }
 
 fn entry(time: u64, kinds: Vec<Kind>) -> Bytes {
+    entry_at_level(1, time, kinds)
+}
+
+fn entry_at_level(level: u32, time: u64, kinds: Vec<Kind>) -> Bytes {
     let commands = kinds.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-    Bytes::from(Entry { time, commands, level: 1 }.encode_to_vec())
+    Bytes::from(Entry { time, commands, level }.encode_to_vec())
 }
 
 fn report(id: &str, generation: u64, attempt: u32) -> Option<Report> {
@@ -91,7 +95,11 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
             4_000,
             vec![
                 Kind::CompleteRun(run),
-                Kind::Complete(Complete { report: report("a2", generation(2), 1), business: Bytes::new() }),
+                Kind::Complete(Complete {
+                    report: report("a2", generation(2), 1),
+                    business: Bytes::new(),
+                    output: Default::default(),
+                }),
                 Kind::Retry(Retry { report: report("a3", generation(3), 1), error: "no".into(), ..Retry::default() }),
                 Kind::Fail(Fail { report: report("a4", generation(4), 1), error: "no".into() }),
                 Kind::Fail(Fail { report: report("a5", generation(5), 1), error: "no".into() }),
@@ -118,7 +126,11 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
         entry(5_000, vec![set(2, TopicSettings { paused: !paused, ..settings.clone() }), new("a0", 6_000)]),
         entry(
             80_000,
-            vec![Kind::Complete(Complete { report: report("a3", generation(3), 2), business: Bytes::new() })],
+            vec![Kind::Complete(Complete {
+                report: report("a3", generation(3), 2),
+                business: Bytes::new(),
+                output: Default::default(),
+            })],
         ),
         entry(200_000, vec![set(3, settings), new("a1", 0)]),
         entry(1_000_000, vec![]),
@@ -126,8 +138,64 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
     Log { entries }.encode_to_vec()
 }
 
+/// Returns a log with links of every kind, whose triggers end in every way.
+fn linked_log() -> Vec<u8> {
+    let (namespace, name) = (|| "shop".to_owned(), |place: usize| format!("{place}"));
+    let keyed =
+        |limit, strict| Links { concurrency: Some(Concurrency { key: "k".into(), limit, strict }), ..Links::default() };
+    let after = |place, ignore_failed_dependencies| Links {
+        depends_on: vec![name(place)],
+        ignore_failed_dependencies,
+        ..keyed(2, false)
+    };
+    let new = |place: usize, links: Links, if_exists: IfExists| {
+        let (id, topic, when, links) = (name(place), "mail".into(), Some(When::At(2_000)), Some(Box::new(links)));
+        Kind::Schedule(Schedule {
+            namespace: namespace(),
+            id,
+            topic,
+            when,
+            links,
+            if_exists: if_exists.into(),
+            ..Schedule::default()
+        })
+    };
+    let all = [
+        Links { children: Some(Children { wait_for_dead_letters: true }), ..Links::default() },
+        Links { parent: name(0), ..keyed(1, true) },
+        Links { parent: name(0), ..keyed(2, false) },
+        Links { parent: name(0), ..after(1, false) },
+        after(1, true),
+        after(3, false),
+        keyed(2, false),
+    ];
+    let at = |place| Position { due: Timestamp::from_millis(2_000), generation: Generation::new(1, place) };
+    let of = |place| report(&name(place), at(place).generation.number(), 1);
+    let success = Success { position: at(2), executor: "e".into(), counter: 1 };
+    let log = [
+        all.into_iter().enumerate().map(|(place, links)| new(place, links, IfExists::Same)).collect(),
+        vec![
+            Kind::CloseChildren(CloseChildren { namespace: namespace(), id: name(0), ..CloseChildren::default() }),
+            Kind::CompleteRun(run_codec::encode(LaneId::new(TopicId(0), Class::High), 1, 1, [success].iter())),
+            Kind::Fail(Fail { report: of(1), error: "no".into() }),
+            Kind::RunNow(RunNow { namespace: namespace(), id: name(5), ..RunNow::default() }),
+        ],
+        vec![
+            Kind::Complete(Complete { report: of(4), output: "42".into(), ..Complete::default() }),
+            Kind::Requeue(Requeue { namespace: namespace(), id: name(1), ..Requeue::default() }),
+            new(6, keyed(3, false), IfExists::Replace),
+        ],
+        vec![
+            Kind::Abort(Abort { namespace: namespace(), id: name(1), ..Abort::default() }),
+            new(1, after(4, false), IfExists::Restart),
+        ],
+    ];
+    let entries = (1..).zip(log).map(|(second, kinds)| entry_at_level(4, second * 1_000, kinds)).collect();
+    Log { entries }.encode_to_vec()
+}
+
 /// Fails if apply panics instead of rejecting or halting, or leaves inconsistent counters, ids or lane marks.
 #[test]
 fn any_log_is_applied_or_halts() {
-    fuzz::sweep(&MACHINE, &[log(0, false), log(0, true), log(1_000, false)]);
+    fuzz::sweep(&MACHINE, &[log(0, false), log(0, true), log(1_000, false), linked_log()]);
 }

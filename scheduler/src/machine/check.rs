@@ -1,10 +1,10 @@
 //! Validates the fields of commands. The server validates requests first, but apply does not rely on that.
 
 use crate::command::sealed;
-use crate::command::{Label, LocalTime, Report, RetryPolicy, Schedule, TopicSettings, When};
+use crate::command::{Label, Links, LocalTime, Report, RetryPolicy, Schedule, TopicSettings, When};
 use crate::lane::Class;
 use crate::reply::Refusal;
-use crate::upgrade::LEVEL_CORRECTED;
+use crate::upgrade::{LEVEL_CORRECTED, LEVEL_FOURTH};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -35,14 +35,46 @@ pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), 
     require(skip == 0 || (1_000..=30 * DAY_MS).contains(&skip), "late.skip_when_later_than", "1 s..30 d")?;
     local(command.local.as_ref())?;
     traceparent(&command.traceparent)?;
+    if let Some(given) = command.links.as_deref().filter(|_| level >= LEVEL_FOURTH) {
+        links(&command.id, given)?;
+    }
     Ok((class, when(command.when)?))
 }
 
 pub(super) fn names(tenant: &str, id: &str, topic: &str) -> Result<(), Refusal> {
     namespace(tenant)?;
-    let printable = id.bytes().all(|byte| byte.is_ascii_graphic());
-    require((1..=128).contains(&id.len()) && printable, "id", "1..128 printable ASCII characters without spaces")?;
+    id_form("id", id)?;
     topic_name(topic)
+}
+
+fn id_form(field: &'static str, id: &str) -> Result<(), Refusal> {
+    let printable = id.bytes().all(|byte| byte.is_ascii_graphic());
+    require((1..=128).contains(&id.len()) && printable, field, "1..128 printable ASCII characters without spaces")
+}
+
+fn links(own_id: &str, links: &Links) -> Result<(), Refusal> {
+    let ids = &links.depends_on;
+    require(ids.len() <= Links::DEPENDENCIES_MAX, "depends_on", "at most 32 ids")?;
+    for (at, id) in ids.iter().enumerate() {
+        id_form("depends_on", id)?;
+        require(id != own_id && !ids[..at].contains(id), "depends_on", "ids of other triggers, each once")?;
+    }
+    require(
+        !links.ignore_failed_dependencies || !ids.is_empty(),
+        "ignore_failed_dependencies",
+        "only with depends_on",
+    )?;
+    if !links.parent.is_empty() {
+        id_form("parent", &links.parent)?;
+        require(links.parent != own_id, "parent", "the id of another trigger")?;
+    }
+    let Some(concurrency) = &links.concurrency else { return Ok(()) };
+    id_form("concurrency.key", &concurrency.key)?;
+    require((1..=Links::KEY_LIMIT_MAX).contains(&concurrency.limit), "concurrency.limit", "1..100")
+}
+
+pub(super) fn output(output: &[u8]) -> Result<(), Refusal> {
+    require(sealed::plain_len(output) <= 64 << 10, "output", "at most 64 KiB")
 }
 
 pub(super) fn sizes(shard_key: &str, payload_bytes: usize, labels: usize) -> Result<(), Refusal> {

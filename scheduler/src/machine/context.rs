@@ -1,12 +1,15 @@
 //! The state and helpers that all commands share while an entry is applied.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::overlay::{self, Overlay};
+use crate::record::links::FollowUp;
 use crate::record::{
-    IdRecord, Lane, Origin, Stage, StoredReceipt, Topic, Trigger, corrupt, encode_history, encode_trigger,
+    History, IdRecord, Lane, Origin, Stage, StoredReceipt, Topic, Trigger, corrupt, encode_history, encode_trigger,
 };
 use crate::reply::{Effect, Receipt, Refusal};
 use crate::state::cache::Cache;
@@ -27,6 +30,8 @@ pub(crate) struct ApplyContext<'s, 'o> {
     /// The feature level in force.
     pub level: u32,
     effects: &'s mut Vec<Effect>,
+    /// The moves of linked triggers that follow the entry's commands, in order.
+    pub(super) follow_ups: VecDeque<FollowUp>,
     /// The place within the entry that a generation created now gets. `reserved` places must stay free for the
     /// remaining commands.
     place: usize,
@@ -39,6 +44,7 @@ pub(crate) struct Savepoint {
     overlay: overlay::Savepoint,
     topics: usize,
     effects: usize,
+    follow_ups: usize,
     next_place: usize,
 }
 
@@ -59,7 +65,20 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         index: u64,
         level: u32,
     ) -> Self {
-        ApplyContext { overlay, topics, cache, now, index, level, effects, place: 0, next_place: 0, reserved: 0 }
+        let follow_ups = VecDeque::new();
+        ApplyContext {
+            overlay,
+            topics,
+            cache,
+            now,
+            index,
+            level,
+            effects,
+            follow_ups,
+            place: 0,
+            next_place: 0,
+            reserved: 0,
+        }
     }
 
     /// Begins the next command. `reserved` is the number of commands that follow it.
@@ -95,6 +114,7 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
             overlay: self.overlay.savepoint(),
             topics: self.topics.savepoint(),
             effects: self.effects.len(),
+            follow_ups: self.follow_ups.len(),
             next_place: self.next_place,
         }
     }
@@ -103,6 +123,7 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         self.overlay.rollback(savepoint.overlay);
         self.topics.rollback(savepoint.topics);
         self.effects.truncate(savepoint.effects);
+        self.follow_ups.truncate(savepoint.follow_ups);
         self.next_place = savepoint.next_place;
     }
 
@@ -209,7 +230,7 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         if position.due <= self.now {
             self.cache.record_removal(lane, position.next());
         }
-        let fired = self.topics.lane(lane).has_fired(position, self.now);
+        let fired = lane.class() != Class::Blocked && self.topics.lane(lane).has_fired(position, self.now);
         self.effect(if fired { Effect::Ended { lane, position } } else { Effect::Removed { lane, position } });
     }
 
@@ -218,7 +239,8 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         self.overlay.put(&keys::id(hash), record.encode());
     }
 
-    /// Records that a trigger ended individually. The caller must have removed its row.
+    /// Ends a trigger individually: removes its row, and stores its receipt and history. `lane` is the lane of its
+    /// first attempt.
     pub(super) fn end(
         &mut self,
         hash: IdHash,
@@ -226,7 +248,10 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         mut record: IdRecord,
         lane: LaneId,
         receipt: &Receipt,
+        history: &History,
     ) -> Result<(), StoreError> {
+        self.end_links(id, &record, receipt.outcome, &history.output)?;
+        self.remove_row(record.lane, record.position);
         let position = Position { due: receipt.due, generation: receipt.generation };
         let mut visible_until = trigger_state::visible_until(self.now, self.topic_of(lane)?.settings.retention_ms);
         if record.tail.restarted {
@@ -238,13 +263,20 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         record.visible_until = visible_until;
         record.tail.ended = Some(StoredReceipt::from(receipt));
         self.put_id(hash, &record);
-        self.put_history(hash, id, lane, position, visible_until);
+        self.put_history(hash, encode_history(id, history), lane, position, visible_until);
         Ok(())
     }
 
     /// Writes a history row, and the row by which it is swept at `until`.
-    pub(super) fn put_history(&mut self, hash: IdHash, id: &str, lane: LaneId, position: Position, until: Timestamp) {
-        self.overlay.put(&keys::history(lane, position), encode_history(id));
+    pub(super) fn put_history(
+        &mut self,
+        hash: IdHash,
+        row: Vec<u8>,
+        lane: LaneId,
+        position: Position,
+        until: Timestamp,
+    ) {
+        self.overlay.put(&keys::history(lane, position), row);
         self.overlay.put(&keys::ended(until, hash), keys::history(lane, position).to_vec());
     }
 

@@ -36,6 +36,7 @@ pub(crate) enum RequestKind {
     Transact = 19,
     Abort = 20,
     RetryNow = 21,
+    CloseChildren = 25,
 }
 
 /// The original reply to a request.

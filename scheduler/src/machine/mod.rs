@@ -4,12 +4,14 @@
 //!
 //! This file decodes an entry and routes its commands. `context` has the state and helpers that commands share, `check`
 //! validates their fields, and `idempotency` detects duplicate requests. `sweep` and `prune` delete expired rows. The
-//! commands are in `triggers`, `topics` and `run`. [`retry`] computes the backoff, and [`domain`] calls the businesses.
+//! commands are in `triggers`, `topics` and `run`. `links` blocks and unblocks triggers, [`retry`] computes the
+//! backoff, and [`domain`] calls the businesses.
 
 mod check;
 mod context;
 pub mod domain;
 pub(crate) mod idempotency;
+mod links;
 mod prune;
 pub mod retry;
 mod run;
@@ -77,7 +79,7 @@ pub struct Applied {
     pub replies: Vec<Reply>,
     /// In the order in which they happened. They are not replicated, and only point readers to what changed.
     pub effects: Vec<Effect>,
-    /// Whether the sweep is unfinished. Further entries continue it, even empty ones.
+    /// Whether the sweep or the moves of linked triggers are unfinished. Further entries continue them, even empty ones.
     pub owed: bool,
 }
 
@@ -103,6 +105,7 @@ struct Framed {
 }
 
 /// A command of an entry.
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each command")]
 enum Decoded<'a> {
     Plain(Plain<'a>),
     General(Command),
@@ -186,8 +189,9 @@ impl<D: Domain> Machine<D> {
         &self.topics
     }
 
-    /// Applies one entry: advances the watermark, continues the sweep, and runs the commands in order. Each command
-    /// sees the writes of earlier ones, and a rejected command writes nothing.
+    /// Applies one entry: advances the watermark, continues the sweep, runs the commands in order, and moves the
+    /// triggers that they have unblocked. Each command sees the writes of earlier ones, and a rejected command writes
+    /// nothing.
     ///
     /// The overlay must show the rows as the previous entry left them. It may still hold the writes of earlier entries.
     ///
@@ -237,7 +241,6 @@ impl<D: Domain> Machine<D> {
             ApplyContext::new(overlay, &mut self.topics, &mut self.cache, &mut applied.effects, now, index, level);
         let count = entry.commands.len();
         context.sweep(&mut self.meta, before.watermark(), count).map_err(|error| error.to_string())?;
-        applied.owed = self.meta.sweep.is_some();
         for (number, (command, hash)) in commands.into_iter().zip(hashes).enumerate() {
             context.begin(count - number - 1);
             let command = match command {
@@ -267,6 +270,8 @@ impl<D: Domain> Machine<D> {
             };
             applied.replies.push(reply);
         }
+        context.follow_up(&mut self.meta).map_err(|error| error.to_string())?;
+        applied.owed = self.meta.sweep.is_some() || self.meta.follow_ups_end > 0;
         self.topics.settle();
         overlay.put(&keys::meta(), self.meta.to_value());
         Ok(applied)
@@ -413,6 +418,7 @@ fn run(
         Kind::SetShare(command) if context.level >= LEVEL_CONTROL => context.set_share(command),
         Kind::SetPause(command) if context.level >= LEVEL_FOURTH => context.set_pause(&command),
         Kind::DeleteTopic(command) if context.level >= LEVEL_FOURTH => context.delete_topic(&command),
+        Kind::CloseChildren(command) if context.level >= LEVEL_FOURTH => context.close_children(&command),
         // Halt, as a build that supports only this level would.
         Kind::Clear(_)
         | Kind::SetNamespace(_)
@@ -422,7 +428,8 @@ fn run(
         | Kind::RetryNow(_)
         | Kind::SetShare(_)
         | Kind::SetPause(_)
-        | Kind::DeleteTopic(_) => Err(Stop::Halt("this kind of command needs a higher feature level".into())),
+        | Kind::DeleteTopic(_)
+        | Kind::CloseChildren(_) => Err(Stop::Halt("this kind of command needs a higher feature level".into())),
         Kind::Business(command) => {
             let body =
                 domain.apply(&mut DomainContext::new(context), &command.namespace, &command.body).map_err(stop)?;

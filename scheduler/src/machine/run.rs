@@ -37,6 +37,7 @@ impl ApplyContext<'_, '_> {
     fn known_lane(&self, number: u32) -> Result<(LaneId, Lane), Stop> {
         let lane = LaneId::from_number(number).filter(|lane| self.topics.topic(lane.topic()).is_some());
         let lane = lane.filter(|lane| self.level >= LEVEL_FOURTH || !lane.class().needs_fourth_level());
+        let lane = lane.filter(|lane| lane.class() != Class::Blocked);
         let lane = lane.ok_or_else(|| invalid("lane", "of a topic of this partition"))?;
         Ok((lane, self.topics.lane(lane)))
     }
@@ -122,6 +123,10 @@ impl ApplyContext<'_, '_> {
             self.overlay.add(&keys::done(lane), accepted);
         }
         rejected.sort_unstable();
+        if !self.cache.without_links(lane.topic()) {
+            let positions = candidates.iter().map(|success| success.position);
+            self.end_links_of_run(lane, positions.filter(|position| rejected.binary_search(position).is_err()))?;
+        }
         Ok(Reply::RunDecided { rejected })
     }
 

@@ -36,6 +36,7 @@ impl ApplyContext<'_, '_> {
         if minute > last {
             let first_lane = LaneId::default();
             self.overlay.delete_range(&keys::count(last, first_lane), &keys::count(minute, first_lane));
+            self.cache.refresh_links(self.overlay)?;
             meta.sweep.get_or_insert(Sweep { lane: 0, oldest_due_ms: self.now.as_millis() });
         }
         let Some(sweep) = &mut meta.sweep else { return Ok(()) };

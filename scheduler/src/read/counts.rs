@@ -21,7 +21,7 @@ const ROWS_AT_ONCE: usize = 4_096;
 pub struct MinuteCount {
     /// The start of the minute.
     pub minute: Timestamp,
-    /// May be a retry lane, but never a dead lane.
+    /// May be a retry lane or a blocked lane, but never a dead lane.
     pub lane: LaneId,
     pub count: u64,
 }
@@ -29,8 +29,10 @@ pub struct MinuteCount {
 /// The number of a topic's triggers in each state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicCounts {
-    /// Waiting for their due time, or held back.
+    /// Waiting for their due time, blocked or held back.
     pub scheduled: u64,
+    /// The part of `scheduled` that is blocked.
+    pub blocked: u64,
     /// Fired, and the first attempt has not ended.
     pub fired: u64,
     pub retrying: u64,
@@ -98,7 +100,7 @@ pub fn count_dues(
     let mut counts: BTreeMap<(Timestamp, LaneId), u64> = BTreeMap::new();
     let at = |due| Position { due, ..Position::MIN };
     for topic in topics {
-        for class in Class::DELIVERED {
+        for class in Class::ALL.into_iter().filter(|class| *class != Class::Dead) {
             let lane = LaneId::new(topic, class);
             let mut last: Option<(Timestamp, u64)> = None;
             store.scan(&keys::due(lane, at(from)), &keys::due(lane, at(to)), &mut |key, _| {
@@ -160,6 +162,8 @@ pub fn topic_counts(store: &dyn Read, topic: TopicId) -> Result<TopicCounts, Sto
         counts.scheduled += live.saturating_sub(fired);
         counts.completed_total += done;
     }
+    counts.blocked = lane_counts(store, LaneId::new(topic, Class::Blocked))?.0;
+    counts.scheduled += counts.blocked;
     counts.retrying = retry_count(store, topic)?;
     counts.dead_lettered = dead_letter_count(store, topic)?;
     Ok(counts)

@@ -84,6 +84,8 @@ pub fn rows_to_deliver(
             snoozes: progress.map_or(0, |progress| progress.snoozes),
             fired: progress.map_or(Fired { time: Timestamp::MIN, index: 0 }, trigger_state::first_fired),
             skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
+            blocked: Delay::from_millis(trigger.blocked_ms),
+            has_links: trigger.has_links,
             value: Bytes::copy_from_slice(value),
         };
         Ok((row, progress.is_some()))

@@ -7,8 +7,8 @@ use bytes::Bytes;
 
 use crate::command::Label;
 use crate::keys::{self, IdHash};
-use crate::lane::{Class, Generation, LaneId, Position};
-use crate::record::{IdRecord, Lane, Run, Topic, Trigger, corrupt, decode_trigger, trigger_id};
+use crate::lane::{Class, Generation, LaneId, Position, TopicId};
+use crate::record::{IdRecord, Lane, Run, Topic, Trigger, corrupt, decode_history, decode_trigger, trigger_id};
 use crate::reply::{Outcome, Receipt};
 use crate::state::topics::Topics;
 use crate::state::trigger_state::{self, FireRecords};
@@ -16,6 +16,7 @@ use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
 use super::dispatch::positions_of;
+use super::links::describe;
 use super::status;
 use super::view::{TriggerView, assemble};
 
@@ -42,6 +43,8 @@ pub struct ListQuery {
     pub due_to: Option<Timestamp>,
     /// Labels that must all be present with these values. Ended triggers have no labels.
     pub labels: Vec<Label>,
+    /// Matches only triggers in a blocked lane.
+    pub blocked: bool,
     /// Maximum number of triggers on a page.
     pub limit: usize,
     /// The size at which a page ends. It may be exceeded by one trigger.
@@ -100,6 +103,7 @@ impl Default for ListQuery {
             due_from: None,
             due_to: None,
             labels: Vec::new(),
+            blocked: false,
             limit: 100,
             bytes: usize::MAX,
             present: Timestamp::MIN,
@@ -117,20 +121,32 @@ impl ListQuery {
             && self.due_from.is_none_or(|from| view.due >= from)
             && self.due_to.is_none_or(|to| view.due < to)
             && self.labels.iter().all(labelled)
+            && (!self.blocked || view.lane.class() == Class::Blocked)
     }
 
     /// Returns where to start in a lane.
     fn first(&self, lane: LaneId) -> Position {
         match self.due_from {
-            Some(due) if lane.class().is_first_attempt() => Position { due, ..Position::MIN },
+            Some(due) if is_in_due_order(lane) => Position { due, ..Position::MIN },
             _ => Position::MIN,
         }
     }
 
     /// Returns whether no trigger at or after this position can match.
     fn is_past(&self, lane: LaneId, position: Position) -> bool {
-        lane.class().is_first_attempt() && self.due_to.is_some_and(|to| position.due >= to)
+        is_in_due_order(lane) && self.due_to.is_some_and(|to| position.due >= to)
     }
+}
+
+/// Returns whether the positions of a lane have the due times that views show.
+fn is_in_due_order(lane: LaneId) -> bool {
+    lane.class().is_first_attempt() || lane.class() == Class::Blocked
+}
+
+/// Returns the place of a lane in a list. The blocked lane of a topic comes first, so that a trigger that is unblocked
+/// between two pages is not missed.
+fn list_order(lane: LaneId) -> (TopicId, bool, Class) {
+    (lane.topic(), lane.class() != Class::Blocked, lane.class())
 }
 
 /// Lists triggers by topic, lane and position. Ended triggers are included while they are retained.
@@ -145,14 +161,15 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
     // Every page reads at least one chunk, so that a list always advances.
     let must_stop = |rows: usize| rows >= ROWS_MAX || rows > 0 && store.is_out_of_time();
     for topic in topics.iter().filter(wanted) {
-        for class in Class::ALL {
-            let lane = topic.lane(class);
+        let mut lanes = Class::ALL.map(|class| topic.lane(class));
+        lanes.sort_by_key(|lane| list_order(*lane));
+        for lane in lanes.into_iter().filter(|lane| !query.blocked || lane.class() == Class::Blocked) {
             // A node of the previous release would reject a cursor in such a lane.
-            if class.needs_fourth_level() && super::lane_counts(store, lane)?.0 == 0 {
+            if lane.class().needs_fourth_level() && super::lane_counts(store, lane)?.0 == 0 {
                 continue;
             }
             let mut from = match after {
-                Some(cursor) if lane < cursor.lane => continue,
+                Some(cursor) if list_order(lane) < list_order(cursor.lane) => continue,
                 Some(cursor) if lane == cursor.lane => cursor.position.next().max(query.first(lane)),
                 _ => query.first(lane),
             };
@@ -169,6 +186,7 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
                         break;
                     }
                     if query.matches(&view) {
+                        let view = describe(store, view)?;
                         bytes += view.weight();
                         page.items.push(view);
                     }
@@ -228,7 +246,7 @@ pub fn dead_letters(
     let mut items = Vec::new();
     for (position, (topic, value)) in found {
         let (id, trigger) = decode_trigger(&value)?;
-        items.push(failed_view(topic, topic.lane(Class::Dead), position, &id, trigger)?);
+        items.push(describe(store, failed_view(topic, topic.lane(Class::Dead), position, &id, trigger)?)?);
     }
     let next = if more { items.last().map(|view| view.position) } else { None };
     Ok(DeadPage { items, next })
@@ -319,10 +337,10 @@ impl Found {
         match self {
             Found::Row(value) => {
                 let (id, trigger) = decode_trigger(&value)?;
-                if !lane.class().is_first_attempt() {
+                if !is_in_due_order(lane) {
                     return failed_view(topic, lane, position, &id, trigger).map(Some);
                 }
-                let receipt = if !marks.has_fired(position, watermark) {
+                let receipt = if lane.class() == Class::Blocked || !marks.has_fired(position, watermark) {
                     trigger_state::scheduled_receipt(position, &trigger)
                 } else if position < marks.floor {
                     return Ok(None);
@@ -345,7 +363,8 @@ impl Found {
                 // The id may have been reused.
                 let same = record.position.generation == position.generation && record.visible_until > present;
                 let Some(stored) = record.tail.ended.as_ref().filter(|_| same) else { return Ok(None) };
-                assemble(topic, id, lane, position, record.created, None, stored.receipt()?).map(Some)
+                let view = assemble(topic, id, lane, position, record.created, None, stored.receipt()?)?;
+                Ok(Some(view.with_history(decode_history(&value)?)))
             }
         }
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::command::LocalTime;
 use crate::keys;
-use crate::lane::{Class, Generation};
+use crate::lane::{Class, Generation, Position};
 use crate::record::{corrupt, decode_trigger};
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
@@ -35,8 +35,9 @@ pub fn local_triggers(
     let (topics, watermark) = (Topics::load(store)?, status(store)?.watermark());
     let (mut found, mut rows, mut end) = (Vec::new(), 0, Ok(None));
     for topic in topics.iter() {
-        for class in Class::ALL.into_iter().filter(|class| class.is_first_attempt()) {
-            let (lane, fired) = (topic.lane(class), topic.lanes[class as usize].fired_up_to(watermark));
+        for class in Class::ALL.into_iter().filter(|class| class.is_first_attempt() || *class == Class::Blocked) {
+            let (lane, marks) = (topic.lane(class), topic.lanes[class as usize]);
+            let fired = if class == Class::Blocked { Position::MIN } else { marks.fired_up_to(watermark) };
             let last = match after {
                 Some(cursor) if lane < cursor.lane => continue,
                 Some(cursor) if lane == cursor.lane => cursor.position.max(fired),
@@ -45,9 +46,8 @@ pub fn local_triggers(
             let mut take = |key: &[u8], value: &[u8]| {
                 let position = keys::position_of(key).ok_or_else(|| corrupt("trigger"))?;
                 let (id, trigger) = decode_trigger(&Bytes::copy_from_slice(value))?;
+                let resolved = trigger.requested_due(position.due).unwrap_or(position.due);
                 if let Some(local) = trigger.local {
-                    let resolved =
-                        trigger.requested_due_plus_one.checked_sub(1).map_or(position.due, Timestamp::from_millis);
                     let (namespace, generation) = (topic.namespace.clone(), position.generation);
                     found.push(LocalTrigger { namespace, id, generation, resolved, local });
                 }

@@ -7,11 +7,13 @@ mod counts;
 mod dispatch;
 pub mod erasure;
 mod held;
+mod links;
 mod list;
 mod local;
 mod namespace;
 pub(crate) mod sparse;
 mod view;
+mod waits;
 
 use std::ops::ControlFlow;
 
@@ -34,10 +36,12 @@ pub use dispatch::{
 };
 pub(crate) use dispatch::{all_ended, completed, rows_between};
 pub use held::held_rows;
+pub use links::Obstacles;
 pub use list::{Cursor, DeadPage, ListQuery, Page, dead_letters, list};
 pub use local::{LocalTrigger, local_triggers};
 pub use namespace::{namespace, namespaces, paused_namespace};
 pub use view::{TriggerView, first_reply, get, get_at, has_fingerprint};
+pub use waits::{first_blocked, open_parents};
 
 /// Returns the partition's metadata, such as the watermark and the applied index.
 pub fn status(store: &dyn Read) -> Result<Meta, StoreError> {

@@ -1,13 +1,17 @@
 //! Reads one trigger.
 
+use bytes::Bytes;
+use prost::Message;
+
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
-use crate::record::{IdRecord, Trigger, corrupt};
-use crate::reply::{Outcome, Receipt, Reply};
+use crate::record::{History, IdRecord, Trigger, corrupt};
+use crate::reply::{ChildCounts, Outcome, Receipt, Reply};
 use crate::state::trigger_state::{self, PartitionState, TriggerState};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
+use super::links::{self, Obstacles};
 use super::{lane, status, topic};
 
 /// A trigger as a reader sees it.
@@ -18,7 +22,7 @@ pub struct TriggerView {
     pub topic: String,
     /// The topic's number in this partition.
     pub topic_id: TopicId,
-    /// The priority that it was scheduled with. Never `Retry` or `Dead`.
+    /// The priority that it was scheduled with. Always a class of first attempts.
     pub class: Class,
     /// The public API shows `Retrying` as FIRED.
     pub state: Outcome,
@@ -28,7 +32,7 @@ pub struct TriggerView {
     pub position: Position,
     /// The due time of this generation.
     pub due: Timestamp,
-    /// The requested due time, if that was before the watermark.
+    /// The requested due time, if that was before the watermark, or if links have delayed the trigger.
     pub requested_due: Option<Timestamp>,
     pub generation: Generation,
     /// Number of failed attempts. For a completed trigger, one less than the number of the successful attempt.
@@ -38,12 +42,20 @@ pub struct TriggerView {
     pub created: Timestamp,
     /// When the next retry is due.
     pub retry_at: Option<Timestamp>,
-    /// The error of the last failed attempt. Empty if there is none, or the trigger has ended.
+    /// The error of the last failed attempt. After the end, it is set only if a dependency has cancelled the trigger.
     pub last_error: String,
     /// The payload, labels and other content. `None` once the trigger has ended.
     pub content: Option<Trigger>,
     /// The log's latest decision about it.
     pub receipt: Receipt,
+    /// The output of a completed trigger. It may be sealed.
+    pub output: Bytes,
+    /// Set if it is in the blocked lane.
+    pub blocked: Option<Obstacles>,
+    /// Set for a parent that has not ended.
+    pub child_counts: Option<ChildCounts>,
+    /// Whether it is a dead letter that other triggers wait for.
+    pub blocks_others: bool,
 }
 
 impl TriggerView {
@@ -52,7 +64,17 @@ impl TriggerView {
         let content = self.content.as_ref();
         let labels = |label: &crate::command::Label| label.key.len() + label.value.len();
         let own = content.map_or(0, |own| own.payload.len() + own.labels.iter().map(labels).sum::<usize>());
-        own + self.id.len() + self.last_error.len() + 256
+        // A message has the id of a dependency up to three times.
+        let links = content.and_then(|own| own.links.as_deref()).map_or(0, |links| {
+            links.encoded_len() + links.dependencies.iter().map(|dependency| 2 * dependency.id.len()).sum::<usize>()
+        });
+        let holders = self.blocked.iter().flat_map(|blocked| &blocked.key_holders).map(|id| id.len() + 4);
+        own + links + holders.sum::<usize>() + self.output.len() + self.id.len() + self.last_error.len() + 256
+    }
+
+    /// Adds the content of its history row.
+    pub(super) fn with_history(self, history: History) -> Self {
+        TriggerView { output: history.output, last_error: history.error, ..self }
     }
 }
 
@@ -128,10 +150,14 @@ pub(super) fn view(
         }
         _ => trigger_state::receipt(store, record, state)?,
     };
-    assemble(topic, id, record.lane, record.position, record.created, content, receipt)
+    let view = assemble(topic, id, record.lane, record.position, record.created, content, receipt)?;
+    match state {
+        TriggerState::Ended => Ok(view.with_history(trigger_state::history(store, record)?)),
+        _ => links::describe(store, view),
+    }
 }
 
-/// Builds a view from rows that were already read.
+/// Builds a view from rows that were already read. [`links::describe`] adds what needs further rows.
 pub(super) fn assemble(
     topic: &crate::record::Topic,
     id: &str,
@@ -142,16 +168,17 @@ pub(super) fn assemble(
     receipt: Receipt,
 ) -> Result<TriggerView, StoreError> {
     let progress = content.as_ref().and_then(|trigger| trigger.progress.as_ref());
-    let class = match progress {
-        Some(progress) => Class::first_attempt(progress.class).ok_or_else(|| corrupt("trigger"))?,
-        None => lane.class(),
+    let class = match (progress, content.as_ref().and_then(|trigger| trigger.links.as_ref())) {
+        (Some(progress), _) => Class::first_attempt(progress.class).ok_or_else(|| corrupt("trigger"))?,
+        (None, Some(links)) if lane.class() == Class::Blocked => links.first_class()?,
+        (None, _) => lane.class(),
     };
     let attempt = match (progress, receipt.outcome) {
         (Some(progress), _) => progress.attempt,
         (None, Outcome::Completed) => receipt.attempt.saturating_sub(1),
         (None, _) => receipt.attempt,
     };
-    let requested = content.as_ref().and_then(|trigger| trigger.requested_due_plus_one.checked_sub(1));
+    let requested = content.as_ref().and_then(|trigger| trigger.requested_due(receipt.due));
     Ok(TriggerView {
         namespace: topic.namespace.clone(),
         id: id.to_owned(),
@@ -162,7 +189,7 @@ pub(super) fn assemble(
         lane,
         position,
         due: receipt.due,
-        requested_due: requested.map(Timestamp::from_millis),
+        requested_due: requested,
         generation: position.generation,
         attempt,
         created,
@@ -170,5 +197,9 @@ pub(super) fn assemble(
         last_error: progress.map(|progress| progress.error.clone()).unwrap_or_default(),
         content,
         receipt,
+        output: Bytes::new(),
+        blocked: None,
+        child_counts: None,
+        blocks_others: false,
     })
 }

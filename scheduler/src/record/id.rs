@@ -21,6 +21,8 @@ pub enum Stage {
     Dead = 2,
     /// Ended individually: cancelled, aborted, dropped, or completed by its own Complete command.
     Ended = 3,
+    /// In the blocked lane. Since feature level 4.
+    Blocked = 4,
 }
 
 /// The row of an id.
@@ -138,6 +140,7 @@ impl IdRecord {
             1 => Stage::Retry,
             2 => Stage::Dead,
             3 => Stage::Ended,
+            4 => Stage::Blocked,
             _ => return Err(corrupt("id")),
         };
         let lane = LaneId::from_number(fields.u32()?).ok_or_else(|| corrupt("id"))?;
@@ -145,6 +148,7 @@ impl IdRecord {
             Stage::Live | Stage::Ended => lane.class().is_first_attempt(),
             Stage::Retry => lane.class().is_retry(),
             Stage::Dead => lane.class() == Class::Dead,
+            Stage::Blocked => lane.class() == Class::Blocked,
         };
         if !expected {
             return Err(corrupt("id"));

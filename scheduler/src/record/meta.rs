@@ -30,6 +30,12 @@ pub struct Meta {
     /// Where the pruning of fire records continues. 0 means at the oldest record.
     #[prost(uint64, tag = "6")]
     pub thinned_ms: u64,
+    /// The stored follow-ups have every sequence number from this one to before `follow_ups_end`. Both are 0 if there
+    /// are none. Since feature level 4.
+    #[prost(uint64, tag = "7")]
+    pub follow_ups_start: u64,
+    #[prost(uint64, tag = "8")]
+    pub follow_ups_end: u64,
 }
 
 /// The progress of a sweep. It spans several entries, so it is part of the replicated state.
@@ -46,7 +52,7 @@ pub struct Sweep {
 impl Meta {
     /// Returns the metadata of an empty partition.
     pub fn first() -> Self {
-        Meta { watermark_ms: 0, applied: 0, feature_level: 0, epoch: 1, sweep: None, thinned_ms: 0 }
+        Meta { epoch: 1, ..Meta::default() }
     }
 
     /// Returns the time of the latest applied entry.

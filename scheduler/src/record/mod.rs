@@ -4,6 +4,7 @@
 //! rest.
 
 mod id;
+pub mod links;
 mod meta;
 mod namespace;
 mod receipt;
@@ -22,8 +23,10 @@ pub(crate) use run::run_visible_until;
 pub use run::{Run, RunGroup};
 pub use topic::{Lane, Topic, default_settings, is_built_in};
 pub(crate) use topic::{decode_deleted_version, decode_topic_number, encode_deleted_version, encode_topic_number};
-pub use trigger::{Progress, Trigger};
-pub(crate) use trigger::{begin_trigger, decode_trigger, encode_history, encode_trigger, trigger_id};
+pub use trigger::{History, Progress, Trigger};
+pub(crate) use trigger::{
+    begin_trigger, decode_history, decode_links, decode_trigger, encode_history, encode_trigger, trigger_id,
+};
 pub(crate) use trigger_ref::TriggerRef;
 
 use crate::store::StoreError;

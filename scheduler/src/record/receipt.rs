@@ -53,24 +53,31 @@ const OUTCOMES: [Outcome; 7] = [
     Outcome::Aborted,
 ];
 
+pub(super) fn outcome_number(outcome: Outcome) -> u32 {
+    match outcome {
+        Outcome::Scheduled => 0,
+        Outcome::Fired => 1,
+        Outcome::Completed => 2,
+        Outcome::Cancelled => 3,
+        Outcome::DeadLettered => 4,
+        Outcome::Retrying => 5,
+        Outcome::Aborted => 6,
+    }
+}
+
+pub(super) fn numbered_outcome(number: u32) -> Option<Outcome> {
+    OUTCOMES.get(usize::try_from(number).ok()?).copied()
+}
+
 impl From<&Receipt> for StoredReceipt {
     fn from(receipt: &Receipt) -> Self {
-        let outcome = match receipt.outcome {
-            Outcome::Scheduled => 0,
-            Outcome::Fired => 1,
-            Outcome::Completed => 2,
-            Outcome::Cancelled => 3,
-            Outcome::DeadLettered => 4,
-            Outcome::Retrying => 5,
-            Outcome::Aborted => 6,
-        };
         StoredReceipt {
             log_index: receipt.log_index,
             generation: receipt.generation.number(),
             due: receipt.due.as_millis(),
             fired_index: receipt.fired.map_or(0, |fired| fired.index),
             fired_time: receipt.fired.map_or(0, |fired| fired.time.as_millis()),
-            outcome,
+            outcome: outcome_number(receipt.outcome),
             decided: receipt.decided.as_millis(),
             executor: receipt.executor.clone(),
             attempt: receipt.attempt,
@@ -81,14 +88,13 @@ impl From<&Receipt> for StoredReceipt {
 
 impl StoredReceipt {
     pub fn receipt(&self) -> Result<Receipt, StoreError> {
-        let outcome = usize::try_from(self.outcome).ok().and_then(|number| OUTCOMES.get(number));
         Ok(Receipt {
             log_index: self.log_index,
             generation: Generation::from_number(self.generation),
             due: Timestamp::from_millis(self.due),
             fired: (self.fired_index > 0)
                 .then_some(Fired { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }),
-            outcome: *outcome.ok_or_else(|| corrupt("receipt"))?,
+            outcome: numbered_outcome(self.outcome).ok_or_else(|| corrupt("receipt"))?,
             decided: Timestamp::from_millis(self.decided),
             executor: self.executor.clone(),
             attempt: self.attempt,

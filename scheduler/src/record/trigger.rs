@@ -8,7 +8,9 @@ use prost::Message;
 use crate::command::{Label, LocalTime, RetryPolicy, Token};
 use crate::lane::Generation;
 use crate::store::StoreError;
+use crate::time::Timestamp;
 
+use super::links::TriggerLinks;
 use super::{FORMAT, Fields, corrupt};
 
 /// The content of a trigger. Its id precedes this in the value, and its topic, class and position are in the key.
@@ -50,12 +52,42 @@ pub struct Trigger {
     /// The generation before the first requeue, which stays in the idempotency key; else 0. Since feature level 3.
     #[prost(uint64, tag = "12")]
     pub key_generation: u64,
+    /// Set if it has links, or if a trigger has depended on it. Since feature level 4.
+    #[prost(message, optional, boxed, tag = "13")]
+    pub links: Option<Box<TriggerLinks>>,
+    /// How far its links have moved this generation past its own due time. Since feature level 4.
+    #[prost(uint64, tag = "14")]
+    pub blocked_ms: u64,
+}
+
+/// The part of a [`Trigger`] that an ending needs.
+#[derive(prost::Message)]
+struct OnlyLinks {
+    #[prost(message, optional, boxed, tag = "13")]
+    links: Option<Box<TriggerLinks>>,
+}
+
+/// The content of a history row. As in a trigger's row, the id precedes it. Both fields exist since feature level 4.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct History {
+    /// The output of a completed trigger. It may be sealed.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub output: Bytes,
+    /// The cause, if a dependency has cancelled the trigger.
+    #[prost(string, tag = "2")]
+    pub error: String,
 }
 
 impl Trigger {
     /// Returns whether so many leases have expired that the work may be crashing its executor.
     pub fn runs_alone(&self) -> bool {
         self.progress.as_ref().is_some_and(Progress::runs_alone)
+    }
+
+    /// Returns the due time of its request, if that is earlier than `due`, the due time of its first attempt.
+    pub fn requested_due(&self, due: Timestamp) -> Option<Timestamp> {
+        let before_links = (self.blocked_ms > 0).then(|| due.as_millis().saturating_sub(self.blocked_ms));
+        self.requested_due_plus_one.checked_sub(1).or(before_links).map(Timestamp::from_millis)
     }
 
     /// Returns the key by which receivers detect a duplicate of this work.
@@ -137,9 +169,19 @@ pub(crate) fn begin_trigger(id: &str, more: usize) -> Vec<u8> {
     value
 }
 
-/// Encodes a history row, which is a trigger's row with only the id.
-pub(crate) fn encode_history(id: &str) -> Vec<u8> {
-    encode_trigger(id, &Trigger::default())
+pub(crate) fn encode_history(id: &str, history: &History) -> Vec<u8> {
+    let mut value = begin_trigger(id, history.encoded_len());
+    history.encode_raw(&mut value);
+    value
+}
+
+pub(crate) fn decode_history(value: &Bytes) -> Result<History, StoreError> {
+    History::decode(value.slice(2 + trigger_id(value)?.len()..)).map_err(|_| corrupt("history"))
+}
+
+/// Decodes only the links of a trigger's row.
+pub(crate) fn decode_links(value: &[u8]) -> Result<Option<Box<TriggerLinks>>, StoreError> {
+    Ok(OnlyLinks::decode(&value[2 + trigger_id(value)?.len()..]).map_err(|_| corrupt("trigger"))?.links)
 }
 
 /// Decodes only the id.

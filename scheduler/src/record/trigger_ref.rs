@@ -11,10 +11,12 @@ pub(crate) struct TriggerRef<'a> {
     pub shard_key: &'a str,
     pub skip_when_later_ms: u64,
     pub progress: Option<Box<Progress>>,
+    pub has_links: bool,
+    pub blocked_ms: u64,
 }
 
 impl<'a> TriggerRef<'a> {
-    /// Returns `None` if the row is damaged. It does not look into the retry policy and the local time.
+    /// Returns `None` if the row is damaged. It does not look into the retry policy, the local time and the links.
     pub fn parse(mut rest: &'a [u8]) -> Option<Self> {
         let mut trigger = TriggerRef::default();
         while !rest.is_empty() {
@@ -24,7 +26,9 @@ impl<'a> TriggerRef<'a> {
                 (5, Value::Number(number)) => trigger.skip_when_later_ms = number,
                 (10, Value::Bytes(bytes)) => trigger.progress = Some(Box::new(Progress::decode(bytes).ok()?)),
                 (11, Value::Bytes(bytes)) => _ = std::str::from_utf8(bytes).ok()?,
-                (2 | 4 | 6, Value::Bytes(_)) | (7..=9 | 12, Value::Number(_)) | (13.., _) => {}
+                (13, Value::Bytes(_)) => trigger.has_links = true,
+                (14, Value::Number(number)) => trigger.blocked_ms = number,
+                (2 | 4 | 6, Value::Bytes(_)) | (7..=9 | 12, Value::Number(_)) | (15.., _) => {}
                 _ => return None,
             }
         }
@@ -79,11 +83,14 @@ mod tests {
             progress: Some(Progress { attempt: 2, error: "no".into(), ..Progress::default() }),
             traceparent: "00-ab".into(),
             key_generation: 12,
+            links: Some(Box::default()),
+            blocked_ms: 14,
         }
     }
 
     fn check(found: &TriggerRef<'_>, trigger: &Trigger) {
         assert_eq!((found.shard_key, found.skip_when_later_ms), (&*trigger.shard_key, trigger.skip_when_later_ms));
+        assert_eq!((found.has_links, found.blocked_ms), (trigger.links.is_some(), trigger.blocked_ms));
     }
 
     /// Only the labels of a row.

@@ -6,6 +6,7 @@
 //!
 //! Every table needs a rule. A row without one fails the split, and so does a row whose owner belongs to no child.
 
+mod links;
 mod triggers;
 
 use std::collections::BTreeMap;
@@ -65,6 +66,10 @@ pub fn partition(
             Some(Rule::History) => triggers.divide_history(&mut split)?,
             Some(Rule::Expiries) => triggers.divide_expiries(&mut split)?,
             Some(Rule::Ids) => triggers.count_ids(&mut split)?,
+            Some(Rule::Parents) => split.divide_parents()?,
+            Some(Rule::Keys) => split.divide_keys()?,
+            Some(Rule::Queues) => split.divide_queues()?,
+            Some(Rule::FollowUps) => split.divide_follow_ups()?,
             Some(Rule::Recounted) => {}
             Some(Rule::Completions) => {
                 split.each_row(tag, |split, key, value| split.add(FIRST_CHILD, key, decode_counter(value)))?;
@@ -95,6 +100,14 @@ enum Rule {
     Expiries,
     /// The key is a hash that hides the slot, so the row goes with the trigger, run item or history row that it names.
     Ids,
+    /// By the slot of the trigger whose children are counted.
+    Parents,
+    /// By the slot of the concurrency key, which is that of its triggers.
+    Keys,
+    /// By the slot of the trigger that waits.
+    Queues,
+    /// By the slot of the triggers that must move, with new sequence numbers.
+    FollowUps,
     /// Counted again from the triggers.
     Recounted,
     /// A child counts the completions whose rows it gets. The first child keeps the rest of the sum.
@@ -112,7 +125,11 @@ fn rule(tag: u8) -> Option<Rule> {
         keys::HISTORY => Rule::History,
         keys::ENDED => Rule::Expiries,
         keys::ID => Rule::Ids,
-        keys::COUNT | keys::LIVE => Rule::Recounted,
+        keys::CHILDREN => Rule::Parents,
+        keys::KEY => Rule::Keys,
+        keys::KEY_QUEUE => Rule::Queues,
+        keys::FOLLOW_UP => Rule::FollowUps,
+        keys::COUNT | keys::LIVE | keys::LINKED => Rule::Recounted,
         keys::DONE => Rule::Completions,
         _ => return None,
     })

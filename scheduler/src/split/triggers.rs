@@ -9,7 +9,7 @@ use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::read;
 use crate::record::retention::{self, Marks};
-use crate::record::{IdRecord, Run, RunGroup, Stage, Topic, corrupt, trigger_id};
+use crate::record::{IdRecord, Run, RunGroup, Stage, Topic, corrupt, decode_links, trigger_id};
 use crate::reply::Outcome;
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
@@ -55,7 +55,7 @@ impl Triggers {
             let moved = self.locate_row(split, key, value)?;
             let Moved { lane, position, child, .. } = moved;
             split.put(child, key, value)?;
-            split.add(child, &keys::live(lane), 1)?;
+            count_row(split, moved, value, 1)?;
             if position.due > self.watermark && lane.class() != Class::Dead {
                 split.add(child, &keys::count(keys::minute_of(position.due), lane), 1)?;
             }
@@ -141,8 +141,10 @@ impl Triggers {
             let (part, last) = parts.entry(moved.child).or_insert_with(|| (empty(), 0));
             part.push(position.generation, id, executor, counter, std::mem::replace(last, counter));
             move_completion(split, moved)?;
-            if position >= floor && split.parent.get(&keys::due(lane, position))?.is_some() {
-                split.add(moved.child, &keys::live(lane), -1)?;
+            if position >= floor
+                && let Some(row) = split.parent.get(&keys::due(lane, position))?
+            {
+                count_row(split, moved, &row, -1)?;
             } else {
                 self.move_id(split, moved, false)?;
             }
@@ -188,6 +190,14 @@ impl Triggers {
     fn topic(&self, lane: LaneId) -> Result<&Topic, StoreError> {
         self.topics.get(lane.topic().0 as usize).ok_or_else(|| corrupt("topic"))
     }
+}
+
+/// Changes the counters of triggers that have not ended.
+fn count_row(split: &mut Split<'_>, moved: Moved<'_>, row: &[u8], change: i64) -> Result<(), StoreError> {
+    if decode_links(row)?.is_some() {
+        split.add(moved.child, &keys::linked(moved.lane.topic()), change)?;
+    }
+    split.add(moved.child, &keys::live(moved.lane), change)
 }
 
 /// Moves one completion out of the parent's total, which the first child gets.

@@ -5,7 +5,8 @@ use std::ops::ControlFlow;
 use crate::keys;
 use crate::lane::{LaneId, Position};
 use crate::record::{
-    IdRecord, Lane, Progress, Run, Stage, Trigger, corrupt, decode_fired, decode_release, decode_trigger,
+    History, IdRecord, Lane, Progress, Run, Stage, Trigger, corrupt, decode_fired, decode_history, decode_release,
+    decode_trigger,
 };
 use crate::reply::{Fired, Outcome, Receipt};
 use crate::state::cache::Cache;
@@ -24,7 +25,7 @@ pub(crate) struct PartitionState<'a> {
 
 #[derive(Clone, Debug)]
 pub(crate) enum TriggerState {
-    /// Not due yet, or held back by a pause or a rate limit.
+    /// Not due yet, blocked by its links, or held back by a pause or a rate limit.
     Scheduled,
     Fired(Fired),
     /// Completed in a run.
@@ -44,6 +45,7 @@ pub(crate) fn state_of(
 ) -> Result<Option<TriggerState>, StoreError> {
     match record.stage {
         Stage::Live => live_state(store, partition, record.lane, record.position),
+        Stage::Blocked => Ok(Some(TriggerState::Scheduled)),
         Stage::Retry => Ok(Some(TriggerState::Retrying)),
         Stage::Dead => Ok(Some(TriggerState::Dead)),
         Stage::Ended => Ok((record.visible_until > partition.watermark).then_some(TriggerState::Ended)),
@@ -114,6 +116,13 @@ pub(crate) fn run_receipt(position: Position, completing: u64, run: &Run) -> Res
 /// Reads the trigger row that an id row refers to. A missing row means corruption.
 pub(crate) fn row(store: &dyn Read, lane: LaneId, position: Position) -> Result<(String, Trigger), StoreError> {
     decode_trigger(&store.get(&keys::due(lane, position))?.ok_or_else(|| corrupt("trigger"))?)
+}
+
+/// Reads the history row of a trigger that ended individually.
+pub(crate) fn history(store: &dyn Read, record: &IdRecord) -> Result<History, StoreError> {
+    store
+        .get(&keys::history(record.lane, record.position))?
+        .map_or_else(|| Ok(History::default()), |row| decode_history(&row))
 }
 
 /// Returns the receipt of the id's first Schedule.

@@ -13,6 +13,8 @@ pub const DIVERGES: &str = "this replica may reply or decide differently from th
 pub const LOST: &str = "a trigger is lost on this replica: as leader, the replica would not deliver it";
 pub const ORPHAN: &str = "as leader, this replica would deliver a trigger that cannot be found by its id";
 pub const MISCOUNT: &str = "the topic's forecast and counts are wrong; the only effect on delivery is a recount";
+pub const STUCK: &str = "a trigger may stay blocked forever on this replica";
+pub const EARLY: &str = "a trigger may fire on this replica before its links allow it";
 pub const MISLISTED: &str = "an ended trigger may be missing from lists, be listed twice, or never be deleted";
 
 /// Describes a key.
@@ -64,6 +66,14 @@ pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
             None => "expiry of an id with a malformed key".to_owned(),
         },
         Some(&keys::HISTORY) => format!("history{}", place()),
+        Some(&keys::LINKED) => match topic_number(key) {
+            Some(number) => format!("counter of triggers with links of {}", topic(number, topics)),
+            None => "counter of triggers with links with a malformed key".to_owned(),
+        },
+        Some(&keys::CHILDREN) => format!("counts of the parent with the hash {}", hex(&key[1..])),
+        Some(&keys::KEY) => format!("concurrency key with the hash {}", hex(&key[1..])),
+        Some(&keys::KEY_QUEUE) => format!("place {} in the queue of a concurrency key", hex(&key[1..])),
+        Some(&keys::FOLLOW_UP) => format!("follow-up 0x{}", hex(&key[1..])),
         Some(tag) => format!("row with the tag {tag:#04x}"),
         None => "row with an empty key".to_owned(),
     }
@@ -85,6 +95,7 @@ pub fn lane(lane: LaneId, topics: &[Option<Topic>]) -> String {
         Class::HighRetry => "retries of high priority",
         Class::LowRetry => "retries of low priority",
         Class::Dead => "dead letters",
+        Class::Blocked => "blocked",
     };
     format!("{}, {class}", topic(lane.topic().0, topics))
 }

@@ -3,7 +3,7 @@
 use super::{Check, describe};
 use crate::keys::{self, IdHash};
 use crate::lane::Position;
-use crate::record::{IdRecord, Stage, trigger_id};
+use crate::record::{IdRecord, Stage, decode_history, trigger_id};
 use crate::store::StoreError;
 
 impl Check<'_> {
@@ -88,7 +88,7 @@ impl Check<'_> {
             if !lane.class().is_first_attempt() {
                 check.report(key, "is not in a first-attempt lane", describe::MISLISTED);
             }
-            if let Err(error) = trigger_id(value) {
+            if let Err(error) = decode_history(&bytes::Bytes::copy_from_slice(value)) {
                 check.unreadable(key, error);
             }
             Ok(())

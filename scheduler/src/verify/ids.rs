@@ -61,7 +61,7 @@ impl Check<'_> {
     fn target(&self, record: &IdRecord) -> Target {
         let marks = self.marks(record.lane);
         match record.stage {
-            Stage::Retry | Stage::Dead => Target::Row,
+            Stage::Retry | Stage::Dead | Stage::Blocked => Target::Row,
             Stage::Ended => Target::End,
             Stage::Live if record.position >= marks.floor => Target::Row,
             Stage::Live if record.position >= marks.forgotten => Target::Item,

@@ -1,22 +1,24 @@
 //! Checks the rows of a partition for consistency: every row is readable, derived data matches its source, and every
 //! reference points to an existing row.
 //!
-//! It only reads a consistent store. Memory does not grow with the rows: it holds the topics, a few sums per lane, and
-//! the runs of one (lane, due, scheduling index) at a time.
+//! It only reads a consistent store. Memory does not grow with the triggers: it holds the topics, a few sums per lane
+//! and per waiting parent, the stored follow-ups, and the runs of one (lane, due, scheduling index) at a time.
 //!
 //! Each table is scanned once, in key order. Each DUE, ENDED or HISTORY row and each run item costs one get of the row
 //! that it refers to, usually an id row. So *n* triggers cost *n* random gets and a full scan. References in the other
 //! direction, from id rows, are only counted. If the counts differ, the ids are scanned again with one get each, to
-//! find the wrong ones.
+//! find the wrong ones. Each link costs a few more gets.
 //!
 //! Data that is removed lazily is not a problem: expired ids and runs that the sweep has not reached, id rows before
 //! `forgotten` that no compaction has dropped, completed rows above the floor, and counters that are zero.
 
+mod concurrency;
 mod counters;
 mod describe;
 mod ended;
 mod firing;
 mod ids;
+mod links;
 mod runs;
 #[cfg(test)]
 mod tests;
@@ -81,6 +83,7 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
         topics: Vec::new(),
         tallies: BTreeMap::new(),
         references: References::default(),
+        seen: links::Seen::default(),
     };
     check.meta()?;
     let (level, build) = (check.meta.feature_level, build_level());
@@ -96,7 +99,11 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
     check.lanes()?;
     check.fired()?;
     check.releases()?;
+    check.follow_ups()?;
     check.triggers()?;
+    check.parents()?;
+    check.concurrency_keys()?;
+    check.link_counters()?;
     check.runs()?;
     check.ended()?;
     check.ids()?;
@@ -113,6 +120,8 @@ struct Tally {
     rows: u64,
     /// The part of `rows` that was completed in a run.
     completed: u64,
+    /// The part of `rows` that has links and has not ended.
+    linked: u64,
     /// Items of runs.
     items: u64,
     /// Ids that were completed individually.
@@ -140,6 +149,7 @@ struct Check<'a> {
     topics: Vec<Option<Topic>>,
     tallies: BTreeMap<LaneId, Tally>,
     references: References,
+    seen: links::Seen,
 }
 
 impl Check<'_> {
@@ -246,7 +256,7 @@ impl Check<'_> {
     /// Reports rows that belong to no known table, and counts the domain rows.
     fn unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
-        let unused = keys::ERASED + 1;
+        let unused = keys::FOLLOW_UP + 1;
         for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (unused, keys::DOMAIN_FIRST)] {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;

@@ -163,8 +163,8 @@ impl Check<'_> {
             let wrong = format!("the forgotten mark at {forgotten} is beyond the floor at {floor}");
             self.report(&key, wrong, describe::LOST);
         }
-        if class == Class::Dead && floor > Position::MIN {
-            self.report(&key, "a dead lane must not have a floor", describe::LOST);
+        if !class.is_delivered() && floor > Position::MIN {
+            self.report(&key, "a dead or blocked lane must not have a floor", describe::LOST);
         }
         if class >= Class::Retry && forgotten > Position::MIN {
             self.report(&key, "only a first-attempt lane may have a forgotten mark", describe::DIVERGES);
@@ -174,7 +174,7 @@ impl Check<'_> {
             self.report(&key, wrong, describe::DIVERGES);
         }
 
-        let held = class != Class::Dead && topic.is_held();
+        let held = class.is_delivered() && topic.is_held();
         // A topic that was held below feature level 4 gets the mark of such a lane with the lane's first row.
         let is_unused = || crate::read::lane_counts(self.store, lane).is_ok_and(|(live, _)| live == 0);
         if held != released.is_some() && !(held && class.needs_fourth_level() && is_unused()) {

@@ -105,6 +105,13 @@ impl Check<'_> {
                 check.report(key, format!("has the id {id:?}, but its run has the id {other:?}"), describe::DIVERGES);
             }
             check.tally(lane).completed += u64::from(run.is_some());
+            match &trigger.links {
+                Some(links) if run.is_none() => check.links(key, lane, &id, links)?,
+                None if lane.class() == Class::Blocked => {
+                    check.report(key, "is blocked without links", describe::HALTS)
+                }
+                _ => {}
+            }
             // The id of a completed trigger may have been reused after its retention, or restarted.
             let must = match run {
                 Some((until, _)) => until > check.watermark() && !check.is_retired(lane, position)?,
@@ -118,11 +125,11 @@ impl Check<'_> {
     /// Checks that a row's attempt history matches the class of its lane.
     fn progress(&mut self, key: &[u8], lane: LaneId, trigger: &Trigger) {
         let watermark = self.meta.watermark_ms;
-        match (&trigger.progress, lane.class().is_first_attempt()) {
+        match (&trigger.progress, lane.class().is_first_attempt() || lane.class() == Class::Blocked) {
             (None, true) => {}
             (None, false) => self.report(key, "is in a retry or dead lane, but has no failed attempt", describe::HALTS),
             (Some(_), true) => {
-                self.report(key, "is in a first-attempt lane, but has a failed attempt", describe::DIVERGES)
+                self.report(key, "is in a first-attempt or blocked lane, but has a failed attempt", describe::DIVERGES)
             }
             (Some(progress), false) => {
                 if Class::first_attempt(progress.class).is_none() {
@@ -152,6 +159,7 @@ impl Check<'_> {
         let stage = match lane.class() {
             class if class.is_retry() => Stage::Retry,
             Class::Dead => Stage::Dead,
+            Class::Blocked => Stage::Blocked,
             _ => Stage::Live,
         };
         let wrong = match self.store.get(&keys::id(hash))?.map(|value| IdRecord::decode_place(&value)) {

@@ -121,10 +121,15 @@ impl Grid {
 }
 
 impl Wheel {
-    /// Counts the triggers due before `until`, by topic. A slot that begins before `until` counts in full.
-    pub fn by_topic(&self, until: Timestamp) -> BTreeMap<TopicId, u64> {
+    /// Counts the triggers due before `until` in the lanes that `asked` accepts, by topic. A slot that begins before
+    /// `until` counts in full.
+    pub fn by_topic(&self, until: Timestamp, asked: impl Fn(LaneId) -> bool) -> BTreeMap<TopicId, u64> {
         let mut counts = BTreeMap::new();
-        self.visit(until, |_, lane, count| *counts.entry(lane.topic()).or_insert(0) += count);
+        self.visit(until, |_, lane, count| {
+            if asked(lane) {
+                *counts.entry(lane.topic()).or_insert(0) += count;
+            }
+        });
         counts.into_iter().map(|(topic, count): (_, i64)| (topic, count.max(0) as u64)).collect()
     }
 

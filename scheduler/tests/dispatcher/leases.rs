@@ -274,7 +274,7 @@ fn a_success_with_a_business_command_is_a_command_of_its_own() {
     w.advance(2_000);
     let delivered = of(&w.poll(), a);
     let business = Bytes::from_static(b"paid");
-    w.report(a, &delivered, Done::Success { business: business.clone() });
+    w.report(a, &delivered, Done::success(business.clone()));
     w.poll();
     assert!(matches!(&w.proposals[0].1, Kind::Complete(complete) if complete.business == business));
 }
@@ -423,7 +423,7 @@ fn a_success_whose_business_command_is_rejected_stays_with_its_executor() {
     w.advance(2_000);
     let delivered = of(&w.settle(), a);
     w.wait(10_000);
-    w.report(a, &delivered, Done::Success { business: Bytes::from_static(REFUSED) });
+    w.report(a, &delivered, Done::success(Bytes::from_static(REFUSED)));
     assert!(w.settle().is_empty());
     assert!(matches!(w.results.pop().unwrap().1.verdict, Verdict::Refused(_)));
     let session = w.status().sessions.remove(0);

@@ -8,6 +8,7 @@ mod late;
 mod leases;
 mod random;
 mod readiness;
+mod results;
 mod retries;
 mod run_limits;
 mod store;

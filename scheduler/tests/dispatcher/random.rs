@@ -342,7 +342,7 @@ impl Run {
         let result = match what {
             0 => retry(),
             1 => Done::Fail { error: "never".into() },
-            2 => Done::Success { business: bytes::Bytes::from_static(b"x") },
+            2 => Done::success(bytes::Bytes::from_static(b"x")),
             _ => success(),
         };
         let delivery = if what == 3 { working[place].clone() } else { working.swap_remove(place) };

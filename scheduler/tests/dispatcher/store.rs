@@ -33,6 +33,7 @@ pub struct Live {
     /// Number of failed attempts.
     pub attempt: u32,
     pub skip_when_later: Delay,
+    pub blocked: Delay,
     pub bytes: usize,
 }
 
@@ -295,6 +296,8 @@ impl RowSource for Store {
                 snoozes: 0,
                 fired: self.fired(lane, position),
                 skip_when_later: live.skip_when_later,
+                blocked: live.blocked,
+                has_links: false,
                 value: Bytes::from(vec![0; live.bytes]),
             });
         }

@@ -144,7 +144,8 @@ impl World {
         let namespace = self.store.topics[topic.0 as usize].namespace.clone();
         let key = if shard_key.is_empty() { id } else { shard_key };
         let shard = shard_of(key.as_bytes());
-        let live = Live { namespace, id: id.into(), shard, due, attempt: 0, skip_when_later, bytes };
+        let live =
+            Live { namespace, id: id.into(), shard, due, attempt: 0, skip_when_later, blocked: Delay::ZERO, bytes };
         self.store.rows.insert((lane, position), live);
         self.d.effects(self.now(), &[Effect::Inserted { lane, position }]);
         generation
@@ -312,7 +313,7 @@ pub fn with_topic() -> (World, TopicId) {
 }
 
 pub fn success() -> Done {
-    Done::Success { business: Bytes::new() }
+    Done::success(Bytes::new())
 }
 
 pub fn nothing() -> Done {
@@ -335,6 +336,7 @@ pub fn held(delivery: &Delivery) -> HeldLease {
         generation: delivery.row.position.generation,
         token: delivery.token,
         attempt: delivery.row.attempt,
+        progress: None,
     }
 }
 

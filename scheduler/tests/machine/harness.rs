@@ -105,7 +105,7 @@ pub fn report(id: &str, generation: Generation, attempt: u32) -> Option<Report> 
 }
 
 pub fn complete(id: &str, generation: Generation, attempt: u32) -> Kind {
-    Kind::Complete(Complete { report: report(id, generation, attempt), business: Bytes::new() })
+    Kind::Complete(Complete { report: report(id, generation, attempt), ..Complete::default() })
 }
 
 pub fn retry(id: &str, generation: Generation, attempt: u32) -> Kind {

@@ -6,6 +6,7 @@ mod domains;
 mod erasure;
 mod harness;
 mod held;
+mod links;
 mod model;
 mod pause;
 mod random;

@@ -501,7 +501,11 @@ fn wild_command() -> impl Strategy<Value = Kind> {
                 items.into_iter().map(|(id, when, if_exists)| Schedule { when, if_exists, ..schedule(&id, 0) });
             Kind::Transact(Transact { request, ..transact(schedules.map(Kind::Schedule)) })
         }),
-        report.clone().prop_map(|report| Kind::Complete(Complete { report, business: Bytes::new() })),
+        report.clone().prop_map(|report| Kind::Complete(Complete {
+            report,
+            business: Bytes::new(),
+            output: Default::default()
+        })),
         (report.clone(), number(), any::<bool>()).prop_map(|(report, retry_after_ms, lease_expired)| Kind::Retry(
             Retry {
                 report,

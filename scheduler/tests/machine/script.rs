@@ -267,7 +267,7 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
         "drop" => Kind::Drop(Drop { namespace, id: words.id(), expected_generation, request }),
         "complete" => {
             let business = words.text("do", "").replace('_', " ").into();
-            Kind::Complete(Complete { report: words.report(), business })
+            Kind::Complete(Complete { report: words.report(), business, output: Default::default() })
         }
         "retry" => Kind::Retry(Retry {
             report: words.report(),
@@ -401,6 +401,7 @@ fn show(reply: &Reply) -> String {
             let rejected: Vec<_> = rejected.iter().map(|&position| show_position(position)).collect();
             format!("run rejected=[{}]", rejected.join(","))
         }
+        Reply::Closed(counts) => format!("closed {counts:?}"),
         Reply::Done => "done".to_owned(),
         Reply::Business(body) => format!("business {}", String::from_utf8_lossy(body)),
         Reply::Refused(refusal) => format!("refused {}", show_refusal(refusal)),
@@ -427,6 +428,7 @@ fn show_refusal(refusal: &Refusal) -> String {
         Refusal::TooManyTopics { max } => format!("too-many-topics max={max}"),
         Refusal::TooManyNamespaces { max } => format!("too-many-namespaces max={max}"),
         Refusal::Operation { index, refusal } => format!("operation {index} {}", show_refusal(refusal)),
+        Refusal::Link { id, problem } => format!("link {id} {problem:?}"),
         Refusal::Invalid { field, .. } => format!("invalid {field}"),
         Refusal::Business(body) => format!("business {}", String::from_utf8_lossy(body)),
     }

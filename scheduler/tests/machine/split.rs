@@ -36,11 +36,12 @@ impl Children for Stores {
     }
 }
 
-fn child_of(id: &str) -> usize {
-    id.bytes().map(usize::from).sum::<usize>() % CHILDREN
+/// Returns the child that gets an id. A tag at its start decides alone.
+pub fn child_of(id: &str) -> usize {
+    id.bytes().take_while(|byte| *byte != b'}').map(usize::from).sum::<usize>() % CHILDREN
 }
 
-fn divide(parent: &MemoryStore) -> [MemoryStore; CHILDREN] {
+pub fn divide(parent: &MemoryStore) -> [MemoryStore; CHILDREN] {
     let mut children = Stores::default();
     split::partition(parent, &mut children, |split, tag| split.require_empty(tag)).unwrap();
     children.0
@@ -66,7 +67,7 @@ pub fn children_match(parent: &MemoryStore) -> Result<(), TestCaseError> {
 }
 
 fn same_answers(parent: &Partition, children: &[Partition]) -> Result<(), TestCaseError> {
-    let query = ListQuery { namespace: NAMESPACE.into(), limit: 100, ..ListQuery::default() };
+    let query = ListQuery { namespace: NAMESPACE.into(), limit: 1_000, ..ListQuery::default() };
     let list = |replica: &Partition| read::list(&replica.store, &query, None).unwrap().items;
     for (number, child) in children.iter().enumerate() {
         let mut problems = Vec::new();

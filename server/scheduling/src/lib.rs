@@ -15,6 +15,7 @@
 //! - `bulk`: changes to all triggers that match a filter.
 //! - [`series`]: recurring schedules and their calendars.
 //! - `zone_moves`: moves triggers after an update of the time zone data.
+//! - [`unblocking`]: moves a virtual clock by the millisecond that an unblocked trigger waits for.
 //! - `alerts`: schedules the node's alerts as triggers.
 
 mod alerts;
@@ -24,6 +25,7 @@ pub mod executors;
 pub mod series;
 mod topics;
 pub mod triggers;
+pub mod unblocking;
 mod zone_moves;
 
 use std::sync::Arc;
@@ -70,7 +72,7 @@ impl Scheduling {
         series::serve(node);
         topics::serve(node);
         triggers::serve(node);
-        let triggers = TriggerHandler { node: node.clone() };
+        let triggers = TriggerHandler { node: node.clone(), waits: Default::default() };
         Scheduling {
             executors: ExecutorHandler::new(node.clone(), triggers.clone()),
             topics: TopicHandler { node: node.clone(), topic_change: Arc::default() },
@@ -86,6 +88,9 @@ impl Scheduling {
         let (node, mut tasks) = (&self.series.node, vec![alerts::run(self.alerts.clone()).boxed()]);
         for partition in node.partitions() {
             tasks.push(zone_moves::run(node.clone(), partition.clone()).boxed());
+            if node.clock().is_virtual() {
+                tasks.push(unblocking::run(node.clone(), partition.clone()).boxed());
+            }
             tasks.push(series::run(node.clone(), partition.clone()).boxed());
             tasks.push(series::follow_calendars(node.clone(), partition.clone()).boxed());
         }

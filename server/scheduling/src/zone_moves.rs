@@ -78,7 +78,16 @@ impl Pass<'_> {
     async fn all(&mut self) -> Result<(), Error> {
         self.partition.barrier().await?;
         self.gifts().await?;
-        self.triggers().await?;
+        // A trigger that moves may pass the slot of its key to a blocked one, which then moves behind the cursor.
+        let unresolved = self.unresolved;
+        loop {
+            let moved = self.moved;
+            self.triggers().await?;
+            if self.moved == moved {
+                break;
+            }
+            self.unresolved = unresolved;
+        }
         self.series().await
     }
 

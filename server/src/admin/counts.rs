@@ -37,6 +37,7 @@ fn sum(rows: &dyn Read, topics: &[Topic], pending: Option<&BTreeMap<LaneId, u64>
             None => read::topic_counts(rows, topic.id)?,
         };
         sum.scheduled += own.scheduled;
+        sum.blocked += own.blocked;
         sum.fired += own.fired;
         sum.retrying += own.retrying;
         sum.dead_lettered += own.dead_lettered;
@@ -46,7 +47,10 @@ fn sum(rows: &dyn Read, topics: &[Topic], pending: Option<&BTreeMap<LaneId, u64>
 }
 
 fn of_topic(rows: &dyn Read, topic: &Topic, pending: &BTreeMap<LaneId, u64>) -> Result<TopicCounts, StoreError> {
+    let (blocked, _) = read::lane_counts(rows, topic.lane(Class::Blocked))?;
     let mut counts = TopicCounts {
+        scheduled: blocked,
+        blocked,
         retrying: read::retry_count(rows, topic.id)?,
         dead_lettered: read::dead_letter_count(rows, topic.id)?,
         ..TopicCounts::default()

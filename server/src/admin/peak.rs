@@ -57,7 +57,7 @@ pub(super) async fn find(node: &Node, forecast: &Served, call: Call) -> Result<O
 }
 
 /// Asks for the number of triggers that are due and have not ended, including retries and those that a rate limit holds
-/// back. Paused topics are left out: they cause no load, and may stay paused for days.
+/// back. Paused topics and blocked triggers are left out: they cause no load, and may wait for days.
 #[derive(Message)]
 struct BacklogQuery {}
 

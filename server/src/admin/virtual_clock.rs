@@ -20,6 +20,7 @@ use node::wire::{self, Range};
 use proto::admin::v1;
 use scheduler::dispatcher::{Cause, Status, Unattended};
 use scheduler::time::{Delay, Timestamp};
+use scheduling::unblocking;
 
 use super::AdminHandler;
 
@@ -85,7 +86,7 @@ impl AdminHandler {
     }
 
     fn pending(&self) -> u64 {
-        self.leading().iter().map(|partition| partition.feed().pending()).sum()
+        self.leading().iter().map(unblocking::unfired).sum()
     }
 
     /// Returns the leader replicas among the nodes that share the clock.
@@ -100,6 +101,9 @@ impl AdminHandler {
             if let Some((states, shares_at)) = self.states().await
                 && let Stop::At(next) = next_stop(states, now, begun.elapsed(), absent)
                 && shares_at.is_none_or(|at| at > now)
+                // The clock moves by itself for an unblocked trigger, and may just have done so.
+                && !self.leading().iter().any(|replica| unblocking::has_unblocked(replica, now))
+                && self.node.clock().wall() == now
             {
                 return (now, next.into_iter().chain(shares_at).min());
             }

@@ -45,6 +45,7 @@ fn schedule(id: &str, when: Option<v1::When>) -> v1::ScheduleRequest {
         if_exists: v1::IfExists::Replace.into(),
         request_id: "r-1".into(),
         traceparent: format!("00-{:032x}-{:016x}-01", 1, 2),
+        ..Default::default()
     }
 }
 
@@ -65,7 +66,14 @@ fn any_request_that_writes_is_accepted_or_rejected() {
     let (namespace, id) = ("shop".to_owned(), "order-1".to_owned());
     let request_id = "01890a5d-ac96-774b-bcce-b302099a8057".to_owned();
     let token = Some(v1::FencingToken { epoch: 1, term: 2, counter: 3 });
-    let held = v1::HeldLease { namespace: namespace.clone(), id: id.clone(), generation: 4_096, token, attempt: 1 };
+    let held = v1::HeldLease {
+        namespace: namespace.clone(),
+        id: id.clone(),
+        generation: 4_096,
+        token,
+        attempt: 1,
+        progress: Some(v1::Progress { done: 1, total: 2, message: "copying".into() }),
+    };
     let outcome = |sequence, outcome| v1::DeliveryOutcome {
         sequence,
         namespace: "shop".into(),
@@ -98,7 +106,13 @@ fn any_request_that_writes_is_accepted_or_rejected() {
         max_concurrency: Some(3),
         retention: seconds(86_400),
     };
+    let linked = v1::ScheduleRequest {
+        children: Some(v1::Children { wait_for_dead_letters: true }),
+        concurrency: Some(v1::Concurrency { key: "shop-3".into(), limit: 2, strict: true }),
+        ..schedule("sync-{shop-3}", None)
+    };
     let valid = [
+        input(0, &linked),
         input(0, &schedule("order-1", at())),
         input(0, &schedule("", when(v1::when::When::After(prost_types::Duration { seconds: 5, nanos: 0 })))),
         input(0, &schedule("seat-{concert-7}-A12", when(local()))),
@@ -123,6 +137,7 @@ fn any_request_that_reads_is_answered_or_rejected() {
     let filter = Some(v1::TriggerFilter {
         topic: "topic-1".into(),
         states: vec![1, 2],
+        blocked: false,
         due_from: Some(prost_types::Timestamp { seconds: 1_800_000_000, nanos: 0 }),
         due_to: Some(prost_types::Timestamp { seconds: 1_800_000_030, nanos: 0 }),
         labels: [("kind".to_owned(), "1".to_owned())].into(),

@@ -6,6 +6,7 @@ mod erasure;
 mod gift_support;
 mod gzip;
 mod limits;
+mod links;
 mod rates;
 mod reissue;
 mod scopes;
@@ -148,7 +149,13 @@ async fn reserve(nodes: &Guarded, bearer: &str, id: &str, sender: &str, paid: Pa
         let delivery = scopes::take(nodes, "payer.s", "shop", "payment.confirm").await;
         let came = PaymentOutcome { payment: id.into(), kind: paid.into(), captured_won: 4_500, ..Default::default() };
         let result = Some(crate::world::any("bosingak.payment.v1.PaymentOutcome", &came));
-        scopes::complete(nodes, 0, "payer.s", outcome(&delivery, Outcome::Success(Success { result }))).await;
+        scopes::complete(
+            nodes,
+            0,
+            "payer.s",
+            outcome(&delivery, Outcome::Success(Success { result, ..Default::default() })),
+        )
+        .await;
     };
     tokio::join!(nodes.ok(bearer, "POST gifts", reservation(id, sender)), pay).0["gift"].take()
 }

@@ -176,7 +176,7 @@ async fn a_payer_cannot_send(nodes: &Guarded) {
     for node in 0..3 {
         let own = delivered(nodes, "payer.s", "shop", "payment.test").await;
         let result = Some(crate::world::any("bosingak.gift.v1.Sent", &()));
-        let sent = outcome(&own, v1::delivery_outcome::Outcome::Success(v1::Success { result }));
+        let sent = outcome(&own, v1::delivery_outcome::Outcome::Success(v1::Success { result, ..Default::default() }));
         assert_eq!(
             complete(nodes, node, "payer.s", sent).await.error.expect("refused").code,
             Code::PermissionDenied as i32

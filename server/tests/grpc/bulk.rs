@@ -7,9 +7,11 @@ use proto::series::v1 as series;
 use proto::series::v1::series_service_client::SeriesServiceClient;
 use proto::v1::bulk_service_client::BulkServiceClient;
 use proto::v1::{self, BulkAction};
+use serde_json::{Value, json};
 
+use crate::links::{batch, request, schedule_all};
 use crate::support::{HOUR, One, after};
-use crate::world::{World, reservation};
+use crate::world::{NOON_BEFORE, World, reservation};
 
 const TOPIC: &str = "mail";
 
@@ -67,9 +69,13 @@ struct Bulk {
 
 impl Bulk {
     async fn preview(one: &One, action: BulkAction, filter: v1::TriggerFilter) -> Bulk {
+        Bulk::preview_shift(one, action, false, filter).await
+    }
+
+    async fn preview_shift(one: &One, action: BulkAction, earlier: bool, filter: v1::TriggerFilter) -> Bulk {
         let mut client = BulkServiceClient::new(one.channel.clone());
         let by = (action == BulkAction::Shift).then_some(prost_types::Duration { seconds: 60, nanos: 0 });
-        let change = Some(v1::BulkChange { action: action.into(), filter: Some(filter), by, earlier: false });
+        let change = Some(v1::BulkChange { action: action.into(), filter: Some(filter), by, earlier });
         let mut request = v1::PreviewBulkRequest { change: change.clone(), ..Default::default() };
         let (mut counted, mut kept) = (0, 0);
         loop {
@@ -210,4 +216,107 @@ async fn the_total_excludes_triggers_that_another_action_has_changed() {
         assert_eq!(bulk.apply().await, (5, Some(5)), "{action:?}");
         assert_eq!(bulk.apply().await, (0, Some(5)), "{action:?}");
     }
+}
+
+/// Returns a request for a trigger of the paused topic, with the concurrency key of its tag.
+fn keyed(tag: &str, number: u64, after_s: u64) -> Value {
+    let (id, when) = (format!("{{{tag}}}{number}"), json!({ "after": format!("{after_s}s") }));
+    json!({ "id": id, "topic": TOPIC, "when": when, "concurrency": { "key": tag } })
+}
+
+fn of_key(key: &str) -> v1::TriggerFilter {
+    v1::TriggerFilter { labels: [("concurrency-key".to_owned(), key.to_owned())].into(), ..Default::default() }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn linked_triggers_are_changed_exactly_once() {
+    let one = &start().await.one;
+    // A shift of more than a page keeps the order of the key.
+    let scheduled = schedule_all(&one.channel, (0..700).map(|number| keyed("k", number, 100 + number / 2))).await;
+    let mut shift = Bulk::preview(one, BulkAction::Shift, of_key("k")).await;
+    assert_eq!((shift.counted, shift.apply().await, shift.apply().await.0), (700, (700, Some(700)), 0));
+    for number in [0, 1, 499, 500, 699] {
+        let trigger = one.get(&format!("{{k}}{number}")).await;
+        assert_eq!(trigger.due.unwrap().seconds, scheduled[number].due.unwrap().seconds + 60);
+        assert_eq!(trigger.blocked.map(|it| it.key_holders), (number > 0).then(|| vec!["{k}0".to_owned()]));
+    }
+
+    assert_eq!(Bulk::preview(one, BulkAction::Cancel, of_key("k")).await.apply().await, (700, Some(700)));
+
+    // A skip leaves blocked triggers. The successor of the dead letter is shifted from its own due time.
+    let scheduled = schedule_all(&one.channel, (0..3).map(|number| keyed("s", number, 0))).await;
+    let mut skip = Bulk::preview(one, BulkAction::Skip, of_key("s")).await;
+    assert_eq!((skip.counted, skip.kept, skip.apply().await), (1, 2, (1, Some(1))));
+    assert_eq!(Bulk::preview(one, BulkAction::Shift, of_key("s")).await.apply().await, (2, Some(2)));
+    let due = scheduled[1].due.map(|due| prost_types::Timestamp { seconds: due.seconds + 60, ..due });
+    assert_eq!(one.get("{s}1").await.due, due);
+
+    // A chain is cancelled from its end, so each trigger counts as changed.
+    let link = |number: u64| {
+        let [before, id] = [number, number + 1].map(|number| format!("{{s}}c{number}"));
+        json!({ "id": id, "topic": "chain", "dependsOn": [before] })
+    };
+    schedule_all(&one.channel, [json!({ "id": "{s}c0", "topic": "chain", "when": { "after": "1h" } })]).await;
+    schedule_all(&one.channel, (0..600).map(link)).await;
+    let states = vec![v1::TriggerState::Scheduled.into()];
+    let mut cancel =
+        Bulk::preview(one, BulkAction::Cancel, v1::TriggerFilter { blocked: true, states, ..of_topic("chain") }).await;
+    assert_eq!((cancel.counted, cancel.apply().await), (600, (600, Some(600))));
+    assert_eq!(one.get("{s}c0").await.state(), v1::TriggerState::Scheduled);
+}
+
+/// Fails if a holder in one topic is changed before its successor in another, which would then fire.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bulk_change_releases_none_of_its_triggers() {
+    let one = &start().await.one;
+    let pair = async |tag: &str, after_s: [u64; 2]| {
+        let mut second = keyed(tag, 2, after_s[1]);
+        second["topic"] = "running".into();
+        schedule_all(&one.channel, [keyed(tag, 1, after_s[0]), second]).await;
+    };
+    for (tag, action) in [("c", BulkAction::Cancel), ("l", BulkAction::Shift)] {
+        pair(tag, [0, 0]).await;
+        assert_eq!(Bulk::preview(one, action, of_key(tag)).await.apply().await, (2, Some(2)), "{tag}");
+    }
+    // Neither does a page release a dependent or a parent in a later page.
+    let item = |id: &str, topic: &str, links: Value| {
+        let mut item = request(links);
+        (item.id, item.topic) = (format!("{{f}}{id}"), topic.into());
+        item.labels.insert("flow".into(), "f".into());
+        item
+    };
+    let after = |id: u64| json!({ "dependsOn": [format!("{{f}}{id}")], "ignoreFailedDependencies": true });
+    let mut items = vec![
+        item("parent", "reports", json!({ "children": {} })),
+        item("child", "running", json!({ "parent": "{f}parent", "children": {} })),
+        item("0", "running", json!({ "when": { "after": "1h" } })),
+    ];
+    items.extend((1..900).map(|id| item(&id.to_string(), "running", after(id - 1))));
+    assert!(batch(&one.channel, items).await.iter().all(Result::is_ok));
+    let close = v1::CloseChildrenRequest { id: "{f}parent".into(), ..Default::default() };
+    one.scheduler().close_children(close).await.unwrap();
+    let flow = v1::TriggerFilter { labels: [("flow".to_owned(), "f".to_owned())].into(), ..Default::default() };
+    assert_eq!(Bulk::preview(one, BulkAction::Cancel, flow).await.apply().await, (902, Some(902)));
+    // The clock would have moved for an unblocked trigger.
+    assert_eq!(one.server.node().clock().wall().as_millis(), NOON_BEFORE);
+
+    pair("e", [10, 20]).await;
+    assert_eq!(Bulk::preview_shift(one, BulkAction::Shift, true, of_key("e")).await.apply().await, (2, Some(2)));
+    assert_eq!(one.get("{e}2").await.blocked.unwrap().key_holders, ["{e}1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trigger_that_is_blocked_behind_the_cursor_is_found() {
+    let one = &World::without_executors(|config| config.partitions = 1).await.one;
+    schedule(one, 0..600, HOUR).await;
+    schedule_all(&one.channel, [keyed("k", 1, 7_200)]).await;
+    let mut cancel = Bulk::preview(one, BulkAction::Cancel, of_topic(TOPIC)).await;
+    // A forwarded call returns after one page.
+    let mut request = tonic::Request::new(cancel.request.clone());
+    request.metadata_mut().insert("bosingak-forwarded", "1".parse().unwrap());
+    cancel.request.page_token = cancel.client.apply_bulk(request).await.unwrap().into_inner().next_page_token;
+    schedule_all(&one.channel, [keyed("k", 2, 60)]).await;
+    assert_eq!(cancel.apply().await, (101, Some(601)));
+    let states = [one.get("{k}1").await.state(), one.get("{k}2").await.state()];
+    assert_eq!(states, [v1::TriggerState::Cancelled, v1::TriggerState::Scheduled]);
 }

@@ -62,7 +62,7 @@ fn examples() -> Vec<(&'static str, Value)> {
         "payment": { "paymentKey": "k", "amountWon": 4_500 },
     });
     vec![
-        ("POST triggers", json!({ "topic": "t", "when": when })),
+        ("POST triggers", json!({ "id": "k", "topic": "t", "when": when, "concurrency": { "key": "k" } })),
         ("POST triggers/a/reschedule", json!({ "when": when })),
         ("POST debounce/d", json!({ "topic": "t", "quiet": "1s" })),
         ("POST transact", json!({ "operations": [{ "cancel": { "id": "a" } }] })),

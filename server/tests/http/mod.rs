@@ -5,6 +5,7 @@ mod browser;
 mod calls;
 mod conditions;
 mod console;
+mod console_links;
 mod control;
 mod document;
 mod exact_input;

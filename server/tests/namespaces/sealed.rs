@@ -12,6 +12,7 @@ use scheduler::command::sealed::{is_sealed, plain_len};
 use scheduler::read;
 
 use super::{HOUR, update};
+use crate::results::{complete, take, with_output};
 use crate::support::{One, Work, after, reason, replica, until, within};
 
 pub(super) const PHONE: &str = "010-3333-4444";
@@ -163,6 +164,58 @@ async fn work_without_its_key_waits_among_the_dead_letters() {
     site.seal(true).await;
     site.schedule("new", PHONE).await.unwrap();
     assert_eq!((site.get("new").await.payload, site.get("w-1").await.unreadable), (PHONE.into(), true));
+    site.one.stop().await;
+}
+
+/// Returns whether any file below a path contains this text.
+fn is_on_disk(path: &std::path::Path, text: &str) -> bool {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flatten().any(|entry| is_on_disk(&entry.path(), text)),
+        Err(_) => String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).contains(text),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outputs_are_encrypted_like_payloads() {
+    let site = Site::start().await;
+    let channel = &site.one.channel;
+    let schedule = async |id: &str, depends_on: &[&str]| {
+        let (payload, depends_on) = (Bytes::new(), depends_on.iter().map(|&id| id.to_owned()).collect());
+        let request = v1::ScheduleRequest { payload, depends_on, ..after(id, "t", Duration::ZERO) };
+        site.one.scheduler().schedule(request).await.unwrap();
+    };
+    for id in ["{t}a", "{t}b", "{t}c"] {
+        schedule(id, &[]).await;
+    }
+    let [a, b, c] = &take(channel, 3).await[..] else { unreachable!() };
+    assert_eq!(complete(channel, vec![with_output(a, "before the seal")]).await, ["Accepted"]);
+    site.write_key("a");
+    site.seal(true).await;
+    schedule("{t}d", &["{t}a", "{t}b"]).await;
+    let mut work = Work::open(site.one.executor(), "stream", "t", 0, Vec::new()).await;
+    work.report(vec![with_output(b, PHONE)]).await;
+    let received = until(async || match within(work.next()).await {
+        v1::work_response::Message::Deliveries(mut found) => found.deliveries.pop(),
+        _ => None,
+    })
+    .await;
+    assert_eq!(received.dependencies.iter().map(|it| &it.output).collect::<Vec<_>>(), ["before the seal", PHONE]);
+    assert_eq!(site.get("{t}b").await.output, PHONE);
+
+    site.delete_key().await;
+    let largest = Bytes::from(vec![7; 64 << 10]);
+    assert_eq!(complete(channel, vec![with_output(c, largest.clone())]).await, ["NOT_CONFIGURED"]);
+    let unreadable = site.get("{t}b").await;
+    assert!(unreadable.unreadable && unreadable.output.is_empty());
+    schedule("{t}e", &["{t}b"]).await;
+    let dead = until(async || Some(site.get("{t}e").await).filter(|it| !it.last_error.is_empty())).await;
+    assert_eq!(dead.state(), v1::TriggerState::DeadLettered);
+    assert!(dead.last_error.starts_with("the output of a dependency is sealed"), "{}", dead.last_error);
+
+    site.write_key("a");
+    assert_eq!(complete(channel, vec![with_output(c, largest.clone())]).await, ["Accepted"]);
+    assert!(site.get("{t}c").await.output == largest);
+    assert!(is_on_disk(site.one.dir.path(), "before the seal") && !is_on_disk(site.one.dir.path(), PHONE));
     site.one.stop().await;
 }
 

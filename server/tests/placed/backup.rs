@@ -96,7 +96,11 @@ async fn rejects_wrong_options(backup: &Path, config: &Config, right: &Placement
 
 /// Stores a backup in `dir`, and returns its manifest.
 pub(super) async fn take(placed: &Placed, dir: &Path) -> Value {
-    let mut backup = within(placed.client.backup()).await.expect("started");
+    take_with(&placed.client, dir).await
+}
+
+pub(super) async fn take_with(client: &client::Client, dir: &Path) -> Value {
+    let mut backup = within(client.backup()).await.expect("started");
     loop {
         match within(backup.next()).await.expect("no error").expect("not ended") {
             Part::Chunk(chunk) => {

@@ -148,7 +148,7 @@ impl World {
 
     pub fn completion_with(&self, occur: Occur) -> Proposed {
         let report = report(&self.timer().expect("a timer"));
-        Proposed::Complete(Complete { report, business: body(Kind::Occur(Box::new(occur))) })
+        Proposed::Complete(Complete { report, business: body(Kind::Occur(Box::new(occur))), ..Complete::default() })
     }
 
     /// Applies the completion of a timer, and starts the job that it scheduled.

@@ -69,7 +69,7 @@ pub struct Arguments {
     /// --triggers-only.
     #[arg(long)]
     pub lie_about_syncs: bool,
-    /// Run without gifts and sales, which takes less processor time.
+    /// Run without links, gifts and sales, which takes less processor time.
     #[arg(long, conflicts_with = "drill")]
     pub triggers_only: bool,
     /// Directory for disk images and logs. Needs about 2 GiB. The logs of a failed run stay there.
@@ -98,7 +98,7 @@ fn fault(text: &str) -> Result<Fault, String> {
 }
 
 impl Arguments {
-    /// Returns whether gifts and sales run beside the triggers.
+    /// Returns whether links, gifts and sales run beside the triggers.
     #[must_use]
     pub fn has_commerce(&self) -> bool {
         !self.triggers_only && !self.lie_about_syncs

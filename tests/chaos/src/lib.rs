@@ -9,7 +9,7 @@
 //! - [`arguments`], [`run`], [`outcome`]: the command line, the phases of a run, and its verdict.
 //! - [`faults`], [`nemesis`]: the list of faults, and their injection.
 //! - [`probes`], [`findings`]: the writes and the results of the checker of status and drain.
-//! - [`workload`], [`gifts`], [`sales`]: the load.
+//! - [`workload`], [`links`], [`gifts`], [`sales`]: the load.
 //! - [`providers`], [`hang`]: the providers that a run has, and the one that hangs.
 //! - [`environment`]: the network, disk, clock and log of each node.
 //! - [`leftovers`]: the final check of the data directories.
@@ -23,6 +23,7 @@ pub mod findings;
 pub mod gifts;
 pub mod hang;
 pub mod leftovers;
+pub mod links;
 pub mod nemesis;
 pub mod outcome;
 pub mod probes;

@@ -59,6 +59,8 @@ pub struct Outcome {
     pub packets: Counts,
     /// The providers, or `None` if the run had only triggers.
     pub providers: Option<Providers>,
+    /// The number of triggers in the workload of links, or `None` if there was none.
+    pub linked: Option<usize>,
     /// The counts of the gift workload, or `None` if there was none.
     pub gifts: Option<Seen>,
     /// The orders, uses and refunds that were checked, or `None` if there were no sales.
@@ -100,6 +102,7 @@ impl Outcome {
         };
         let checked = &verdict.checked;
         let enough = checked.answered >= ENOUGH && checked.deliveries >= ENOUGH && checked.completions >= ENOUGH;
+        let enough = enough && self.linked != Some(0);
         // Gifts that were sent after the last fault prove nothing.
         let enough = enough && self.gifts.is_none_or(|seen| seen.meanwhile >= seen.gifts / 4);
         let enough = enough && self.sales.is_none_or(sales::Checked::is_enough) && self.findings.is_enough();
@@ -136,6 +139,7 @@ impl Outcome {
             "final_reads": checked.map(|checked| checked.final_reads),
             "searched": checked.map(|checked| checked.searched),
             "providers": self.providers.as_ref().map(ToString::to_string),
+            "linked": self.linked,
             "gifts": self.gifts.map(|seen| serde_json::json!({
                 "reserved": seen.gifts, "sent_meanwhile": seen.meanwhile, "executors_killed": seen.executors_killed,
             })),
@@ -180,6 +184,9 @@ impl fmt::Display for Outcome {
         if let Some(providers) = &self.providers {
             writeln!(f, "providers: {providers}")?;
         }
+        if let Some(linked) = self.linked {
+            writeln!(f, "links: {linked} triggers checked")?;
+        }
         if let Some(Seen { gifts, meanwhile, executors_killed }) = self.gifts {
             writeln!(
                 f,
@@ -197,7 +204,8 @@ impl fmt::Display for Outcome {
             let about_gifts = self.gifts.map_or(&[][..], |_| &checkers::gifts::PROMISES[..]);
             let about_providers = self.gifts.map_or(&[][..], |_| &[SENDABLE, ISOLATED][..]);
             let about_sales = self.sales.map_or(&[][..], |_| &sales::PROMISES[..]);
-            for &promise in PROMISES.iter().chain(about_gifts).chain(about_providers).chain(about_sales) {
+            let about_links = self.linked.map_or(&[][..], |_| &checkers::links::PROMISES[..]);
+            for promise in [&PROMISES[..], about_links, about_gifts, about_providers, about_sales].concat() {
                 let broken = verdict.violations.iter().filter(|violation| violation.promise == promise).count();
                 let word = if broken == 0 { "held".to_owned() } else { format!("BROKEN {broken} times") };
                 writeln!(f, "{promise:<40} {word}")?;
@@ -238,6 +246,7 @@ mod tests {
             verdict: Some(verdict),
             packets: Counts::default(),
             providers: None,
+            linked: None,
             gifts: None,
             sales: None,
             findings: Findings::default(),

@@ -103,7 +103,10 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     }
     cluster.ready_within(STARTED_WITHIN).await?;
     let endpoints = cluster.endpoints();
-    let workload = Workload::start(endpoints, arguments.seed).await?;
+    let mut workload = Workload::start(endpoints, arguments.seed).await?;
+    if arguments.has_commerce() {
+        workload.start_links()?;
+    }
     let rng = StdRng::seed_from_u64(arguments.seed);
     let crash_files = directory.path().to_owned();
     let mut world = World {
@@ -133,6 +136,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         verdict: None,
         packets: world.network.switch().counts(),
         providers: arguments.has_commerce().then(|| Providers::of(arguments.seed)),
+        linked: None,
         gifts: None,
         sales: None,
         findings: Findings::default(),
@@ -167,6 +171,15 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
             let stepped = outcome.faults.contains_key(&Fault::ClockStep) || !outcome.beside.is_empty();
             let clock_error_us = if stepped { CLOCK_ERROR_US } else { 0 };
             let mut verdict = judge(&world, clock_error_us);
+            if arguments.has_commerce() {
+                match world.workload.links.judge(&world.cluster.caller()?, SETTLED_WITHIN).await {
+                    Ok((linked, violations)) => {
+                        outcome.linked = Some(linked);
+                        verdict.violations.extend(violations);
+                    }
+                    Err(error) => outcome.stuck = Some(error.to_string()),
+                }
+            }
             if let Some((healed, selling)) = healed.zip(selling) {
                 let (gifts, sales) = tokio::join!(healed.end(clock_error_us), selling.end());
                 match sales {

@@ -15,9 +15,10 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::task::JoinSet;
 
+use crate::links::{self, Links};
 use crate::probes::{self, Probe, Probes};
 
-/// The only topic.
+/// The topic of the triggers without links.
 pub const TOPIC: &str = "chaos";
 /// The number of callers. Each makes one call at a time.
 const CALLERS: u64 = 12;
@@ -40,6 +41,8 @@ const FIRST_PROBER: u64 = 10_000;
 pub struct Workload {
     endpoints: Vec<String>,
     recorder: Recorder,
+    /// The records of the linked triggers, which the same executors run.
+    pub links: Links,
     stop: Arc<AtomicBool>,
     callers: JoinSet<()>,
     executors: Vec<Worker>,
@@ -54,6 +57,7 @@ impl Workload {
         let mut workload = Workload {
             endpoints,
             recorder: Recorder::default(),
+            links: Links::default(),
             stop: Arc::default(),
             callers: JoinSet::new(),
             executors: Vec::new(),
@@ -79,6 +83,12 @@ impl Workload {
         Ok(workload)
     }
 
+    /// Starts the caller that schedules linked triggers.
+    pub fn start_links(&mut self) -> Result<()> {
+        self.callers.spawn(self.links.clone().call(self.caller()?, self.stop.clone()));
+        Ok(())
+    }
+
     fn caller(&self) -> Result<Caller> {
         let mut caller = Caller::new(&self.endpoints)?;
         caller.attempt_within = Duration::from_secs(2);
@@ -89,13 +99,14 @@ impl Workload {
     /// Starts another executor with a new name. Fails if no node responds.
     pub async fn start_executor(&mut self) -> Result<()> {
         self.started += 1;
+        let links = self.links.clone();
         let worker = Worker::begin(Setup {
             name: format!("executor-{}", self.started),
             namespace: "default".into(),
-            topics: vec![TOPIC.to_owned()],
+            topics: [TOPIC].into_iter().chain(links::TOPICS).map(String::from).collect(),
             max_in_flight: 256,
             endpoints: self.endpoints.clone(),
-            script: Arc::new(act),
+            script: Arc::new(move |sent: &v1::Delivery| if sent.topic == TOPIC { act(sent) } else { links.act(sent) }),
             sink: Arc::new(self.recorder.clone()),
         });
         self.executors.push(worker.await?);

@@ -20,6 +20,7 @@
 //! | [`graceful`] | the log | a graceful stop uses no attempt of work that never started |
 //! | [`effects`] | the handlers' side effects | completed work was really done |
 //! | [`replicas`] | the replicas' rows | replicas at the same index are identical |
+//! | [`links`] | the log, or receipts | a trigger waits for its dependencies, children and key, and for nothing else |
 //! | [`gifts`] | a gift history | no gift is lost or sent twice, and the ledger agrees with the provider |
 //! | [`sales`] | a sale history | nothing is oversold, the line is fair, and payments and gift cards add up |
 
@@ -29,6 +30,7 @@ pub mod effects;
 pub mod gifts;
 pub mod graceful;
 pub mod history;
+pub mod links;
 mod promise;
 pub mod replicas;
 pub mod sales;

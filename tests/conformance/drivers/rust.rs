@@ -7,9 +7,10 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use client::proto::v1;
-use client::{Access, Client, Error, Repeat};
+use client::{Access, Client, Error, Repeat, Schedule};
 use executor::{Delivery, Executor, Outcome, Summary};
 use futures::TryStreamExt;
+use futures::future::try_join_all;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -29,7 +30,7 @@ struct Command {
     timeout: u64,
     topic: String,
     id: String,
-    after: u64,
+    after: Option<u64>,
     payload: String,
     traceparent: String,
     max_attempts: u32,
@@ -40,6 +41,17 @@ struct Command {
     drain_timeout: u64,
     extend_leases: u64,
     renew_to_max_run_time: bool,
+    depends_on: Vec<String>,
+    ignore_failed_dependencies: bool,
+    parent: Option<String>,
+    children: bool,
+    wait_for_dead_letters: bool,
+    concurrency_key: Option<String>,
+    concurrency_limit: u32,
+    strict: bool,
+    items: Vec<Command>,
+    ids: Vec<String>,
+    blocked: bool,
 }
 
 struct Worker {
@@ -110,23 +122,32 @@ impl Driver {
         let deliveries: Arc<Mutex<Vec<Value>>> = Arc::default();
         let (released, gate) = watch::channel(false);
         let (seen, default, scripts) = (deliveries.clone(), command.handler, command.scripts);
+        let counts: Arc<Mutex<HashMap<String, usize>>> = Arc::default();
         let handler = move |delivery: Delivery| {
             let (id, mut seen) = (delivery.id(), seen.lock().unwrap());
-            let earlier = seen.iter().filter(|one| one["id"] == id).count();
+            let earlier = *counts.lock().unwrap().entry(id.to_owned()).and_modify(|count| *count += 1).or_default();
             eprintln!("delivery {} of {id} starts", earlier + 1);
+            let dependency = |one: &v1::Dependency| {
+                let output = delivery.dependency_output(&one.id).ok().map(|output| BASE64.encode(output));
+                json!({"id": one.id, "state": state(one.state()), "output": output})
+            };
             seen.push(json!({
                 "id": id,
                 "attempt": delivery.attempt(),
                 "payload": BASE64.encode(delivery.payload()),
                 "traceparent": delivery.traceparent().unwrap_or_default(),
+                "generation": delivery.generation().to_string(),
+                "child_counts": delivery.child_counts().map(child_counts),
+                "dependencies": Vec::from_iter(delivery.dependencies().iter().map(dependency)),
             }));
             let behaviour = scripts.get(id).and_then(|script| script.get(earlier)).unwrap_or(&default);
             handle(behaviour.clone(), delivery, gate.clone())
         };
-        let mut builder = Executor::builder(self.client().clone())
-            .namespace(&self.namespace)
-            .concurrency(command.concurrency)
-            .handler(command.topic, handler);
+        let mut builder =
+            Executor::builder(self.client().clone()).namespace(&self.namespace).concurrency(command.concurrency);
+        for topic in command.topic.split(',') {
+            builder = builder.handler(topic, handler.clone());
+        }
         if command.extend_leases > 0 {
             builder = builder.extend_leases(Duration::from_secs(command.extend_leases));
         }
@@ -152,22 +173,53 @@ impl Drop for Unprintable {
     }
 }
 
+/// Logs the end of a handler, also of one that panics.
+struct Running(String);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        eprintln!("a delivery of {} ends", self.0);
+    }
+}
+
 async fn handle(behaviour: String, delivery: Delivery, mut gate: watch::Receiver<bool>) -> Outcome {
-    let words: Vec<&str> = behaviour.split(' ').collect();
-    let seconds = |text: &str| Duration::from_secs(text.parse().expect("it is a number of seconds"));
-    let released = async move { gate.wait_for(|released| *released).await.is_ok() };
-    let words = match &words[..] {
-        ["hold", rest @ ..] => {
-            released.await;
-            rest
-        }
-        // A handler cannot be dropped while it blocks its thread.
-        ["hang"] => {
-            tokio::task::block_in_place(|| Handle::current().block_on(released));
-            &[]
-        }
-        all => all,
-    };
+    let _running = Running(delivery.id().to_owned());
+    let all: Vec<&str> = behaviour.split(' ').collect();
+    let number = |text: &str| text.parse::<u64>().expect("it is a number");
+    let seconds = |text: &str| Duration::from_secs(number(text));
+    let mut words = &all[..];
+    loop {
+        words = match words {
+            ["hold", rest @ ..] => {
+                let _ = gate.wait_for(|released| *released).await;
+                rest
+            }
+            // A handler cannot be dropped while it blocks its thread.
+            ["hang", rest @ ..] => {
+                let _ = tokio::task::block_in_place(|| Handle::current().block_on(gate.wait_for(|released| *released)));
+                rest
+            }
+            [kind @ ("output" | "output_bytes"), value, rest @ ..] => {
+                let output: Vec<u8> = match *kind {
+                    "output" => value.as_bytes().into(),
+                    _ => (0..number(value)).map(|index| index as u8).collect(),
+                };
+                if let Err(error) = delivery.set_output(output) {
+                    return Outcome::retry(error);
+                }
+                rest
+            }
+            ["progress", total, rest @ ..] => {
+                (1..=number(total)).for_each(|done| delivery.progress(done, number(total), "copying"));
+                rest
+            }
+            ["sleep", millis, rest @ ..] => {
+                tokio::time::sleep(Duration::from_millis(number(millis))).await;
+                rest
+            }
+            _ => break,
+        };
+    }
     match words {
         [] | ["succeed"] => Outcome::Success,
         ["retry", after] => Outcome::Retry { error: "busy".into(), after: Some(seconds(after)) },
@@ -184,19 +236,69 @@ async fn handle(behaviour: String, delivery: Delivery, mut gate: watch::Receiver
     }
 }
 
+fn schedule<'a>(client: &'a Client, command: &Command) -> Schedule<'a> {
+    let payload = BASE64.decode(&command.payload).expect("the payload is base64");
+    let mut schedule = client.schedule(&command.topic, &command.id).payload(payload);
+    schedule = schedule.traceparent(&command.traceparent).depends_on(&command.depends_on);
+    if let Some(after) = command.after {
+        schedule = schedule.after(Duration::from_secs(after));
+    }
+    if command.max_attempts > 0 {
+        schedule = schedule.retry(v1::RetryPolicy { max_attempts: command.max_attempts, ..Default::default() });
+    }
+    if let Some(parent) = &command.parent {
+        schedule = schedule.parent(parent);
+    }
+    if let Some(key) = &command.concurrency_key {
+        schedule = schedule.concurrency(key, command.concurrency_limit);
+    }
+    let flags: [(bool, fn(_) -> _); 4] = [
+        (command.ignore_failed_dependencies, Schedule::ignore_failed_dependencies),
+        (command.children, Schedule::children),
+        (command.wait_for_dead_letters, Schedule::wait_for_dead_letters),
+        (command.strict, Schedule::strict),
+    ];
+    flags.into_iter().fold(schedule, |schedule, (is_set, set)| if is_set { set(schedule) } else { schedule })
+}
+
+async fn schedule_all(client: &Client, command: &Command) -> Result<Value, Error> {
+    let items = command.items.iter().map(|item| schedule(client, item).into_request());
+    let items = items.collect::<Result<Vec<_>, _>>()?;
+    let mut made = Vec::new();
+    if command.op == "transact" {
+        for result in client.transact(items.into_iter().map(Into::into)).await?.results {
+            let Some(v1::operation_result::Result::Schedule(one)) = result.result else { panic!("not a schedule") };
+            made.push(one);
+        }
+    } else {
+        for chunk in items.chunks(1_000) {
+            made.extend(client.batch_schedule(chunk.to_vec()).await?.into_iter().collect::<Result<Vec<_>, _>>()?);
+        }
+    }
+    let (ids, generations): (Vec<_>, Vec<_>) = made.into_iter().map(|one| (one.id, one.generation.to_string())).unzip();
+    Ok(json!({"ids": ids, "generations": generations}))
+}
+
 async fn call(client: &Client, command: Command) -> Result<Value, Error> {
-    let (id, after) = (command.id, Duration::from_secs(command.after));
-    let expected_generation: u64 = command.generation.map_or(0, |text| text.parse().expect("it is a number"));
+    let (id, after) = (command.id.clone(), Duration::from_secs(command.after.unwrap_or_default()));
+    let expected_generation: u64 = command.generation.as_ref().map_or(0, |text| text.parse().expect("it is a number"));
     Ok(match command.op.as_str() {
         "schedule" => {
-            let payload = BASE64.decode(command.payload).expect("the payload is base64");
-            let mut schedule =
-                client.schedule(command.topic, id).after(after).payload(payload).traceparent(command.traceparent);
-            if command.max_attempts > 0 {
-                schedule = schedule.retry(v1::RetryPolicy { max_attempts: command.max_attempts, ..Default::default() });
-            }
-            let made = schedule.send().await?;
+            let made = schedule(client, &command).send().await?;
             json!({"id": made.id, "generation": made.generation.to_string(), "replayed": made.replayed})
+        }
+        "transact" | "schedule_many" => schedule_all(client, &command).await?,
+        "close_children" => {
+            let closed = client.close_children(v1::CloseChildrenRequest { id, ..Default::default() }).await?;
+            json!({"child_counts": closed.child_counts.map(child_counts)})
+        }
+        "wait" => {
+            let wait =
+                |id| client.wait(v1::WaitRequest { id, ..Default::default() }, Duration::from_secs(command.timeout));
+            match try_join_all(command.ids.into_iter().map(wait)).await {
+                Err(error @ Error::TimedOut { .. }) => json!({"error": "WAIT_TIMEOUT", "message": error.to_string()}),
+                ended => json!({"triggers": Vec::from_iter(ended?.into_iter().map(trigger))}),
+            }
         }
         "reschedule" => {
             let when = Some(v1::When { when: Some(v1::when::When::After(after.try_into().expect("it fits"))) });
@@ -208,18 +310,40 @@ async fn call(client: &Client, command: Command) -> Result<Value, Error> {
             let cancelled = client.cancel(v1::CancelRequest { id, expected_generation, ..Default::default() }).await?;
             json!({"receipt": cancelled.receipt.as_ref().map(receipt)})
         }
-        "get" => {
-            let found = client.get(v1::GetRequest { id, ..Default::default() }).await?;
-            let state = found.state().as_str_name().trim_start_matches("TRIGGER_STATE_");
-            json!({"id": found.id, "state": state, "payload": BASE64.encode(&found.payload)})
-        }
+        "get" => trigger(client.get(v1::GetRequest { id, ..Default::default() }).await?),
         "list" => {
-            let filter = Some(v1::TriggerFilter { topic: command.topic, ..Default::default() });
+            let filter =
+                Some(v1::TriggerFilter { topic: command.topic, blocked: command.blocked, ..Default::default() });
             let triggers = client.list_all(v1::ListRequest { filter, ..Default::default() });
             let ids: Vec<String> = triggers.map_ok(|trigger| trigger.id).try_collect().await?;
             json!({"ids": ids})
         }
         op => panic!("unknown command {op:?}"),
+    })
+}
+
+fn trigger(found: v1::Trigger) -> Value {
+    json!({
+        "id": found.id,
+        "state": state(found.state()),
+        "payload": BASE64.encode(&found.payload),
+        "output": BASE64.encode(&found.output),
+        "progress": found.progress.map(|it| json!({"done": it.done, "total": it.total, "message": it.message})),
+        "blocked": found.blocked.map(|it| {
+            json!({"dependencies": it.dependencies, "children": it.children, "key_holders": it.key_holders})
+        }),
+        "child_counts": found.child_counts.map(child_counts),
+    })
+}
+
+fn state(state: v1::TriggerState) -> &'static str {
+    state.as_str_name().trim_start_matches("TRIGGER_STATE_")
+}
+
+fn child_counts(v1::ChildCounts { closed, total, pending, completed, failed, cancelled }: v1::ChildCounts) -> Value {
+    json!({
+        "closed": closed, "total": total, "pending": pending, "completed": completed, "failed": failed,
+        "cancelled": cancelled,
     })
 }
 

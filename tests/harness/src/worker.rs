@@ -23,6 +23,8 @@ use crate::{Result, wait};
 pub enum Act {
     /// Report success at once.
     Succeed,
+    /// Report success with this output.
+    Output(Vec<u8>),
     /// Report a retryable failure, with an optional retry delay.
     Retry(Option<Duration>),
     /// Report a permanent failure.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use checkers::history::{Event as Recorded, FinalRead, Key, State};
-use checkers::{Options, attempts, convert, effects, graceful, replicas};
+use checkers::{Options, attempts, convert, effects, graceful, links, replicas};
 use scheduler::read;
 use scheduler::reply::Outcome as Standing;
 
@@ -36,7 +36,7 @@ pub fn unrest(world: &World) -> Option<String> {
             return Some(format!("{open} triggers of {} have fired and not ended at {now}", topic.name));
         }
     }
-    world.held_back(leader)
+    world.held_back(leader).or_else(|| world.overdue_link())
 }
 
 /// Reads the final state, runs every checker, and returns the violations as (promise, detail). `others` has a
@@ -77,6 +77,10 @@ pub fn check(world: &mut World, others: &[&Node]) -> Vec<(String, String)> {
     all.extend(attempts::check(&world.counted));
     all.extend(graceful::check(&unstarted, &world.counted));
     all.extend(effects::check(&world.history, &world.ledger));
+    if let Some(links) = &world.links {
+        all.extend(links.model.violations());
+        world.coverage.add_links(links.model.situations);
+    }
     found.extend(all.into_iter().map(|one| (one.promise.to_owned(), format!("{}: {}", one.trigger, one.detail))));
     found.extend(if world.sales.is_some() {
         world.check_sale(leader, others)
@@ -84,6 +88,7 @@ pub fn check(world: &mut World, others: &[&Node]) -> Vec<(String, String)> {
         gifts::checks::check(world, leader)
     });
     found.extend(world.held_back(leader).map(|why| (topics::STANDING.to_owned(), why)));
+    found.extend(world.overdue_link().map(|why| (links::GOES_ON.to_owned(), why)));
     let too_fast = world.topics.iter().flat_map(|topics| &topics.broken);
     found.extend(too_fast.map(|what| (topics::PACE.to_owned(), what.clone())));
     found.extend(world.rate_exceeded.take().map(|what| (delivery_rate::PROMISE.to_owned(), what)));

@@ -1,6 +1,6 @@
 //! The list of injected ("planted") bugs, and the search for a seed that detects each one.
 
-use checkers::{graceful, sales};
+use checkers::{graceful, links, sales};
 use scheduler::planted::Bug;
 
 use crate::coverage::Agreement;
@@ -41,7 +41,7 @@ const MONEY: &str = checkers::gifts::PROMISES[4];
 const CORE: &str = "core";
 
 /// Every injected bug. Some are listed twice, once for each consensus implementation.
-pub const INJECTED: [InjectedBug; 51] = [
+pub const INJECTED: [InjectedBug; 56] = [
     ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 294),
     ideal(Bug::CommitsAlone, "commits-alone", &[LOST, REPLICAS], 2),
     ideal(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 26),
@@ -85,6 +85,11 @@ pub const INJECTED: [InjectedBug; 51] = [
     ideal(Bug::DispatchesAborted, "dispatches-aborted", &[ABORTED], 129),
     ideal(Bug::IgnoresDeliveryRate, "ignores-delivery-rate", &[delivery_rate::PROMISE], 6),
     ideal(Bug::AnswersStepEarly, "answers-step-early", &[ONCE], 47),
+    ideal(Bug::WaitsForOneDependency, "waits-for-one-dependency", &[links::WAITS], 28),
+    ideal(Bug::FinishesParentEarly, "finishes-parent-early", &[links::WAITS], 28),
+    ideal(Bug::FreesSlotOnRetry, "frees-slot-on-retry", &[links::LIMIT], 28),
+    ideal(Bug::KeepsLaterHolder, "keeps-later-holder", &[links::LIMIT], 28),
+    ideal(Bug::ForgetsSuccessor, "forgets-successor", &[links::GOES_ON], 28),
     openraft(Bug::LeaderRestore, "leader-restore", &[CORE, LOST, REPLICAS], 1),
     openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 2),
     openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 13),

@@ -5,6 +5,8 @@
 
 use std::fmt;
 
+use checkers::links::model::Situations;
+
 use crate::swarm::FAULTS;
 
 macro_rules! counters {
@@ -184,6 +186,24 @@ counters! {
     levels_raised: "required",
     /// Replicas that went from the level of the previous release to a higher level.
     levels_raised_from_previous: "required",
+    /// Outputs of dependencies in deliveries.
+    outputs_delivered: "required",
+    /// Failed dependencies in deliveries.
+    failures_delivered: "required",
+    /// Triggers that were cancelled because of a dependency.
+    cancellations_spread: "required",
+    /// Deliveries of parents with several children.
+    parents_delivered: "required",
+    /// Children that a closed parent accepted.
+    children_after_close: "required",
+    /// Triggers that got a slot after they had waited for it.
+    slots_passed_on: "required",
+    /// Dead letters that were requeued with their slot.
+    strict_requeues: "required",
+    /// Checks that found a dead letter for which other triggers waited.
+    blocking_dead_letters: "required",
+    /// Ids of the workload of links that a new trigger took over.
+    ids_reused: "required",
     /// Times that all machines were suspended until a gift was due.
     midnights: "required",
     /// Gifts that callers tried to reserve.
@@ -341,6 +361,19 @@ impl Coverage {
     /// Records an entry whose leader's term ended before it learned the outcome.
     pub fn unknown(&mut self, index: u64, term: u64) {
         self.unknown_at.push((index, term));
+    }
+
+    /// Adds the situations that the model of links has seen.
+    pub fn add_links(&mut self, seen: Situations) {
+        self.outputs_delivered += seen.outputs_delivered;
+        self.failures_delivered += seen.failures_delivered;
+        self.cancellations_spread += seen.cancellations_spread;
+        self.parents_delivered += seen.parents_delivered;
+        self.children_after_close += seen.children_after_close;
+        self.slots_passed_on += seen.slots_passed_on;
+        self.strict_requeues += seen.strict_requeues;
+        self.blocking_dead_letters += seen.blocking_dead_letters;
+        self.ids_reused += seen.ids_reused;
     }
 
     /// Returns the reasons why a sweep covered too little. The list is empty if it covered enough.

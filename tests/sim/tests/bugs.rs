@@ -76,6 +76,11 @@ found! {
     dispatches_aborted Ideal DispatchesAborted
     ignores_delivery_rate Ideal IgnoresDeliveryRate
     answers_step_early Ideal AnswersStepEarly
+    waits_for_one_dependency Ideal WaitsForOneDependency
+    finishes_parent_early Ideal FinishesParentEarly
+    frees_slot_on_retry Ideal FreesSlotOnRetry
+    keeps_later_holder Ideal KeepsLaterHolder
+    forgets_successor Ideal ForgetsSuccessor
     leader_restore Openraft LeaderRestore
     flush_reported_early Openraft FlushReportedEarly
     vote_not_synced Openraft VoteNotSynced

@@ -126,6 +126,11 @@ impl List {
         let passed_on = date_parts::without_effect(&self.table).into_iter().filter(|_| has_payload);
         let text = "columns that go into the payload, and do not change the due date";
         warnings.extend(listed(text, passed_on.map(|column| clean(&column.header))));
+        let is_link =
+            |column: &&Column| ["depends on", "parent", "concurrency key"].map(key).contains(&key(&column.header));
+        let links = unknown(&self.table).filter(is_link).filter(|_| has_payload);
+        let text = "columns that go into the payload, and link no triggers (`trigger schedule --batch` can)";
+        warnings.extend(listed(text, links.map(|column| clean(&column.header))));
         warnings
     }
 

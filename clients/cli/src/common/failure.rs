@@ -62,6 +62,11 @@ impl Failure {
         Failure { code: 0, ..Failure::error(String::new()) }
     }
 
+    /// Sets the exit code.
+    pub fn with_code(self, code: u8) -> Self {
+        Failure { code, ..self }
+    }
+
     /// Sets the hint, unless there already is one.
     pub fn or_hint(mut self, hint: impl Into<String>) -> Self {
         self.hint.get_or_insert_with(|| hint.into());

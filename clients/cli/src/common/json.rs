@@ -8,11 +8,11 @@ use serde_json::Value;
 use crate::common::failure::Failure;
 
 /// Converts a message to JSON. Fields with default values are included, so that scripts can rely on them. A UTF-8
-/// payload is also given as `payloadText`.
+/// payload or output is also given as `payloadText` or `outputText`.
 pub fn value<M: Name>(message: &M) -> Result<Value, Failure> {
     let value = protojson::value(message);
     let mut value = value.map_err(|wrong| Failure::error(format!("{} as JSON: {wrong}", M::full_name())))?;
-    add_payload_text(&mut value);
+    add_texts(&mut value);
     Ok(value)
 }
 
@@ -30,18 +30,20 @@ pub fn message<M: Name + Default>(value: Value) -> Result<M, String> {
     }
 }
 
-/// Adds `payloadText` next to every base64 `payload` that is valid UTF-8.
-fn add_payload_text(value: &mut Value) {
+/// Adds the text next to every base64 `payload` and `output` that is valid UTF-8.
+fn add_texts(value: &mut Value) {
     match value {
         Value::Object(object) => {
-            object.values_mut().for_each(add_payload_text);
-            let bytes =
-                object.get("payload").and_then(Value::as_str).and_then(|text| BASE64_STANDARD.decode(text).ok());
-            if let Some(text) = bytes.and_then(|bytes| String::from_utf8(bytes).ok()) {
-                object.insert("payloadText".to_owned(), text.into());
+            // A label may have the name of such a field.
+            object.iter_mut().filter(|(name, _)| *name != "labels").for_each(|(_, value)| add_texts(value));
+            for name in ["payload", "output"] {
+                let bytes = object.get(name).and_then(Value::as_str).and_then(|text| BASE64_STANDARD.decode(text).ok());
+                if let Some(text) = bytes.and_then(|bytes| String::from_utf8(bytes).ok()) {
+                    object.insert(format!("{name}Text"), text.into());
+                }
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(add_payload_text),
+        Value::Array(items) => items.iter_mut().for_each(add_texts),
         _ => {}
     }
 }
@@ -62,6 +64,14 @@ mod tests {
         let value = super::value(&bytes).expect("it is a message");
         assert_eq!(value["payload"], "/w==");
         assert!(value.get("payloadText").is_none());
+    }
+
+    #[test]
+    fn outputs_have_a_text_form_and_labels_do_not() {
+        let labels = [("output".to_owned(), "YQ==".to_owned())].into();
+        let value = value(&Trigger { output: "42".into(), labels, ..Trigger::default() }).expect("it is a message");
+        assert_eq!(value["outputText"], "42");
+        assert_eq!(value["labels"], serde_json::json!({ "output": "YQ==" }));
     }
 
     #[test]

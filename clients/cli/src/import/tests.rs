@@ -228,3 +228,15 @@ fn a_column_with_a_topic_for_each_row_is_rejected() {
     assert!(import(129, 129, &["--column", "topic=topic"]).expect("a warning").contains("129 different topics"));
     assert_eq!(import(129, 129, &["--column", "other=topic"]).as_deref(), Ok(""));
 }
+
+#[test]
+fn a_column_that_looks_like_a_link_gets_a_warning() {
+    for (headers, expected) in [
+        ("depends_on,name", "link no triggers"),
+        ("concurrencyKey,name", "link no triggers"),
+        ("parent,payload", "parent"),
+    ] {
+        let (_, warnings) = first_day(&format!("due,{headers}|2030-03-01,x,y"), &[]).expect(headers);
+        assert!(warnings.contains(expected), "{headers}: {warnings}");
+    }
+}

@@ -188,6 +188,10 @@ fn show(
 
 /// Returns a line for each kind of matching trigger that the change leaves alone, with the way to change it.
 fn kept(action: BulkAction, preview: &PreviewBulkResponse) -> Vec<String> {
+    if action == BulkAction::Skip && preview.kept > 0 {
+        let blocked = plural(preview.kept, "blocked trigger");
+        return vec![format!("left alone: {blocked}; `bosingak trigger list --blocked` shows them")];
+    }
     let (debounced, series) = (preview.kept_debounced, preview.kept_series);
     let others = preview.kept.saturating_sub(debounced + series);
     let kinds = if takes_dead_letters(action) {
@@ -215,6 +219,12 @@ fn kept(action: BulkAction, preview: &PreviewBulkResponse) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_skip_leaves_only_blocked_triggers() {
+        let lines = kept(BulkAction::Skip, &PreviewBulkResponse { kept: 2, ..Default::default() });
+        assert_eq!(lines, ["left alone: 2 blocked triggers; `bosingak trigger list --blocked` shows them"]);
+    }
 
     #[test]
     fn triggers_that_are_left_alone_are_named_by_their_owner() {

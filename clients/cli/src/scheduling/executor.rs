@@ -37,7 +37,7 @@ pub enum Verb {
         #[command(flatten)]
         run: Box<WorkerOptions>,
         /// Prints each delivery to standard output, and reports success.
-        #[arg(long, group = "work", conflicts_with_all = ["headers", "retry_status"])]
+        #[arg(long, group = "work", conflicts_with_all = ["headers", "retry_status", "keep_output"])]
         print: bool,
         /// Stops after this many results are durable; 0 means no limit.
         #[arg(long, default_value_t = 0, value_name = "N")]

@@ -244,8 +244,18 @@ async fn list(context: &mut Context) -> Result<u8, Failure> {
 }
 
 fn table(topics: &[Topic]) -> Table {
-    let mut table =
-        Table::new(&["NAME", "STATE", "SCHEDULED", "FIRED", "RETRYING", "DEAD", "COMPLETED", "RATE", "LEASE"]);
+    let mut table = Table::new(&[
+        "NAME",
+        "STATE",
+        "SCHEDULED",
+        "FIRED",
+        "RETRYING",
+        "DEAD",
+        "COMPLETED",
+        "RATE",
+        "LEASE",
+        "BLOCKED",
+    ]);
     for topic in topics {
         let counts = topic.counts.unwrap_or_default();
         let limits = topic.limits.unwrap_or_default();
@@ -259,6 +269,7 @@ fn table(topics: &[Topic]) -> Table {
             count(topic, counts.completed_total),
             per_second(limits.rate_per_second),
             length(limits.lease),
+            count(topic, counts.blocked),
         ]);
     }
     table
@@ -323,6 +334,7 @@ fn detail(topic: &Topic) -> Vec<(&'static str, String)> {
     }
     if let Some(counts) = &topic.counts {
         rows.push(("SCHEDULED", count(topic, counts.scheduled)));
+        rows.extend((counts.blocked > 0).then(|| ("BLOCKED", count(topic, counts.blocked))));
         rows.push(("FIRED", count(topic, counts.fired)));
         rows.push(("RETRYING", count(topic, counts.retrying)));
         rows.push(("DEAD LETTERS", count(topic, counts.dead_lettered)));

@@ -5,6 +5,7 @@ mod every_command;
 mod executor;
 mod failures;
 mod fake;
+mod links;
 mod operations;
 mod replacing;
 mod restore_advice;

@@ -29,6 +29,7 @@ impl Client {
         if let Some(namespace) = request.namespace() {
             self.fill_namespace(namespace);
         }
+        self.fill_linked_ids(&mut request);
         if let Some(id) = request.drawn_id().filter(|id| id.is_empty()) {
             *id = self.new_request_id();
         }

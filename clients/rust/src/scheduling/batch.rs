@@ -72,6 +72,9 @@ impl Client {
     /// Every `Ok` is durable. Items with a retryable error are retried until the call's deadline. An item's error
     /// reports [`Repeat::NotExecuted`] only if no attempt can have taken effect. An outer error means that no item has
     /// a known outcome.
+    ///
+    /// Linked items of one tag take effect in their order, also through retries. So an item can depend on an earlier
+    /// one, or be its child.
     pub async fn batch_schedule(
         &self,
         mut items: Vec<ScheduleRequest>,

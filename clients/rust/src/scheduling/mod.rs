@@ -3,6 +3,7 @@
 mod batch;
 mod bulk;
 mod dead_letters;
+pub(crate) mod links;
 pub(crate) mod schedule;
 mod series;
 pub(crate) mod stream;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use chrono::{DateTime, NaiveDateTime};
 use chrono_tz::Tz;
 use proto::v1::{
-    IfExists, LatePolicy, LocalTime, LocalTimePolicy, Priority, RetryPolicy, ScheduleRequest, ScheduleResponse, When,
-    when,
+    Children, IfExists, LatePolicy, LocalTime, LocalTimePolicy, Priority, RetryPolicy, ScheduleRequest,
+    ScheduleResponse, When, when,
 };
 
 use super::stream::StreamScheduler;
@@ -16,6 +16,19 @@ use crate::error::Error;
 use crate::zoned;
 
 /// A builder for one trigger. Nothing is scheduled until [`Schedule::send`].
+///
+/// Dependencies, a parent, children and a concurrency key are **links**. A trigger with a link is due now by default.
+/// Linked ids and keys must have the same [tag](crate::route::tag), and a generated id gets it: `{c9}-UUID`.
+///
+/// ```no_run
+/// # async fn example(client: client::Client) -> Result<(), client::Error> {
+/// client.schedule("ship", "ship-{o7}").depends_on(["charge-{o7}"]).send().await?;
+/// client.schedule("report", "report-{c9}").children().send().await?;
+/// client.schedule("mail", "").parent("report-{c9}").send().await?;
+/// client.schedule("sync", "").concurrency("shop-3", 5).send().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[must_use = "nothing is scheduled before send().await"]
 pub struct Schedule<'a> {
     via: Via<'a>,
@@ -166,11 +179,58 @@ impl<'a> Schedule<'a> {
         self
     }
 
+    /// Adds triggers that must complete first, up to 32 in all. They must exist, or come earlier in the same batch or
+    /// transaction. The handler receives their outputs.
+    pub fn depends_on(mut self, ids: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.request.depends_on.extend(ids.into_iter().map(Into::into));
+        self
+    }
+
+    /// Lets the trigger run also if a dependency is cancelled, is aborted or becomes a dead letter.
+    pub fn ignore_failed_dependencies(mut self) -> Self {
+        self.request.ignore_failed_dependencies = true;
+        self
+    }
+
+    /// Makes the trigger a child of an existing parent, which then waits for it.
+    pub fn parent(mut self, id: impl Into<String>) -> Self {
+        self.request.parent = id.into();
+        if self.request.parent.is_empty() {
+            self.error = Some(Error::invalid("parent", "is empty"));
+        }
+        self
+    }
+
+    /// Makes the trigger a parent. It fires after [`Client::close_children`], when all its children have ended.
+    pub fn children(mut self) -> Self {
+        self.request.children.get_or_insert_default();
+        self
+    }
+
+    /// Like [`Schedule::children`], but a child that is a dead letter stays pending until it is requeued or dropped.
+    pub fn wait_for_dead_letters(mut self) -> Self {
+        self.request.children = Some(Children { wait_for_dead_letters: true });
+        self
+    }
+
+    /// Lets at most `limit` (1 to 100) triggers with this key run at once, in order of due time and then of arrival.
+    pub fn concurrency(mut self, key: impl Into<String>, limit: u32) -> Self {
+        let concurrency = self.request.concurrency.get_or_insert_default();
+        (concurrency.key, concurrency.limit) = (key.into(), limit);
+        self
+    }
+
+    /// Lets the trigger keep its slot of the [concurrency key](Schedule::concurrency) while it is a dead letter.
+    pub fn strict(mut self) -> Self {
+        self.request.concurrency.get_or_insert_default().strict = true;
+        self
+    }
+
     /// Returns the request without sending it, for use in a batch or a transaction.
     pub fn into_request(self) -> Result<ScheduleRequest, Error> {
         match self.error {
             Some(error) => Err(error),
-            None if self.request.when.is_none() => {
+            None if self.request.when.is_none() && !self.request.has_links() => {
                 Err(Error::invalid("when", "set a due time with at, after or at_local"))
             }
             None => Ok(self.request),

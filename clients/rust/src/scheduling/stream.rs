@@ -43,6 +43,9 @@ impl Default for StreamOptions {
 /// A broken stream is reopened at the current leader, and its unacknowledged items are sent again. Each item has the
 /// client's call timeout. The scheduler is cheap to clone. Its streams close when the last clone is dropped and every
 /// item has a result.
+///
+/// Concurrent calls can take effect in any order. Await a call before the next one of its concurrency key, and before
+/// its dependents and children, or use [`Client::batch_schedule`].
 #[derive(Clone)]
 pub struct StreamScheduler {
     client: Client,

@@ -76,7 +76,12 @@ impl Client {
 
     /// Fills in the namespace and the ids of a schedule request where they are empty, so that retries are safe.
     pub(crate) fn fill_schedule(&self, request: &mut ScheduleRequest) {
-        self.fill(&mut request.namespace, &mut request.id);
+        if request.has_links() {
+            self.fill_namespace(&mut request.namespace);
+            self.fill_linked_ids(request);
+        } else {
+            self.fill(&mut request.namespace, &mut request.id);
+        }
         if request.replaces() {
             self.fill(&mut request.namespace, &mut request.request_id);
         }

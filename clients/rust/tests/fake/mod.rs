@@ -52,6 +52,8 @@ pub struct Truth {
     pub break_stream_after: Option<usize>,
     /// The next stream reads its items and never responds.
     pub stall_stream: bool,
+    /// The time at which the trigger of every Wait ends. `None` means never.
+    pub ends_at: Option<tokio::time::Instant>,
 }
 
 /// A cluster of fake nodes.
@@ -302,6 +304,15 @@ impl SchedulerService for Fake {
 
     async fn retry_now(&self, _: Request<RetryNowRequest>) -> Result<Response<RetryNowResponse>, Status> {
         Err(refusal(Code::FailedPrecondition, "NOT_RETRYING", &[]))
+    }
+
+    async fn wait(&self, request: Request<WaitRequest>) -> Result<Response<WaitResponse>, Status> {
+        let ends_at = self.suffer("wait", || self.truth.lock().ends_at).await?;
+        let wait: std::time::Duration = request.into_inner().wait.expect("a duration").try_into().expect("it is valid");
+        let until = tokio::time::Instant::now() + wait;
+        tokio::time::sleep_until(ends_at.map_or(until, |at| at.min(until))).await;
+        let trigger = Trigger { state: TriggerState::Cancelled.into(), ..Trigger::default() };
+        Ok(Response::new(WaitResponse { trigger: Some(trigger), ended: ends_at.is_some_and(|at| at <= until) }))
     }
 
     async fn get(&self, _: Request<GetRequest>) -> Result<Response<GetResponse>, Status> {

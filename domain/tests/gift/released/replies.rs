@@ -30,6 +30,7 @@ fn describe(reply: &Reply) -> (&'static str, String) {
             let rejected = rejected.iter().map(|at| format!("{} {}", at.due.as_millis(), at.generation.number()));
             ("run", rejected.collect::<Vec<_>>().join(" "))
         }
+        Reply::Closed(counts) => ("closed", format!("{counts:?}")),
         Reply::Done => ("done", String::new()),
         Reply::Business(bytes) => ("business", hex(bytes)),
         Reply::Refused(refusal) => ("rejected", rejection(refusal)),

@@ -62,6 +62,55 @@ async fn a_command_need_not_read_and_may_write_a_lot() {
     assert!(error.chars().count() <= 1_024);
 }
 
+#[tokio::test]
+async fn standard_output_becomes_the_output() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let background = format!("printf early; while test -e {}; do sleep 0.05; done 2>&1 &", file.path().display());
+    let too_large = format!("never: {}", crate::DataError::OutputTooLarge);
+    for (line, expected) in [
+        (r"printf 'a\377\n'; echo log >&2", r"done with a\xff\n"),
+        ("true", "done"),
+        (r"head -c 65536 /dev/zero | tr '\0' a", &format!("done with {}", "a".repeat(65_536))),
+        ("head -c 65537 /dev/zero", &too_large),
+        ("yes", &too_large),
+        ("echo lost; exit 1", "again: exit code 1"),
+        // A program in the background holds the pipe until the test ends.
+        (&background, "done with early"),
+    ] {
+        let delivery = delivery("");
+        let outcome = Exec::shell(line).keep_output().handle(delivery.clone()).await;
+        assert!(describe(&delivery, outcome) == expected, "{line}");
+    }
+}
+
+#[tokio::test]
+async fn the_largest_dependencies_fit_into_the_environment() {
+    let dependency = |n: u8| proto::v1::Dependency {
+        id: format!("{n:0>128}"),
+        state: proto::v1::TriggerState::Completed.into(),
+        output: vec![n; 2_048].into(),
+        output_omitted: false,
+    };
+    let child_counts =
+        Some(proto::v1::ChildCounts { total: 6, completed: 3, failed: 2, cancelled: 1, ..Default::default() });
+    let facts =
+        proto::v1::Delivery { dependencies: (0..32).map(dependency).collect(), child_counts, ..Default::default() };
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let line =
+        format!(r#"printf '[%s,%s]' "$BOSINGAK_DEPENDENCIES" "$BOSINGAK_CHILD_COUNTS" > {}"#, file.path().display());
+    assert_eq!(Exec::shell(line).handle(Delivery::from_proto(facts)).await, Outcome::Success);
+    let seen: serde_json::Value = serde_json::from_reader(file).expect("JSON");
+    let (id, output) = (format!("{:0>128}", 31), "Hx8f".repeat(682) + "Hx8=");
+    let last =
+        serde_json::json!({ "id": id, "state": "TRIGGER_STATE_COMPLETED", "output": output, "outputOmitted": false });
+    assert_eq!(seen[0][31], last);
+    assert_eq!(seen[1], serde_json::json!({ "total": 6, "completed": 3, "failed": 2, "cancelled": 1 }));
+    assert_eq!(
+        shell(r#"test "$BOSINGAK_DEPENDENCIES,${BOSINGAK_CHILD_COUNTS-unset}" = '[],'"#, "").await,
+        Outcome::Success
+    );
+}
+
 /// Returns the content of a file, once it has a complete line.
 async fn line_of(file: &Path) -> String {
     let deadline = Instant::now() + Duration::from_secs(30);

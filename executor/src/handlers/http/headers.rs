@@ -4,12 +4,14 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use serde::de::IgnoredAny;
 
 use crate::delivery::Delivery;
-use crate::handlers::token_text;
+use crate::handlers::{links, token_text};
 use crate::outbound::rfc3339;
 
 /// The headers that control the HTTP connection or framing.
 const CONNECTION_HEADERS: [&str; 7] =
     ["connection", "content-length", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade"];
+/// The size up to which `bosingak-dependencies` has outputs. Many servers allow 8 KiB for all headers together.
+const DEPENDENCIES_BYTES_MAX: usize = 4 << 10;
 
 /// The error for a header that cannot be sent. It never contains the header's value, which may be a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,7 +47,10 @@ pub(super) fn of(delivery: &Delivery, own: &HeaderMap) -> Result<HeaderMap, Stri
     }
     // The name is not `traceparent`, because receivers would then continue a trace that may be months old.
     let trace = delivery.traceparent().map(|trace| ("bosingak-traceparent", trace.to_owned()));
-    for (name, value) in facts(delivery).into_iter().chain(trace) {
+    let dependencies =
+        links::dependencies(delivery, DEPENDENCIES_BYTES_MAX).map(|list| ("bosingak-dependencies", list));
+    let counts = links::child_counts(delivery).map(|counts| ("bosingak-child-counts", counts));
+    for (name, value) in facts(delivery).into_iter().chain(trace).chain(dependencies).chain(counts) {
         // The protocol allows only printable ASCII in ids. If a server sends anything else, the header is left out.
         if let Ok(value) = value.parse() {
             headers.insert(HeaderName::from_static(name), value);
@@ -147,6 +152,24 @@ mod tests {
                 Delivery::from_proto(proto::v1::Delivery { traceparent: given.into(), ..Default::default() });
             assert_eq!(of(&delivery, &HeaderMap::new()).expect("headers").remove("bosingak-traceparent"), sent);
         }
+    }
+
+    #[test]
+    fn outputs_that_do_not_fit_into_the_header_are_marked() {
+        let plain = of(&Delivery::from_proto(proto::v1::Delivery::default()), &HeaderMap::new()).expect("headers");
+        assert!(!plain.contains_key("bosingak-dependencies") && !plain.contains_key("bosingak-child-counts"));
+        let dependencies = [(2_100, false), (2_100, false), (3, false), (0, true)].map(|(bytes, output_omitted)| {
+            proto::v1::Dependency { output: vec![0; bytes].into(), output_omitted, ..Default::default() }
+        });
+        let child_counts = Some(proto::v1::ChildCounts { total: 2, failed: 2, ..Default::default() });
+        let facts = proto::v1::Delivery { dependencies: dependencies.into(), child_counts, ..Default::default() };
+        let headers = of(&Delivery::from_proto(facts), &HeaderMap::new()).expect("headers");
+        let json = |name: &str| serde_json::from_slice::<serde_json::Value>(headers[name].as_bytes()).expect(name);
+        let list = json("bosingak-dependencies");
+        let seen =
+            [0, 1, 2, 3].map(|n| (list[n]["output"].as_str().expect("text").len(), list[n]["outputOmitted"] == true));
+        assert_eq!(seen, [(2_800, false), (0, true), (4, false), (0, true)]);
+        assert_eq!(json("bosingak-child-counts")["failed"], 2);
     }
 
     /// Fails if a header is sent that the guide for receivers does not mention.

@@ -73,8 +73,8 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response, retried: &S
     // The receiver is still working on an earlier request with this idempotency key. That request has used an attempt
     // already, and waiting for it must not use up the others.
     let in_progress = status == StatusCode::CONFLICT && response.headers().contains_key(RETRY_AFTER);
-    let body = beginning(response).await;
-    let error = match body.trim() {
+    let (body, _) = beginning(response, BODY_BYTES_MAX).await;
+    let error = match String::from_utf8_lossy(&body).trim() {
         "" => format!("HTTP {status}"),
         body => format!("HTTP {status}: {body}"),
     };
@@ -100,16 +100,16 @@ pub(super) fn retry(delivery: &Delivery, after: Option<Duration>, error: String)
     }
 }
 
-async fn beginning(mut response: Response) -> String {
+/// Returns up to `bytes_max` bytes of the body, and the error if it broke off before that.
+pub(super) async fn beginning(mut response: Response, bytes_max: usize) -> (Vec<u8>, Option<reqwest::Error>) {
     let mut bytes = Vec::new();
-    while bytes.len() < BODY_BYTES_MAX {
+    while bytes.len() < bytes_max {
         match response.chunk().await {
-            Ok(Some(chunk)) => bytes.extend_from_slice(&chunk),
-            Ok(None) | Err(_) => break,
+            Ok(Some(chunk)) => bytes.extend_from_slice(&chunk[..chunk.len().min(bytes_max - bytes.len())]),
+            ended => return (bytes, ended.err()),
         }
     }
-    bytes.truncate(BODY_BYTES_MAX);
-    String::from_utf8_lossy(&bytes).into_owned()
+    (bytes, None)
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
 use std::sync::Arc;
 
 use axum::Router;
+use axum::body::Body;
 use axum::http::HeaderMap as AxumHeaders;
 use axum::response::{AppendHeaders, IntoResponse};
+use futures::StreamExt;
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -69,6 +71,36 @@ async fn respond_as_asked(body: String) -> axum::response::Response {
     let status: axum::http::StatusCode = lines.next().expect("a line").parse().expect("a status");
     let headers: Vec<_> = lines.map(|line| line.split_once(": ").expect("a header")).collect();
     (status, AppendHeaders(headers), "because").into_response()
+}
+
+#[tokio::test]
+async fn the_body_of_a_success_becomes_the_output() {
+    let respond = |asked: String| async move {
+        let chunk = || Ok::<_, std::io::Error>("a".repeat(4_096));
+        let chunks = |count| futures::stream::repeat_with(chunk).take(count);
+        match asked.as_str() {
+            "largest" => Body::from_stream(chunks(16)).into_response(),
+            "endless" => Body::from_stream(chunks(usize::MAX)).into_response(),
+            "broken" => {
+                let error = futures::stream::once(async {
+                    tokio::task::yield_now().await;
+                    Err(std::io::Error::other("gone"))
+                });
+                Body::from_stream(chunks(2).chain(error)).into_response()
+            }
+            _ => respond_as_asked(asked).await,
+        }
+    };
+    let (url, server) = serve(Router::new().fallback(respond)).await;
+    let http = Http::new(&url).expect("a URL");
+    assert_eq!(post(&http, "200").await, "done");
+    let http = http.keep_output();
+    assert_eq!(post(&http, "201").await, "done with because");
+    assert_eq!(post(&http, "400").await, "never: HTTP 400 Bad Request: because");
+    assert!(post(&http, "largest").await == format!("done with {}", "a".repeat(65_536)));
+    assert_eq!(post(&http, "endless").await, format!("never: {}", crate::DataError::OutputTooLarge));
+    assert!(post(&http, "broken").await.starts_with("again: "));
+    server.abort();
 }
 
 #[tokio::test]

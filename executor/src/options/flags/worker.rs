@@ -19,12 +19,21 @@ pub struct WorkerOptions {
     /// With --http: also retry these statuses, such as 409,410 or 409-412 or 4xx; can be repeated.
     #[arg(long, value_name = "STATUS", num_args = 1.., requires = "http", conflicts_with_all = ["exec", "gift"])]
     pub(super) retry_status: Vec<Statuses>,
+    /// Store the standard output of --exec, or the response body of --http, as the trigger's output. More than 64 KiB
+    /// is a permanent failure.
+    #[arg(long, conflicts_with = "gift")]
+    pub(super) keep_output: bool,
 }
 
 impl From<RunOptions> for WorkerOptions {
     /// The concurrency counts as explicit, because `run` does not record where its value came from.
     fn from(run: RunOptions) -> Self {
-        WorkerOptions { concurrency: ConcurrencySource { is_explicit: true }, run, retry_status: Vec::new() }
+        WorkerOptions {
+            concurrency: ConcurrencySource { is_explicit: true },
+            run,
+            retry_status: Vec::new(),
+            keep_output: false,
+        }
     }
 }
 

@@ -352,8 +352,7 @@ impl World {
         let now = self.now;
         for job in self.jobs.extract_if(.., |job| job.ends_at <= now) {
             let Partition { driver, store, stream, is_touched, .. } = &mut self.partitions[job.partition];
-            let outcomes =
-                vec![Outcome { sequence: 0, lease: job.lease, result: Done::Success { business: Bytes::new() } }];
+            let outcomes = vec![Outcome { sequence: 0, lease: job.lease, result: Done::success(Bytes::new()) }];
             let executor = executor(job.is_polled);
             match stream.filter(|_| !job.is_polled) {
                 Some(session) => driver.dispatcher.credit(at(now), session, 1),
@@ -429,7 +428,8 @@ impl World {
                     for delivery in deliveries {
                         let (row, token) = (delivery.row, delivery.token);
                         let (id, generation, attempt) = (row.id, row.position.generation, row.attempt);
-                        let lease = HeldLease { namespace: "shop".into(), id, generation, token, attempt };
+                        let lease =
+                            HeldLease { namespace: "shop".into(), id, generation, token, attempt, progress: None };
                         self.start_job(number, lease, poll == Some(session));
                     }
                 }

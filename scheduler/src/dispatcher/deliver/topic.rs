@@ -14,7 +14,7 @@ use crate::dispatcher::{Dispatcher, Sessions, TopicState};
 use crate::lane::{Position, TopicId};
 use crate::planted::{self, Bug};
 use crate::store::StoreError;
-use crate::time::{Delay, Now, Uptime};
+use crate::time::{Now, Uptime};
 
 /// Upper bound on the size of a delivery, excluding its row.
 const DELIVERY_BYTES: usize = 512;
@@ -194,7 +194,7 @@ impl Dispatcher {
             let waited = if mostly_paused { Some(Cause::Paused) } else { lane.cause };
             self.lateness.late_delivery(&topic.info, &row, present, lane.behind, waited);
         }
-        if is_first_attempt && row.skip_when_later > Delay::ZERO && overdue > row.skip_when_later {
+        if is_first_attempt && row.is_too_late(overdue) {
             progress.too_late.push((place, row));
             return Some(());
         }
@@ -365,6 +365,7 @@ fn held(
         deadline,
         phase: Phase::Working,
         late: false,
+        progress: None,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::command::Abort;
 use crate::planted::{self, Bug};
+use crate::record::History;
 use crate::reply::{Effect, Outcome, Receipt, Refusal, Reply};
 use crate::state::trigger_state::TriggerState;
 
@@ -22,7 +23,7 @@ impl ApplyContext<'_, '_> {
         let before = self.receipt(&found)?;
         let (lane, position) = (found.record.lane, found.record.position);
         let (outcome, attempt, first_lane) = match found.state {
-            TriggerState::Scheduled => (Outcome::Cancelled, 0, lane),
+            TriggerState::Scheduled => (Outcome::Cancelled, 0, self.unfired_lane(&found.record)?),
             TriggerState::Fired(_) => {
                 let is_withheld = command.undelivered_generation == position.generation.number()
                     || planted::is(Bug::ClaimsNeverDelivered);
@@ -46,8 +47,7 @@ impl ApplyContext<'_, '_> {
         if outcome == Outcome::Aborted {
             self.effect(Effect::Aborted { lane, position });
         }
-        self.remove_row(lane, position);
-        self.end(found.hash, &command.id, record, first_lane, &receipt)?;
+        self.end(found.hash, &command.id, record, first_lane, &receipt, &History::default())?;
         self.changed(&command.namespace, &command.id);
         Ok(Reply::Decided(receipt))
     }

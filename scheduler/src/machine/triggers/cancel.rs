@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::command::Cancel;
 use crate::planted::{self, Bug};
-use crate::record::IdRecord;
+use crate::record::{History, IdRecord};
 use crate::reply::{Outcome, Receipt, Refusal, Reply};
 use crate::state::trigger_state::TriggerState;
 
@@ -27,7 +27,17 @@ impl ApplyContext<'_, '_> {
             Err(answered) => return Ok(Reply::Ended(answered)),
         };
         let mut record = found.record;
-        let receipt = Receipt {
+        let receipt = self.cancellation(&record);
+        self.remember(&mut record.tail, &command.request, RequestKind::Cancel, &receipt);
+        let lane = self.unfired_lane(&record)?;
+        self.end(found.hash, &command.id, record, lane, &receipt, &History::default())?;
+        self.changed(&command.namespace, &command.id);
+        Ok(Reply::Ended(receipt))
+    }
+
+    /// Returns the receipt of a trigger that is cancelled now.
+    pub(crate) fn cancellation(&self, record: &IdRecord) -> Receipt {
+        Receipt {
             log_index: self.index,
             generation: record.position.generation,
             due: record.position.due,
@@ -37,13 +47,7 @@ impl ApplyContext<'_, '_> {
             executor: String::new(),
             attempt: 0,
             token: None,
-        };
-        self.remember(&mut record.tail, &command.request, RequestKind::Cancel, &receipt);
-        let lane = record.lane;
-        self.remove_row(lane, record.position);
-        self.end(found.hash, &command.id, record, lane, &receipt)?;
-        self.changed(&command.namespace, &command.id);
-        Ok(Reply::Ended(receipt))
+        }
     }
 
     /// Finds a trigger that has not fired. For a duplicate request, returns the original receipt as the inner `Err`.

@@ -73,6 +73,11 @@ impl ApplyContext<'_, '_> {
         let due = self.resolve(when)?;
         let lane = LaneId::new(self.topic_named(&command.namespace, &command.topic, false)?, class);
         let mut trigger = self.content(&mut command, &due, record.created);
+        trigger.links = if restarts {
+            self.link(&mut command, &trigger.payload)?
+        } else {
+            self.relink(&record, &mut command, &trigger.payload)?
+        };
         trigger.moved_plus_one = self.now.as_millis() + 1;
         let receipt = scheduled_receipt(Position { due: due.due, generation: self.generation() }, &trigger);
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::command::{Drop, Requeue};
 use crate::lane::{Class, LaneId};
-use crate::record::{Progress, Trigger, corrupt};
+use crate::record::{History, Progress, Trigger, corrupt};
 use crate::reply::{Outcome, Receipt, Refusal, Reply};
 use crate::state::trigger_state::{self, TriggerState};
 use crate::upgrade::LEVEL_CONTROL;
@@ -43,6 +43,9 @@ impl ApplyContext<'_, '_> {
         if self.level >= LEVEL_CONTROL && trigger.key_generation == 0 {
             trigger.key_generation = found.record.position.generation.number();
         }
+        if let Some(links) = &mut trigger.links {
+            self.requeue_links(lane, links)?;
+        }
         self.remove_row(found.record.lane, found.record.position);
         let due = Due { due: self.now, requested_plus_one: 0 };
         let receipt = self.new_version(
@@ -77,8 +80,7 @@ impl ApplyContext<'_, '_> {
         let died = trigger_state::progress_receipt(record.position, &progress, Outcome::DeadLettered);
         let receipt = Receipt { log_index: self.index, decided: self.now, ..died };
         self.remember(&mut record.tail, &command.request, RequestKind::Drop, &receipt);
-        self.remove_row(record.lane, record.position);
-        self.end(found.hash, &id, record, lane, &receipt)?;
+        self.end(found.hash, &id, record, lane, &receipt, &History::default())?;
         self.changed(&command.namespace, &id);
         Ok(Reply::Ended(receipt))
     }

@@ -22,7 +22,7 @@ use crate::machine::{ApplyContext, check};
 /// fields 1 to 3 of a row.
 const COMMAND_TO_ROW: u8 = 3 << 3;
 
-/// A valid Schedule without a local time, late policy or condition, encoded exactly as prost encodes it.
+/// A valid Schedule without a local time, late policy, condition or link, encoded exactly as prost encodes it.
 pub(crate) struct Plain<'a> {
     pub hash: IdHash,
     namespace: &'a str,

@@ -1,12 +1,14 @@
 //! Outcomes of single triggers: Complete, Retry and Fail from executors, and SkipLate and Skip, which dead-letter a
 //! trigger without an attempt.
 
+use bytes::Bytes;
+
 use crate::command::{Complete, Fail, Report, Retry, Skip, SkipLate, Token};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
 use crate::machine::retry;
 use crate::planted::{self, Bug};
-use crate::record::{IdRecord, Progress, Stage, Trigger, corrupt};
+use crate::record::{History, IdRecord, Progress, Stage, Trigger, corrupt};
 use crate::reply::{Fired, Outcome, Receipt, Refusal, Reply};
 use crate::state::trigger_state::{self, TriggerState, first_fired};
 use crate::time::{Delay, Timestamp};
@@ -63,6 +65,8 @@ impl ApplyContext<'_, '_> {
     /// Completes one trigger. The first success of a generation wins, regardless of its token.
     pub(crate) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, Stop> {
         let report = check::report(command.report)?;
+        let output = if self.level >= LEVEL_FOURTH { command.output } else { Bytes::new() };
+        check::output(&output)?;
         let hash = hash.unwrap_or_else(|| IdHash::of(&report.namespace, &report.id));
         let found = self.lookup(hash)?.ok_or(Refusal::NotFound)?;
         if found.record.position.generation.number() != report.generation {
@@ -92,9 +96,15 @@ impl ApplyContext<'_, '_> {
             attempt: report.attempt,
             token: report.token,
         };
-        self.remove_row(found.record.lane, found.record.position);
         self.overlay.add(&keys::done(first.lane), 1);
-        self.end(found.hash, &report.id, found.record, first.lane, &receipt)?;
+        self.end(
+            found.hash,
+            &report.id,
+            found.record,
+            first.lane,
+            &receipt,
+            &History { output, error: String::new() },
+        )?;
         self.changed(&report.namespace, &report.id);
         Ok(Reply::Decided(receipt))
     }
@@ -170,7 +180,8 @@ impl ApplyContext<'_, '_> {
         }
         let attempted = self.attempted(&found)?;
         let skip = attempted.trigger.skip_when_later_ms;
-        if skip == 0 || self.now.since(attempted.first.due).as_millis() <= skip {
+        let late_ms = self.now.since(attempted.first.due).as_millis().saturating_add(attempted.trigger.blocked_ms);
+        if skip == 0 || late_ms <= skip {
             let expected = "of a trigger that is later than its policy allows";
             return Err(Refusal::Invalid { field: "generation", expected }.into());
         }
@@ -185,7 +196,9 @@ impl ApplyContext<'_, '_> {
         super::cancel::expect(&found.record, command.generation)?;
         match found.state {
             TriggerState::Fired(_) | TriggerState::Retrying => {}
-            TriggerState::Scheduled if found.record.position.due > self.now => return Err(not_fired()),
+            TriggerState::Scheduled if found.record.position.due > self.now || found.record.stage == Stage::Blocked => {
+                return Err(not_fired());
+            }
             TriggerState::Scheduled => found.state = TriggerState::Fired(Fired { time: self.now, index: self.index }),
             _ => return Err(Refusal::AlreadyEnded(self.receipt(&found)?).into()),
         }
@@ -286,6 +299,9 @@ impl ApplyContext<'_, '_> {
         let First { lane, due: first_due, fired } = first;
         let mut record = found.record;
         keep_origin(&mut record, first_due);
+        if let Some(links) = &trigger.links {
+            self.fail_links(namespace, &id, links, stage)?;
+        }
         self.remove_row(record.lane, record.position);
         let progress = Progress {
             class: lane.class() as u32,

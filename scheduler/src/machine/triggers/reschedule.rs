@@ -61,10 +61,13 @@ impl ApplyContext<'_, '_> {
         let due = self.resolve(when)?;
         let mut record = found.record;
         let (id, mut trigger) = self.row(&record)?;
-        let (lane, position) = (record.lane, record.position);
+        let (lane, position) = (self.unfired_lane(&record)?, record.position);
         keep_origin(&mut record, position.due);
         trigger.local = local;
-        self.remove_row(lane, position);
+        if let Some(links) = &trigger.links {
+            self.withdraw(&record, links)?;
+        }
+        self.remove_row(record.lane, position);
         let receipt = self.new_version(found.hash, &id, record, trigger, lane, due, request, kind)?;
         self.changed(namespace, &id);
         Ok(Reply::Moved(receipt))
@@ -87,12 +90,13 @@ impl ApplyContext<'_, '_> {
         trigger.requested_due_plus_one = due.requested_plus_one;
         trigger.moved_plus_one = self.now.as_millis() + 1;
         trigger.progress = None;
+        trigger.blocked_ms = 0;
         let receipt = scheduled_receipt(position, &trigger);
         self.remember(&mut record.tail, request, kind, &receipt);
         record.stage = Stage::Live;
         record.lane = lane;
         record.position = position;
-        self.insert_row(lane, position, id, &trigger);
+        self.insert_version(id, &mut record, &mut trigger)?;
         self.put_id(hash, &record);
         Ok(receipt)
     }

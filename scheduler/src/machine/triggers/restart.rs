@@ -1,7 +1,10 @@
 //! Restart: frees an id whose trigger has ended, so that a new trigger can take it before the retention is over.
 
+use bytes::Bytes;
+
 use crate::keys;
-use crate::record::{IdRecord, corrupt};
+use crate::record::{History, IdRecord, corrupt, encode_history};
+use crate::reply::Outcome;
 use crate::state::trigger_state::{self, TriggerState};
 use crate::time::Timestamp;
 
@@ -14,7 +17,10 @@ impl ApplyContext<'_, '_> {
         let Found { hash, mut record, state } = found;
         let (lane, position) = (record.lane, record.position);
         match state {
-            TriggerState::Dead => self.remove_row(lane, position),
+            TriggerState::Dead => {
+                self.end_links(id, &record, Outcome::DeadLettered, &Bytes::new())?;
+                self.remove_row(lane, position);
+            }
             TriggerState::Ended => {
                 self.overlay.delete(&keys::history(lane, position));
                 self.overlay.delete(&keys::ended(record.visible_until, hash));
@@ -24,7 +30,7 @@ impl ApplyContext<'_, '_> {
             TriggerState::Completed(_) => {
                 let (_, run) = trigger_state::find_run(self.overlay, lane, position)?.ok_or_else(|| corrupt("run"))?;
                 let until = self.free_sweep_time(run.visible_until, hash)?;
-                self.put_history(hash, id, lane, position, until);
+                self.put_history(hash, encode_history(id, &History::default()), lane, position, until);
             }
             TriggerState::Scheduled | TriggerState::Fired(_) | TriggerState::Retrying => {
                 return Err(Stop::Halt(format!("{id} was restarted before its end")));

@@ -65,9 +65,10 @@ impl ApplyContext<'_, '_> {
         let topic = self.topic_named(&command.namespace, &command.topic, of_domain)?;
         let lane = LaneId::new(topic, class);
         let position = Position { due: due.due, generation: self.generation() };
-        let trigger = self.content(&mut command, &due, self.now);
-        let record = self.new_id(lane, position, command.fingerprint, command.local);
-        self.insert_row(lane, position, &command.id, &trigger);
+        let mut trigger = self.content(&mut command, &due, self.now);
+        trigger.links = self.link(&mut command, &trigger.payload)?;
+        let mut record = self.new_id(lane, position, command.fingerprint, command.local);
+        self.insert_version(&command.id, &mut record, &mut trigger)?;
         self.put_id(hash, &record);
         self.changed(&command.namespace, &command.id);
         let receipt = scheduled_receipt(position, &trigger);
@@ -108,6 +109,8 @@ impl ApplyContext<'_, '_> {
             moved_plus_one: 0,
             progress: None,
             key_generation: 0,
+            links: None,
+            blocked_ms: 0,
             traceparent: if self.level >= LEVEL_CORRECTED { take(&mut command.traceparent) } else { String::new() },
         };
         planted::shuffle(&mut trigger.labels);

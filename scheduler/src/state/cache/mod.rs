@@ -1,5 +1,5 @@
-//! In-memory summaries that save apply from reading the store: which lanes have no runs or releases, which ids are
-//! unused, from where a lane has lost no row, and the latest fire records.
+//! In-memory summaries that save apply from reading the store: which lanes have no runs or releases, which topics
+//! have no links, which ids are unused, from where a lane has lost no row, and the latest fire records.
 //!
 //! Finding that a key range is empty is the most expensive read in an LSM store, because every file must be checked.
 //! Without this cache, a report about one trigger needs three such reads.
@@ -11,7 +11,8 @@ use std::ops::ControlFlow;
 
 use self::ids::IdFilter;
 use crate::keys;
-use crate::lane::{LaneId, Position};
+use crate::lane::{LaneId, Position, TopicId};
+use crate::overlay::decode_counter;
 use crate::record::corrupt;
 use crate::reply::Fired;
 use crate::store::{Read, StoreError};
@@ -28,6 +29,8 @@ pub(crate) struct Cache {
     runs: BTreeSet<LaneId>,
     /// Lanes that may have releases. Other lanes have none.
     releases: BTreeSet<LaneId>,
+    /// Topics that may have triggers with links. Other topics have none.
+    linked: BTreeSet<TopicId>,
     /// The latest entries that advanced the watermark, in order and without gaps.
     firings: VecDeque<Fired>,
     /// For each lane, the first position from which no due row has been removed since the cache was loaded. Raising the
@@ -43,6 +46,7 @@ impl Cache {
         Ok(Cache {
             runs: lanes(store, keys::RUN)?,
             releases: lanes(store, keys::REL)?,
+            linked: linked_topics(store)?,
             firings: VecDeque::new(),
             intact_from: BTreeMap::new(),
             known_from: Position::end_of(watermark).next(),
@@ -58,6 +62,24 @@ impl Cache {
     /// Records that the lane may have releases.
     pub fn record_release(&mut self, lane: LaneId) {
         self.releases.insert(lane);
+    }
+
+    /// Records that the topic may have triggers with links.
+    pub fn record_links(&mut self, topic: TopicId) {
+        self.linked.insert(topic);
+    }
+
+    /// Forgets the topics whose linked triggers have all ended. Call it between commands, so that no rollback follows.
+    pub fn refresh_links(&mut self, store: &dyn Read) -> Result<(), StoreError> {
+        if !self.linked.is_empty() {
+            self.linked = linked_topics(store)?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if the topic certainly has no triggers with links.
+    pub fn without_links(&self, topic: TopicId) -> bool {
+        !self.linked.contains(&topic)
     }
 
     /// Records that due rows before this position were removed from the lane.
@@ -95,6 +117,17 @@ impl Cache {
         self.firings.front().filter(|oldest| oldest.time <= due)?;
         self.firings.get(self.firings.partition_point(|fired| fired.time < due)).copied()
     }
+}
+
+fn linked_topics(store: &dyn Read) -> Result<BTreeSet<TopicId>, StoreError> {
+    let mut topics = Vec::new();
+    store.scan(&[keys::LINKED], &[keys::LINKED + 1], &mut |key, value| {
+        if decode_counter(value) != 0 {
+            topics.push(keys::linked_topic(key).ok_or_else(|| corrupt("link counter")));
+        }
+        ControlFlow::Continue(())
+    })?;
+    topics.into_iter().collect()
 }
 
 /// Returns the lanes that have rows with this tag. It costs one seek per lane.

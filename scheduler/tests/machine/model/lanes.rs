@@ -24,7 +24,7 @@ impl Model {
     pub(super) fn lane(&self, number: u32) -> Result<(usize, Class), Refusal> {
         let class = *Class::ALL.get((number & 7) as usize).ok_or(invalid())?;
         let topic = (number >> 3) as usize;
-        if topic < self.topics.len() { Ok((topic, class)) } else { Err(invalid()) }
+        if topic < self.topics.len() && class != Class::Blocked { Ok((topic, class)) } else { Err(invalid()) }
     }
 
     pub(super) fn complete_run(&mut self, command: &CompleteRun) -> Answer {

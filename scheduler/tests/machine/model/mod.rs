@@ -284,6 +284,7 @@ impl Model {
             Kind::Transact(command) => self.transact(command, generation),
             Kind::Business(_) => unreachable!("left to the scripts"),
             Kind::SetNamespace(_) | Kind::SetPause(_) | Kind::Skip(_) => unreachable!("left to pause.rs"),
+            Kind::CloseChildren(_) => unreachable!("left to the tests of links"),
             Kind::SetShare(_) => unreachable!("left to the tests of the leader"),
             Kind::Abort(command) => self.abort(command),
             Kind::RetryNow(command) => self.retry_now(command),

@@ -66,7 +66,7 @@ async fn carry(handler: StepHandler, namespace: Arc<str>, trigger_id: String, pa
         return Done::retry(node::validate::kept(error));
     };
     match Reply::decode(reply).and_then(|reply| step.result(reply)) {
-        Ok(result) => Done::Success { business: commands::encode(result) },
+        Ok(result) => Done::success(commands::encode(result)),
         Err(error) => Done::Fail { error: error.to_string() },
     }
 }

@@ -1,11 +1,14 @@
-//! Attention: dead letters, and the gifts and orders that need manual review.
+//! Attention: dead letters, parents that were not closed, and the gifts and orders that need manual review.
 
 use futures::future::{OptionFuture, join};
+use node::call::Call;
 use node::error::Error;
+use node::health::open_parents;
 use proto::gift::v1::{Gift, ListAttentionRequest};
 use proto::sale::v1::{ListOrdersRequest, Order};
 use proto::v1::{ListDeadLettersRequest, ListTopicsRequest, Topic, Trigger};
 
+use super::links;
 use crate::context::Cx;
 use crate::view::{Answer, Block, Cell, Link, PAGE_SIZE, Page, Tone};
 
@@ -14,7 +17,13 @@ const SAMPLE_SIZE: u32 = 10;
 
 pub async fn show(cx: &Cx) -> Answer {
     let reviews = OptionFuture::from(cx.may("settle").then(|| join(gifts(cx), orders(cx))));
-    let (topics, letters, reviews) = tokio::join!(topics(cx), dead_letters(cx), reviews);
+    let topics_and_parents = async {
+        let topics = topics(cx).await;
+        // An open parent is blocked. The list of topics has also checked that the person may see the namespace.
+        let is_linked = topics.iter().flatten().any(|topic| topic.counts.is_some_and(|counts| counts.blocked > 0));
+        (topics.map(|topics| by_topic(cx, &topics)), OptionFuture::from(is_linked.then(|| parents(cx))).await)
+    };
+    let ((topics, parents), letters, reviews) = tokio::join!(topics_and_parents, dead_letters(cx), reviews);
     let topic = cx.param("topic");
     let title = if topic.is_empty() {
         tr!(cx, "데드 레터", "Dead letters")
@@ -27,6 +36,14 @@ pub async fn show(cx: &Cx) -> Answer {
         ),
         cx.section_or_error(title, letters),
     ];
+    if let Some(parents) = parents {
+        let most = open_parents::LISTED_MAX;
+        sections.push(cx.section_or_error(cx.t("열려 있는 부모 트리거", "Open parents"), parents).note(tr!(
+            cx,
+            "한 시간이 지나도 마감되지 않은 부모 트리거 (오래된 순으로 {most}개까지)",
+            "Parents that were not closed within an hour: the oldest {most}"
+        )));
+    }
     if let Some((gifts, orders)) = reviews {
         sections.push(cx.section_or_error(cx.t("검토가 필요한 선물", "Gifts that need review"), gifts));
         sections.push(cx.section_or_error(cx.t("검토가 필요한 주문", "Orders that need review"), orders));
@@ -34,12 +51,16 @@ pub async fn show(cx: &Cx) -> Answer {
     Ok(Page::new(cx.t("검토", "Attention"), sections).into())
 }
 
-async fn topics(cx: &Cx) -> Result<Vec<Block>, Error> {
+async fn topics(cx: &Cx) -> Result<Vec<Topic>, Error> {
     let topics = cx.part(ListTopicsRequest::default()).await?.topics;
     // Counts without a partition would be too low.
     if let Some(partition) = topics.iter().find_map(|topic| topic.unconfirmed.first()) {
         return Err(Error::NoQuorum { partition: *partition, reason: "its leader did not answer".into() });
     }
+    Ok(topics)
+}
+
+fn by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
     let row = |topic: &Topic| {
         let (name, count) =
             (topic.name.as_str(), topic.counts.map(|counts| counts.dead_lettered).filter(|count| *count > 0)?);
@@ -53,7 +74,36 @@ async fn topics(cx: &Cx) -> Result<Vec<Block>, Error> {
     };
     let headers = [cx.t("토픽", "Topic"), cx.t("데드 레터", "Dead letters"), cx.t("작업", "Actions")];
     let empty = cx.t("데드 레터가 있는 토픽이 없습니다.", "No topic has dead letters.");
-    Ok(vec![Block::table(cx.t("토픽", "Topics"), headers, topics.iter().filter_map(row), empty)])
+    vec![Block::table(cx.t("토픽", "Topics"), headers, topics.iter().filter_map(row), empty)]
+}
+
+/// No call lists open parents, so their ids come from the node. Each is then read with the person's key.
+async fn parents(cx: &Cx) -> Result<Vec<Block>, Error> {
+    let node = &cx.console.gateway.node;
+    let ids = open_parents::find(node, &cx.namespace, Call::within(node.config().call_timeout)).await?;
+    let asked: Vec<_> = ids.iter().map(|id| links::find(cx, id)).collect();
+    let parents = futures::future::try_join_all(asked).await?;
+    let row = |it: &Trigger| {
+        let (counts, close) = (it.child_counts?, links::close_link(cx, it)?);
+        Some([
+            links::id_cell(cx, &it.id),
+            Cell::Id(it.topic.clone()),
+            Cell::Time(cx.distance(it.created)),
+            Cell::number(counts.total),
+            Cell::number(counts.pending),
+            Cell::actions(&it.id, [Some(close)]),
+        ])
+    };
+    let headers = [
+        "ID",
+        cx.t("토픽", "Topic"),
+        cx.t("생성", "Created"),
+        cx.t("자식", "Children"),
+        cx.t("미완료", "Pending"),
+        cx.t("작업", "Actions"),
+    ];
+    let empty = cx.t("한 시간 넘게 열려 있는 부모 트리거가 없습니다.", "No parent has been open for an hour.");
+    Ok(vec![Block::table(cx.t("부모 트리거", "Parents"), headers, parents.iter().flatten().filter_map(row), empty)])
 }
 
 async fn dead_letters(cx: &Cx) -> Result<Vec<Block>, Error> {
@@ -77,11 +127,23 @@ async fn dead_letters(cx: &Cx) -> Result<Vec<Block>, Error> {
             cx.id_cell(&it.id, "trigger", &[("id", &it.id)]),
             Cell::Id(it.topic.clone()),
             time,
+            if it.blocks_others {
+                cx.badge(Tone::Bad, "다른 작업 차단", "Blocks others")
+            } else {
+                Cell::text("")
+            },
             Cell::text(input::text::cut(&it.last_error, 200)),
             Cell::actions(&it.id, actions),
         ]
     };
-    let headers = ["ID", cx.t("토픽", "Topic"), cx.t("시각", "Time"), cx.t("오류", "Error"), cx.t("작업", "Actions")];
+    let headers = [
+        "ID",
+        cx.t("토픽", "Topic"),
+        cx.t("시각", "Time"),
+        cx.t("영향", "Effect"),
+        cx.t("오류", "Error"),
+        cx.t("작업", "Actions"),
+    ];
     let table = Block::table(
         cx.t("데드 레터", "Dead letters"),
         headers,

@@ -27,7 +27,7 @@ fn change(cx: &Cx) -> Result<BulkChange, Error> {
     let action = ACTIONS.iter().find(|(name, ..)| *name == cx.param("action"));
     let (_, action, ..) =
         action.ok_or_else(|| Error::invalid("action", cx.t("작업을 선택하세요.", "Choose an action.")))?;
-    if !FILTER.iter().any(|name| cx.has(name)) {
+    if !FILTER.iter().any(|name| *name != "blocked" && cx.has(name)) {
         return Err(Error::invalid(
             "topic",
             cx.t("토픽, 레이블, 시각 중 하나는 입력하세요.", "Enter a topic, a label or a time."),
@@ -41,7 +41,10 @@ fn change(cx: &Cx) -> Result<BulkChange, Error> {
         return Err(Error::invalid("by", cx.t("10년 이내로 입력하세요.", "Enter at most ten years.")));
     }
     let by = by.and_then(|by| by.try_into().ok());
-    Ok(BulkChange { action: *action as i32, filter: Some(filter(cx)?), by, earlier: cx.param("action") == "earlier" })
+    let mut filter = filter(cx)?;
+    // A leader of release 0.3.0 would ignore `blocked`, but it rejects a state.
+    filter.states.extend(filter.blocked.then_some(TriggerState::Scheduled as i32));
+    Ok(BulkChange { action: *action as i32, filter: Some(filter), by, earlier: cx.param("action") == "earlier" })
 }
 
 fn params(cx: &Cx) -> Vec<(&str, &str)> {
@@ -127,7 +130,10 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
         );
         lines.push(text.into());
     }
-    if kept > 0 {
+    if kept > 0 && change.action() == BulkAction::Skip {
+        let kept = cx.triggers(kept);
+        lines.push(tr!(cx, "차단된 {kept}는 그대로 둡니다.", "Blocked triggers are left alone: {kept}.").into());
+    } else if kept > 0 {
         let kept = cx.triggers(kept);
         lines.push(
             tr!(
@@ -155,12 +161,17 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
     }
     let shifted =
         |sample: &BulkSample| moment(timestamp(sample.due)?.checked_add(if change.earlier { -by } else { by }).ok()?);
+    if matches!(change.action(), BulkAction::Cancel | BulkAction::Drop) {
+        let text =
+            cx.t("이들에 의존하는 트리거가 있으면 함께 취소됩니다.", "Any triggers that depend on them are cancelled.");
+        lines.push(text.to_owned().into());
+    }
     if !by.is_zero() && first.first().and_then(|it| timestamp(shifted(it))).is_some_and(|due| due <= cx.now()) {
         lines.push(
             tr!(
                 cx,
-                "일부는 새 시각도 이미 지나 바로 발동됩니다.",
-                "Some get a time that has passed, and fire at once."
+                "일부는 새 시각도 이미 지나, 차단되지 않았다면 바로 발동됩니다.",
+                "Some get a time that has passed, and fire at once unless they are blocked."
             )
             .into(),
         );
@@ -224,6 +235,6 @@ pub async fn apply(cx: &Cx) -> Answer {
     Ok(match action {
         _ if !cx.may("triggers") => cx.done(notice, "import", &[]),
         BulkAction::Requeue | BulkAction::Drop => cx.done(notice, "attention", &[]),
-        _ => cx.done(notice, "triggers", &cx.kept(&["topic", "label"])),
+        _ => cx.done(notice, "triggers", &cx.kept(&["topic", "label", "blocked"])),
     })
 }

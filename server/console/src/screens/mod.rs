@@ -9,6 +9,7 @@ mod delivery;
 mod forecast;
 mod gift;
 mod import;
+mod links;
 mod order;
 mod sales;
 mod series;

@@ -3,15 +3,18 @@
 use futures::future::OptionFuture;
 use input::number::grouped;
 use node::error::Error;
+use node::health::warnings::BLOCKED;
 use proto::admin::v1::{LateCause, LateTrigger, ListLateRequest, StatusRequest};
 use proto::gift::v1::SummarizeGiftsRequest;
-use proto::v1::{ForecastResponse, ListBacklogRequest, ListBacklogResponse, ListTopicsRequest, Topic, TopicBacklog};
+use proto::v1::{
+    ForecastResponse, ListBacklogRequest, ListBacklogResponse, ListTopicsRequest, Topic, TopicBacklog, TopicCounts,
+};
 
 use super::forecast::{self, Step};
 use super::verdict::{Evidence, verdict};
 use crate::context::Cx;
 use crate::format::{millis, moment, timestamp};
-use crate::view::{Answer, Block, Cell, Link, Page, Section, Tone};
+use crate::view::{Answer, Block, Cell, Link, Notice, Page, Section, Tone};
 
 const LATE_SHOWN: u32 = 10;
 
@@ -26,7 +29,14 @@ pub async fn show(cx: &Cx) -> Answer {
         cx.shared(ListTopicsRequest::default()),
     );
     let verdict = verdict(cx, Evidence { status: status.as_ref(), forecast: day.as_ref(), backlog: &backlog }).await;
-    let mut sections = vec![Section::new("", vec![verdict.into()]).bare().live("verdict")];
+    let mut notices = vec![verdict.into()];
+    let warnings = status.iter().flatten().flat_map(|status| &status.warnings);
+    let blocked: Vec<String> = warnings.filter_map(|text| Some(text.strip_prefix(BLOCKED)?.to_owned())).collect();
+    if !blocked.is_empty() {
+        let title = cx.t("하루 넘게 차단된 작업이 있습니다", "Work has been blocked for a day");
+        notices.push(Notice::new(Tone::Warning, title, blocked).into());
+    }
+    let mut sections = vec![Section::new("", notices).bare().live("verdict")];
     // Sums without a partition would be too low.
     let backlog = backlog.and_then(|backlog| match backlog.unconfirmed.first() {
         Some(partition) => Err(Error::NoQuorum { partition: *partition, reason: "its leader did not answer".into() }),
@@ -91,11 +101,13 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
         let (name, unknown) = (topic.name.as_str(), TopicBacklog::default());
         let backlog =
             backlog.topics.iter().find(|it| it.namespace == topic.namespace && it.topic == name).unwrap_or(&unknown);
-        let (scheduled, params) = (topic.counts.unwrap_or_default().scheduled, [("topic", name)]);
+        let (TopicCounts { scheduled, blocked, .. }, params) = (topic.counts.unwrap_or_default(), [("topic", name)]);
         let state = match &topic.pause {
             Some(_) => cx.badge(Tone::Warning, "일시 중지", "Paused"),
             None if backlog.executors > 0 => cx.badge(Tone::Good, "정상", "Active"),
-            None if scheduled + backlog.waiting + backlog.retrying == 0 => cx.badge(Tone::Muted, "유휴", "Idle"),
+            None if scheduled == blocked && backlog.waiting + backlog.retrying == 0 => {
+                cx.badge(Tone::Muted, "유휴", "Idle")
+            }
             None => cx.badge(Tone::Bad, "실행기 없음", "No executor"),
         };
         let rate = topic.limits.as_ref().map(|limits| limits.rate_per_second()).filter(|rate| *rate > 0);
@@ -107,6 +119,10 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
             cx.id_cell(name, "triggers", &params),
             state,
             cx.count_cell(scheduled, Tone::Plain),
+            match cx.link(grouped(blocked), "triggers", &[("topic", name), ("blocked", "yes")]) {
+                Some(link) if blocked > 0 => Cell::NumberLink(link),
+                _ => cx.count_cell(blocked, Tone::Plain),
+            },
             cx.count_cell(backlog.waiting, Tone::Warning),
             cx.count_cell(backlog.retrying, Tone::Warning),
             cx.count_cell(backlog.dead_lettered, Tone::Bad),
@@ -120,6 +136,7 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
         cx.t("토픽", "Topic"),
         cx.t("상태", "State"),
         cx.t("예약", "Scheduled"),
+        cx.t("차단", "Blocked"),
         cx.t("대기", "Waiting"),
         cx.t("재시도", "Retrying"),
         cx.t("데드 레터", "Dead letters"),

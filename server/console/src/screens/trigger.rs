@@ -3,10 +3,11 @@
 use input::number::grouped;
 use node::error::Error;
 use proto::v1::{
-    CancelRequest, DropDeadLetterRequest, GetRequest, GetTopicRequest, ListBacklogRequest, RequeueDeadLetterRequest,
-    RescheduleRequest, RunNowRequest, Trigger, TriggerState, When, when,
+    CancelRequest, CloseChildrenRequest, DropDeadLetterRequest, GetRequest, GetTopicRequest, ListBacklogRequest,
+    Progress, RequeueDeadLetterRequest, RescheduleRequest, RunNowRequest, Trigger, TriggerState, When, when,
 };
 
+use super::links;
 use super::triggers::labels;
 use crate::context::Cx;
 use crate::failure::no_such;
@@ -30,6 +31,7 @@ fn button(cx: &Cx, action: &str) -> Result<&'static str, Error> {
         "cancel" => cx.t("트리거 취소", "Cancel trigger"),
         "move" => cx.t("트리거 옮기기", "Move trigger"),
         "run" => cx.t("지금 실행", "Run now"),
+        "close" => cx.t("부모 트리거 마감", "Close parent"),
         "requeue" => cx.t("다시 실행", "Requeue"),
         "drop" => cx.t("데드 레터 폐기", "Drop dead letter"),
         _ => return Err(no_such("action")),
@@ -39,14 +41,24 @@ fn button(cx: &Cx, action: &str) -> Result<&'static str, Error> {
 pub async fn show(cx: &Cx) -> Answer {
     let it = get(cx).await?;
     let mut sections = Vec::new();
-    if matches!(it.state(), TriggerState::Scheduled | TriggerState::Fired) {
+    if it.blocked.is_some() {
+        sections =
+            links::explain(cx, &it).await.unwrap_or_else(|error| vec![cx.section_or_error("", Err(error)).bare()]);
+    } else if matches!(it.state(), TriggerState::Scheduled | TriggerState::Fired) {
         sections.push(cx.section_or_error("", explain(cx, &it).await.map(|notice| vec![notice.into()])).bare());
     }
+    if let Some(Progress { done, total, message }) = it.progress.clone() {
+        let amount = if total > 0 { format!("{} / {}", grouped(done), grouped(total)) } else { grouped(done) };
+        let text = if message.is_empty() { amount } else { format!("{amount} · {message}") };
+        sections.push(Section::new(cx.t("진행 상황", "Progress"), vec![Block::Progress { text, done, total }]));
+    }
+    sections.extend(links::sections(cx, &it));
     let receipt = it.receipt.clone().unwrap_or_default();
     let facts = Block::facts([
-        (cx.t("상태", "State"), cx.state(it.state())),
+        (cx.t("상태", "State"), links::state(cx, &it)),
         (cx.t("토픽", "Topic"), cx.id_cell(&it.topic, "triggers", &[("topic", &it.topic)])),
         (cx.t("예정 시각", "Due"), Cell::Text(cx.long_time(it.due))),
+        (cx.t("요청한 시각", "Requested time"), Cell::Time(cx.time(it.requested_due))),
         (cx.t("생성", "Created"), Cell::Time(cx.time(it.created))),
         (cx.t("레이블", "Labels"), Cell::Id(labels(&it))),
         (cx.t("실패한 시도", "Failed attempts"), Cell::number(it.attempt)),
@@ -63,10 +75,15 @@ pub async fn show(cx: &Cx) -> Answer {
         ),
     ]);
     sections.push(Section::new(cx.t("상세", "Details"), vec![facts]));
-    sections.push(Section::new(cx.t("페이로드", "Payload"), vec![payload(cx, &it)]));
+    if it.state() == TriggerState::Completed && (it.unreadable || !it.output.is_empty()) {
+        sections.push(Section::new(cx.t("출력", "Output"), vec![content(cx, &it, &it.output)]));
+    } else {
+        sections.push(Section::new(cx.t("페이로드", "Payload"), vec![content(cx, &it, &it.payload)]));
+    }
     let actions: &[&str] = match it.state() {
         TriggerState::Scheduled if is_internal(&it) => &[],
         TriggerState::Scheduled if it.id.starts_with("bosingak.") => &["cancel"],
+        TriggerState::Scheduled if it.blocked.is_some() => &["move", "cancel"],
         TriggerState::Scheduled => &["move", "run", "cancel"],
         TriggerState::DeadLettered => &["requeue", "drop"],
         _ => &[],
@@ -78,13 +95,14 @@ pub async fn show(cx: &Cx) -> Answer {
     Ok(Page::new(&it.id, sections).actions(actions.iter().map(link)).into())
 }
 
-fn payload(cx: &Cx, trigger: &Trigger) -> Block {
-    let remark = match std::str::from_utf8(&trigger.payload) {
+/// Shows the payload or the output of a trigger.
+fn content(cx: &Cx, trigger: &Trigger, bytes: &[u8]) -> Block {
+    let remark = match std::str::from_utf8(bytes) {
         _ if is_internal(trigger) => cx.t(
             "선물과 주문의 페이로드는 개인정보가 있어 표시하지 않습니다.",
             "The payloads of gifts and orders are not shown, because they hold personal data.",
         ),
-        _ if trigger.unreadable => {
+        Ok("") if trigger.unreadable => {
             cx.t("암호화되어 있고, 이 노드에 키가 없습니다.", "It is encrypted, and this node lacks the key.")
         }
         Ok("") if matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) => {
@@ -97,13 +115,13 @@ fn payload(cx: &Cx, trigger: &Trigger) -> Block {
         Ok(text) if !text.contains(|c: char| c.is_control() && !c.is_whitespace()) => {
             return Block::Code(text.to_owned());
         }
-        _ => return Block::Code(format!("hex: {}", hex::encode(&trigger.payload))),
+        _ => return Block::Code(format!("hex: {}", hex::encode(bytes))),
     };
     Block::Text(remark.into())
 }
 
 /// Explains why a trigger has not ended, and what would keep it from being delivered.
-async fn explain(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error> {
+pub async fn explain(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error> {
     let (topic, next) = (&trigger.topic, trigger.retry_at.or(trigger.due));
     let (is_due, distance) = (timestamp(next).is_some_and(|at| at <= cx.now()), cx.distance(next));
     let title = match trigger.retry_at {
@@ -156,7 +174,8 @@ async fn explain(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error> {
 pub async fn change_form(cx: &Cx) -> Answer {
     let (action, it) = (cx.param("action"), get(cx).await?);
     let (title, generation) = (button(cx, action)?, it.generation.to_string());
-    let hidden = [("id", it.id.as_str()), ("action", action), ("generation", &generation)];
+    let blocked = if it.blocked.is_some() { "yes" } else { "" };
+    let hidden = [("id", it.id.as_str()), ("action", action), ("generation", &generation), ("blocked", blocked)];
     let form = match action {
         "move" => cx
             .form("trigger-change", &hidden, cx.t("다음", "Continue"))
@@ -167,12 +186,13 @@ pub async fn change_form(cx: &Cx) -> Answer {
     };
     let facts = Block::facts([
         ("ID", Cell::Id(it.id.clone())),
-        (cx.t("상태", "State"), cx.state(it.state())),
+        (cx.t("상태", "State"), links::state(cx, &it)),
         (cx.t("토픽", "Topic"), Cell::Id(it.topic.clone())),
         (cx.t("예정 시각", "Due"), Cell::Text(cx.long_time(it.due))),
         (cx.t("최근 오류", "Last error"), Cell::text(&it.last_error)),
     ]);
-    Ok(cx.form_page(title, vec![facts], form, cx.url("trigger", &[("id", &it.id)])))
+    let blocks = [facts].into_iter().chain(links::caution(cx, &it, action)).collect();
+    Ok(cx.form_page(title, blocks, form, cx.url("trigger", &[("id", &it.id)])))
 }
 
 pub async fn change(cx: &Cx) -> Answer {
@@ -186,7 +206,7 @@ pub async fn change(cx: &Cx) -> Answer {
             let due = cx.required_time("due")?;
             if !cx.has("confirmed") {
                 let mut time = cx.long_time(due);
-                if timestamp(due).is_some_and(|due| due <= cx.now()) {
+                if timestamp(due).is_some_and(|due| due <= cx.now()) && !cx.has("blocked") {
                     time += cx.t(". 지난 시각이므로 바로 발동됩니다.", ". This time has passed, so it fires at once.");
                 }
                 let facts = Block::facts([("ID", Cell::Id(id)), (cx.t("새 시각", "New time"), Cell::Text(time))]);
@@ -199,6 +219,10 @@ pub async fn change(cx: &Cx) -> Answer {
         "run" => {
             cx.call(RunNowRequest { id, expected_generation, ..Default::default() }).await?;
             cx.t("트리거의 예정 시각을 지금으로 바꿨습니다.", "The trigger is due now.")
+        }
+        "close" => {
+            cx.call(CloseChildrenRequest { id, expected_generation, ..Default::default() }).await?;
+            cx.t("부모 트리거를 마감했습니다.", "The parent is closed.")
         }
         "requeue" => {
             cx.call(RequeueDeadLetterRequest { id, expected_generation, ..Default::default() }).await?;

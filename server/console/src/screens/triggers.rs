@@ -3,22 +3,25 @@
 use node::error::Error;
 use proto::v1::{ListRequest, Trigger, TriggerFilter, TriggerState};
 
+use super::links;
 use crate::context::Cx;
 use crate::view::{Answer, Block, Cell, Field, PAGE_SIZE, Page, Section};
 
 /// The parameters of a filter, without the state.
-pub const FILTER: [&str; 4] = ["topic", "label", "from", "to"];
+pub const FILTER: [&str; 5] = ["topic", "label", "from", "to", "blocked"];
 const STATES: [TriggerState; 7] = {
     use TriggerState::*;
     [Unspecified, Scheduled, Fired, Completed, DeadLettered, Cancelled, Aborted]
 };
 
-pub fn filter_fields(cx: &Cx) -> [Field; 4] {
+pub fn filter_fields(cx: &Cx) -> [Field; 5] {
+    let blocked = [("", cx.t("전체", "Any")), ("yes", cx.t("차단된 것만", "Only blocked"))];
     [
         cx.field("topic", cx.t("토픽", "Topic")),
         cx.field("label", cx.t("레이블", "Label")).example("campaign=spring"),
         cx.time_field("from", cx.t("이 시각부터", "Due from"), None),
         cx.time_field("to", cx.t("이 시각 전까지", "Due before"), None),
+        cx.select("blocked", cx.t("차단 여부", "Blocked"), &blocked),
     ]
 }
 
@@ -27,8 +30,8 @@ pub fn filter(cx: &Cx) -> Result<TriggerFilter, Error> {
     if due_from.zip(due_to).is_some_and(|(from, to)| from.seconds >= to.seconds) {
         return Err(Error::invalid("to", cx.t("시작 시각보다 늦어야 합니다.", "Enter a time after the start.")));
     }
-    let mut filter =
-        TriggerFilter { topic: input::text::plain(cx.param("topic")), due_from, due_to, ..Default::default() };
+    let (topic, blocked) = (input::text::plain(cx.param("topic")), cx.has("blocked"));
+    let mut filter = TriggerFilter { topic, due_from, due_to, blocked, ..Default::default() };
     if cx.has("label") {
         let expected = cx.t("campaign=spring과 같이 입력하세요.", "Enter a label such as campaign=spring.");
         let (key, value) = cx
@@ -99,7 +102,7 @@ fn table(cx: &Cx, triggers: &[Trigger], empty: &'static str) -> Block {
         let id = cx.id_cell(&it.id, "trigger", &[("id", &it.id)]);
         [
             id,
-            cx.state(it.state()),
+            links::state(cx, it),
             Cell::Id(it.topic.clone()),
             Cell::Time(cx.time(it.due)),
             Cell::Time(cx.distance(it.due)),

@@ -79,7 +79,8 @@ async fn topic_problems(cx: &Cx, evidence: &Evidence<'_>) -> Result<Vec<Line>, E
     let of_topic = |backlog: &TopicBacklog| {
         let topic = topics.get(&(&backlog.namespace, &backlog.topic))?;
         // The forecast adds up the topics of this name in all namespaces.
-        let scheduled = topic.counts.unwrap_or_default().scheduled;
+        // Blocked triggers need neither an executor nor a rate yet.
+        let scheduled = topic.counts.map_or(0, |counts| counts.scheduled.saturating_sub(counts.blocked));
         let load = match &loads {
             Some(loads) => loads.get(&topic.name).copied().unwrap_or_default(),
             None => Load { total: scheduled, ..Load::default() },
@@ -109,8 +110,9 @@ fn problems(cx: &Cx, topic: &Topic, backlog: &TopicBacklog, load: Load) -> Vec<L
         return lines;
     }
     let name = if *namespace == cx.namespace { topic.name.clone() } else { format!("{namespace}/{}", topic.name) };
-    let work = cx.triggers(work);
+    let (with_blocked, work) = (work + topic.counts.unwrap_or_default().blocked, cx.triggers(work));
     if let Some(pause) = &topic.pause {
+        let work = cx.triggers(with_blocked);
         let text = tr!(
             cx,
             "{name}: {work}가 예정되어 있지만 일시 중지 상태입니다.",

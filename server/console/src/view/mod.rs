@@ -103,6 +103,12 @@ pub enum Block {
     /// Large figures, each with its name and a remark.
     Figures(Vec<(&'static str, String, String)>),
     Facts(Vec<(String, Cell)>),
+    /// A bar with its text. A `total` of 0 means that it is unknown.
+    Progress {
+        text: String,
+        done: u64,
+        total: u64,
+    },
     Table(Table),
     Chart(Chart),
     Form(Form),
@@ -164,7 +170,11 @@ pub enum Cell {
     Time(String),
     Id(String),
     Number(Tone, String),
+    /// A number that links to the items that it counts.
+    NumberLink(Link),
     Badge(Tone, String),
+    /// A red badge, followed by a text.
+    Flagged(&'static str, String),
     Link(Link),
     Actions(Vec<Link>),
 }
@@ -185,8 +195,8 @@ impl Cell {
 
     fn class(&self) -> &'static str {
         match self {
-            Cell::Number(..) | Cell::Actions(_) => "right",
-            Cell::Text(text) if text.len() > 30 => "long",
+            Cell::Number(..) | Cell::NumberLink(_) | Cell::Actions(_) => "right",
+            Cell::Text(text) | Cell::Flagged(_, text) if text.len() > 30 => "long",
             _ => "",
         }
     }

@@ -1,6 +1,7 @@
 //! The health of the cluster: `report` collects it from all nodes, and `alarms`, `warnings` and `drain` evaluate it.
 //!
 //! - `forwarding` probes the client ports of the other nodes, and `applied` measures the lag of their replicas.
+//! - `open_parents` finds the parent triggers that were not closed.
 //! - `watch` logs alarms and raises alerts. `episodes` finds the start and the end of each.
 
 pub mod alarms;
@@ -10,6 +11,7 @@ mod episodes;
 pub mod forwarding;
 pub mod founders;
 mod limits;
+pub mod open_parents;
 pub mod placement;
 pub mod report;
 pub mod warnings;

@@ -17,6 +17,9 @@ use crate::config::Config;
 use crate::node::Node;
 use crate::security::preflight::{is_client_port_exposed, is_exposed};
 
+/// The start of each warning about blocked triggers, by which the console finds them in the status.
+pub const BLOCKED: &str = "blocked work: ";
+
 const ASK_EVERY: Duration = Duration::from_secs(2);
 
 /// Returns the warnings of all nodes. A warning that several nodes have is listed once.

@@ -32,7 +32,7 @@ pub async fn run(partition: u32, feed: &Feed, dispatcher: watch::Receiver<Option
 
 /// Completes a trigger at once, with a business command unless `business` is empty.
 pub(super) async fn succeed(business: Bytes) -> Done {
-    Done::Success { business }
+    Done::success(business)
 }
 
 /// Runs a built-in executor for `topic` until dropped. The executor is named after the topic. `work` receives the
@@ -166,7 +166,8 @@ async fn outcome<F: Future<Output = Done>>(
         Err(error) => Done::Fail { error: error.to_string() },
     };
     let generation = row.position.generation;
-    let lease = HeldLease { namespace, id: row.id, generation, token: delivery.token, attempt: row.attempt };
+    let lease =
+        HeldLease { namespace, id: row.id, generation, token: delivery.token, attempt: row.attempt, progress: None };
     Outcome { sequence: generation.number(), result, lease }
 }
 

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use prost::Message;
+use scheduler::upgrade::LEVEL_PREVIOUS;
 
 use super::Node;
 use crate::call::Call;
@@ -70,6 +71,20 @@ impl Node {
     /// Runs a query on the node with this id, which may be this one. It has no timeout.
     pub async fn at_node<Q: NodeQuery>(&self, id: u64, partition: &Partition, query: Q) -> Result<Q::Response, Error> {
         self.0.queries.at_node(id, partition, query).await
+    }
+
+    /// Rejects a request with fields of this feature level while a node that would ignore them may get it.
+    pub fn check_builds(&self, partition: &Partition, level: u32) -> Result<(), Error> {
+        if level <= LEVEL_PREVIOUS {
+            return Ok(());
+        }
+        // A node that has just started may not know the build of the leader yet.
+        let is_unknown = |leader| leader != self.raft().id() && self.levels().of(leader).is_none();
+        let may_be_older = partition.level_here() < level && partition.leader().is_some_and(is_unknown);
+        if may_be_older || self.levels().has_build_below(level) {
+            return Err(Error::UpgradeUnfinished { partition: partition.number() });
+        }
+        Ok(())
     }
 
     /// Forwards a request to the leader of a partition, and returns the response. Returns `None` if this node leads.

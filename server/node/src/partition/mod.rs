@@ -4,6 +4,7 @@
 //! the wheel, and a node has one only for some partitions.
 
 pub mod backlog;
+mod blocked;
 pub mod commands;
 mod local;
 mod reads;
@@ -68,6 +69,7 @@ struct Shared {
     responding: Mutex<Vec<u64>>,
     /// The feature level that all members have reported to support.
     common_level: CommonLevel,
+    blocked_marks: blocked::Marks,
 }
 
 impl Partition {
@@ -107,6 +109,7 @@ impl Partition {
             samples: Mutex::default(),
             responding: Mutex::default(),
             common_level: CommonLevel::default(),
+            blocked_marks: blocked::Marks::default(),
         }))
     }
 

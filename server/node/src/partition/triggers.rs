@@ -8,12 +8,20 @@ use scheduler::time::Delay;
 
 use super::Partition;
 use crate::leadership::dispatch;
-use crate::wire::{delay, local_time, moment, receipt, state};
+use crate::wire::{child_counts, delay, dependency, local_time, moment, receipt, state};
 
-/// Converts a trigger, and decrypts its payload. `delivered` is false, because the rows do not record deliveries.
+/// Converts a trigger, and decrypts its payload and outputs. `delivered` and `progress` are unset, because the rows do
+/// not record deliveries.
 pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
     let content = view.content.unwrap_or_default();
-    let payload = partition.keyring().open(&view.namespace, content.payload);
+    let mut unreadable = false;
+    let mut open = |stored| {
+        partition.keyring().open(&view.namespace, stored).inspect_err(|_| unreadable = true).unwrap_or_default()
+    };
+    let (payload, output) = (open(content.payload), open(view.output));
+    let links = content.links.map(|links| *links).unwrap_or_default();
+    let mut dependencies: Vec<_> = links.dependencies.into_iter().map(dependency).collect();
+    dependencies.iter_mut().for_each(|it| it.output = open(std::mem::take(&mut it.output)));
     let retry = content.retry.map(retry_policy);
     let late = some_delay(content.skip_when_later_ms).map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
     let fired = view.receipt.fired.is_some() || !matches!(view.state, Outcome::Scheduled);
@@ -24,8 +32,8 @@ pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
         due: Some(moment(view.due)),
         requested_due: view.requested_due.map(moment),
         shard_key: content.shard_key,
-        unreadable: payload.is_err(),
-        payload: payload.unwrap_or_default(),
+        unreadable,
+        payload,
         labels: content.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         priority: priority(view.class) as i32,
         retry,
@@ -40,6 +48,21 @@ pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
         last_error: view.last_error,
         retry_at: view.retry_at.map(moment),
         traceparent: content.traceparent,
+        depends_on: dependencies.iter().map(|dependency| dependency.id.clone()).collect(),
+        ignore_failed_dependencies: links.ignore_failed_dependencies,
+        parent: links.parent,
+        children: links.children.map(|it| v1::Children { wait_for_dead_letters: it.wait_for_dead_letters }),
+        concurrency: links.concurrency.map(|it| v1::Concurrency { key: it.key, limit: it.limit, strict: it.strict }),
+        output,
+        progress: None,
+        blocked: view.blocked.map(|it| v1::Blocked {
+            dependencies: it.dependencies,
+            children: it.children,
+            key_holders: it.key_holders,
+        }),
+        child_counts: view.child_counts.map(child_counts),
+        dependencies,
+        blocks_others: view.blocks_others,
     }
 }
 
@@ -61,12 +84,13 @@ pub fn priority(class: Class) -> v1::Priority {
     match class {
         Class::High | Class::HighRetry => v1::Priority::High,
         Class::Low | Class::LowRetry => v1::Priority::Low,
-        Class::Normal | Class::Retry | Class::Dead => v1::Priority::Normal,
+        Class::Normal | Class::Retry | Class::Dead | Class::Blocked => v1::Priority::Normal,
     }
 }
 
 impl Partition {
-    /// Converts triggers for a client, and asks the dispatcher for `delivered`. Without a dispatcher it is false.
+    /// Converts triggers for a client, and asks the dispatcher for `delivered` and `progress`. Without a dispatcher
+    /// they are unset.
     pub async fn shown(&self, views: Vec<TriggerView>) -> Vec<v1::Trigger> {
         let may_be_held = |view: &TriggerView| matches!(view.state, Outcome::Fired | Outcome::Retrying);
         let rows: Vec<_> =
@@ -74,13 +98,14 @@ impl Partition {
         let fired: Vec<bool> = views.iter().map(may_be_held).collect();
         let mut held = self.held(rows).await.into_iter();
         let triggers = views.into_iter().map(|view| trigger(self, view));
-        triggers
-            .zip(fired)
-            .map(|(trigger, fired)| v1::Trigger { delivered: fired && held.next().unwrap_or(false), ..trigger })
-            .collect()
+        let shown = triggers.zip(fired).map(|(trigger, fired)| {
+            let holding = fired.then(|| held.next()).flatten().unwrap_or_default();
+            v1::Trigger { delivered: holding.is_held, progress: holding.progress, ..trigger }
+        });
+        shown.collect()
     }
 
-    async fn held(&self, rows: Vec<(LaneId, Position)>) -> Vec<bool> {
+    async fn held(&self, rows: Vec<(LaneId, Position)>) -> Vec<dispatch::Holding> {
         let Some(dispatcher) = self.dispatcher().filter(|_| !rows.is_empty()) else { return Vec::new() };
         // If the term has ended, no delivery is known to be in flight.
         dispatcher.ask(self.0.number, |reply| dispatch::Event::Holds { rows, reply }).await.unwrap_or_default()

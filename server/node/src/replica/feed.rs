@@ -40,6 +40,7 @@ pub struct Feed {
     /// Notified when the list of topics is replaced.
     topics_changed: watch::Sender<()>,
     records: Records,
+    triggers: Records,
     namespaces: Namespaces,
     recounter: Recounter,
     /// The number of state machines that publish here. While a replica is rebuilt there may be two.
@@ -70,6 +71,7 @@ impl Feed {
             progress: watch::Sender::default(),
             topics_changed: watch::Sender::default(),
             records: Records::default(),
+            triggers: Records::default(),
             namespaces: Namespaces::default(),
             recounter,
             machines: watch::Sender::default(),
@@ -94,6 +96,11 @@ impl Feed {
     /// Returns the watchers of business records.
     pub fn records(&self) -> &Records {
         &self.records
+    }
+
+    /// Returns the watchers of triggers. They learn of every change by a command, but not of firing.
+    pub fn triggers(&self) -> &Records {
+        &self.triggers
     }
 
     /// Returns the settings and trigger counts of namespaces.
@@ -134,12 +141,15 @@ impl Feed {
             self.topics_changed.send_replace(());
         }
         self.namespaces.follow(applied, &inner.topics);
+        // A watcher that starts after this check reads rows that already include these entries.
+        let has_trigger_watchers = !self.triggers.is_empty();
         for one in applied.iter() {
             for effect in &one.effects {
-                if let Effect::Changed { namespace, id } = effect
-                    && id.contains(' ')
-                {
+                let Effect::Changed { namespace, id } = effect else { continue };
+                if id.contains(' ') {
                     self.records.changed(namespace, id, one.index);
+                } else if has_trigger_watchers {
+                    self.triggers.changed(namespace, id, one.index);
                 }
             }
         }

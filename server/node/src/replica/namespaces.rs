@@ -77,7 +77,7 @@ impl Namespaces {
     pub(crate) fn load(&self, rows: &dyn Read, topics: &Arc<Vec<Topic>>) -> Result<(), StoreError> {
         let mut by_topic = vec![0; topics.len()];
         for (topic, count) in topics.iter().zip(&mut by_topic) {
-            for class in Class::DELIVERED {
+            for class in Class::ALL.into_iter().filter(|class| *class != Class::Dead) {
                 *count += read::lane_counts(rows, topic.lane(class))?.0;
             }
         }

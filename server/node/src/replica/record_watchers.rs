@@ -1,4 +1,4 @@
-//! Notifies the tasks that wait for a change of a business record in one replica.
+//! Notifies the tasks that wait for a change of a business record or a trigger in one replica.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub struct Waiting {
 }
 
 impl Records {
-    /// Starts watching a record. `id` is the id that the domain reports in its change effects.
+    /// Starts watching a record. `id` is the id in its change effects.
     pub fn wait_for(&self, namespace: &str, id: &str) -> Waiting {
         let key = (namespace.to_owned(), id.to_owned());
         let changes = self.0.lock().entry(key.clone()).or_default().subscribe();
@@ -37,6 +37,10 @@ impl Records {
         {
             watchers.send_replace(index);
         }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.lock().is_empty()
     }
 
     /// Notifies the watchers of every record.

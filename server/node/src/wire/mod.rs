@@ -9,4 +9,6 @@ mod views;
 
 pub use retry::Retry;
 pub use scalars::{Range, delay, delay_of, local_time_of, moment, moment_of, token, token_of};
-pub use views::{channel_of, late_trigger, local_time, receipt, schedule_response, state};
+pub use views::{
+    channel_of, child_counts, dependency, late_trigger, local_time, progress, receipt, schedule_response, state,
+};

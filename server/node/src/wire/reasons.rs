@@ -18,7 +18,7 @@ macro_rules! reasons {
 reasons! {
     /// A field of the request is invalid; the details name the field and the expected value.
     InvalidField = "INVALID_FIELD", InvalidArgument;
-    /// The trigger, topic or record does not exist.
+    /// The trigger, topic or record does not exist; for a dependency or a parent, what and id name it.
     NotFound = "NOT_FOUND", NotFound;
     /// The id is already in use with different content.
     AlreadyExists = "ALREADY_EXISTS", AlreadyExists;
@@ -94,7 +94,7 @@ reasons! {
     NotOpen = "NOT_OPEN", FailedPrecondition;
     /// The sale has closed, or the item is no longer on sale.
     Closed = "CLOSED", FailedPrecondition;
-    /// The request would exceed the limit of units per user, or of resends of a gift.
+    /// The request would exceed the limit of units per user, resends of a gift, or dependents or children of a trigger.
     LimitReached = "LIMIT_REACHED", FailedPrecondition;
     /// Fewer units are left than were requested.
     SoldOut = "SOLD_OUT", FailedPrecondition;

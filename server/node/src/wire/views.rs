@@ -5,8 +5,9 @@ use proto::admin::v1 as admin;
 use proto::gift::v1 as gift;
 use proto::v1;
 use scheduler::command;
-use scheduler::dispatcher::{Late, LateCause};
-use scheduler::reply::{Outcome, Receipt, Reply};
+use scheduler::dispatcher::{Late, LateCause, WorkProgress};
+use scheduler::record::links::Dependency;
+use scheduler::reply::{ChildCounts, Outcome, Receipt, Reply};
 
 use super::{delay, moment, token};
 use crate::error::Error;
@@ -32,6 +33,18 @@ pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
     }
 }
 
+pub fn child_counts(counts: ChildCounts) -> v1::ChildCounts {
+    let ChildCounts { closed, pending, completed, failed, cancelled } = counts;
+    v1::ChildCounts { closed, total: counts.total(), pending, completed, failed, cancelled }
+}
+
+/// Converts the result of a dependency. It does not decrypt the output.
+pub fn dependency(dependency: Dependency) -> v1::Dependency {
+    let state = dependency.outcome().map(state).unwrap_or_default() as i32;
+    let Dependency { id, output, output_omitted, .. } = dependency;
+    v1::Dependency { id, state, output, output_omitted }
+}
+
 /// Converts a trigger that was late in a partition that this node led.
 pub fn late_trigger(node: u64, partition: u32, late: &Late) -> admin::LateTrigger {
     let cause = match late.cause {
@@ -54,6 +67,10 @@ pub fn late_trigger(node: u64, partition: u32, late: &Late) -> admin::LateTrigge
         cause: cause as i32,
         detail: late.detail.into(),
     }
+}
+
+pub fn progress(progress: &WorkProgress) -> v1::Progress {
+    v1::Progress { done: progress.done, total: progress.total, message: progress.message.clone() }
 }
 
 pub fn local_time(local: command::LocalTime) -> v1::LocalTime {

@@ -10,6 +10,7 @@ pub(super) const TEXT_CHARS_MAX: usize = 256;
 #[rustfmt::skip]
 const SHOWN: &[&str] = &[
     "namespace", "id", "id_prefix", "topic", "topics", "approval_topic", "endpoint", "peer_endpoint", "digest",
+    "depends_on", "parent",
     // Times and schedules.
     "date", "date_time", "time_zone", "local_time", "from_time", "to_time", "start", "cron", "rrule", "calendars",
     "weekend", "remove",
@@ -80,7 +81,7 @@ mod tests {
         // People.
         "login", "user", "phone", "recipient_address", "recipient_kakao", "given_by", "counted",
         // Free text, which may name people.
-        "reason", "note", "operator", "shard_key", "error", "account",
+        "reason", "note", "operator", "shard_key", "key", "error", "account",
         // These change nothing.
         "page_token", "traceparent", "tzdb_version", "executor", "client", "after", "tokens", "record",
         "warnings",

@@ -78,12 +78,13 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
         || matches!(declared.name, "ReissueVoucher" | "ResendGift")
         || matches!(declared.name, "ReturnVoucher" | "RefundOrder" | "ExtendVoucher" | "DebitWallet" | "RefundGift");
     let is_wanted = match caller {
-        // An executor that was given an operator's key would write two entries for each gift.
+        // An executor that was given an operator's key would write two entries for each gift, and a waiting
+        // client for every few seconds.
         _ if caller.is_operator() => {
-            !matches!(declared.name, "ListAudit" | "PreviewBulk" | "BeginSend" | "BatchBeginSend")
+            !matches!(declared.name, "ListAudit" | "PreviewBulk" | "BeginSend" | "BatchBeginSend" | "Wait")
         }
         // An import reads each of its triggers first.
-        _ if caller.is_staff() => !matches!(declared.name, "Get" | "PreviewBulk"),
+        _ if caller.is_staff() => !matches!(declared.name, "Get" | "Wait" | "PreviewBulk"),
         Caller::Node(_) => false,
         Caller::Anonymous if call.is_forwarded() => false,
         _ => is_for_all && declared.verb != "GET",

@@ -10,7 +10,9 @@ use proto::sale::v1::{
     CancelOrderRequest, CancelOrderResponse, GetOrderResponse, GetVoucherResponse, ListOrdersRequest,
     ListVouchersResponse, Order, QuoteCancelRequest, ReissueVoucherRequest, ReissueVoucherResponse, Voucher,
 };
-use proto::v1::{ApplyBulkRequest, BulkChange, GetResponse, IfExists, PreviewBulkRequest, ScheduleRequest};
+use proto::v1::{
+    ApplyBulkRequest, BulkChange, GetResponse, IfExists, PreviewBulkRequest, ScheduleRequest, Trigger, WaitResponse,
+};
 
 use super::caller::Caller;
 use super::personal_data;
@@ -43,6 +45,11 @@ impl Caller {
         let is_plain = matches!(request.if_exists(), IfExists::Unspecified | IfExists::Same);
         if self.role() == Some(Role::Marketer) && !is_plain {
             return Err(Error::Forbidden { why: "the role marketer cannot set if_exists".into() });
+        }
+        // A link would read or delay a trigger of any topic.
+        if self.role() == Some(Role::Marketer) && request.has_links() {
+            let why = "the role marketer cannot set depends_on, parent, children or concurrency".into();
+            return Err(Error::Forbidden { why });
         }
         self.check_campaign_topic(&request.topic)
     }
@@ -112,11 +119,25 @@ pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Byte
         }),
         "GetVoucher" => edit(response, |it: &mut GetVoucherResponse| it.voucher.iter_mut().for_each(hide)),
         "Get" => {
-            let trigger = GetResponse::decode(response.clone()).unwrap_or_default().trigger.unwrap_or_default();
-            caller.check_campaign_topic(&trigger.topic).map(|()| response)
+            let mut found = GetResponse::decode(response).unwrap_or_default();
+            restrict_trigger(caller, found.trigger.get_or_insert_default()).map(|()| found.encode_to_vec().into())
+        }
+        "Wait" => {
+            let mut found = WaitResponse::decode(response).unwrap_or_default();
+            restrict_trigger(caller, found.trigger.get_or_insert_default()).map(|()| found.encode_to_vec().into())
         }
         _ => Ok(response),
     }
+}
+
+/// Rejects a trigger outside a marketer's topics. Omits the outputs of its dependencies, which may be of any topic.
+fn restrict_trigger(caller: &Caller, trigger: &mut Trigger) -> Result<(), Error> {
+    if caller.role() == Some(Role::Marketer) {
+        for dependency in &mut trigger.dependencies {
+            dependency.output_omitted |= !std::mem::take(&mut dependency.output).is_empty();
+        }
+    }
+    caller.check_campaign_topic(&trigger.topic)
 }
 
 #[cfg(test)]

@@ -62,10 +62,7 @@ pub trait Lead<R: Request>: Handler {
                 Place::Settings => self.node().partition(0)?,
                 Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", R::CALL.path))),
             };
-            let level = Self::level_needed(&message);
-            if level > scheduler::upgrade::LEVEL_PREVIOUS && self.node().levels().has_build_below(level) {
-                return Err(Error::UpgradeUnfinished { partition: partition.number() });
-            }
+            self.node().check_builds(partition, Self::level_needed(&message))?;
             if let Some(answer) = self.node().forward_to_leader(partition, &message, call).await? {
                 return Ok(answer);
             }

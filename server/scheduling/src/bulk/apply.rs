@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use leader::entry::Commands;
 use node::call::Call;
 use node::error::Error;
 use node::leadership::dispatch::Event;
@@ -10,13 +11,15 @@ use proto::v1;
 use rpc::calls::Anywhere;
 use scheduler::dispatcher::Cause;
 use scheduler::read::{self, Cursor, TriggerView};
-use scheduler::reply::Refusal;
+use scheduler::reply::{Refusal, Reply};
 use tokio::sync::oneshot;
 
 use super::BulkHandler;
+use super::passes::{Pass, needs_passes, without_awaited};
 use super::plan::{Action, Plan, Verdict};
 use super::token::Token;
 use super::total::{self, Tally};
+use crate::triggers::list::level_of;
 
 /// The interval for checking whether a dispatcher has stopped.
 const ASK_EVERY: Duration = Duration::from_millis(20);
@@ -66,6 +69,7 @@ impl BulkHandler {
             at.tally = Some(Tally::default());
         }
         let partition = self.node.partition(at.partition)?;
+        self.node.check_builds(partition, level_of(&plan.query))?;
         if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
             return Ok(answer);
         }
@@ -74,23 +78,34 @@ impl BulkHandler {
         let mark = at.marks[at.partition as usize].clone();
         // Without the count of the preview there is no total.
         let mut tally = at.tally.filter(|_| mark.counted.is_some());
+        let mut next_pass = None;
         let (mut answer, cursor) = if let Some(tally) = tally.as_mut().filter(|tally| tally.is_recounting()) {
             let query = total::recount_query(plan);
             let page = partition.read(|rows| read::list(rows, &query, at.cursor())).await?;
             tally.add_recounted(page.items.iter().filter(|view| total::shows_change(plan, view, &mark)).count() as u64);
             (v1::ApplyBulkResponse::default(), page.next)
         } else {
-            self.change_page(plan, partition, &at).await?
+            let is_linked = || partition.read_local(|rows| needs_passes(rows, plan));
+            if at.pass() == Pass::Only && at.after.is_empty() && is_linked()? {
+                at.set_pass(Pass::First);
+            }
+            let (answer, cursor) = self.change_page(plan, partition, &at).await?;
+            at.has_changed |= answer.changed > 0;
+            if cursor.is_none() {
+                next_pass = at.pass().next(plan, at.has_changed, is_linked()?);
+                (at.pass, at.has_changed) = (next_pass.unwrap_or_default().into(), false);
+            }
+            (answer, cursor)
         };
         if let Some(tally) = &mut tally {
             tally.add_page(answer.changed, answer.fired + answer.outstanding);
-            if cursor.is_none() {
+            if cursor.is_none() && next_pass.is_none() {
                 tally.end_pass(mark.counted());
             }
         }
         at.tally = tally;
         let starts_recount = cursor.is_none() && tally.is_some_and(|tally| tally.is_recounting());
-        answer.next_page_token = if starts_recount {
+        answer.next_page_token = if starts_recount || next_pass.is_some() {
             Token { after: Default::default(), ..at }.text()
         } else {
             at.next(cursor, self.node.config().partitions)
@@ -106,38 +121,39 @@ impl BulkHandler {
         partition: &Replica,
         at: &Token,
     ) -> Result<(v1::ApplyBulkResponse, Option<Cursor>), Error> {
-        let page = partition.read(|rows| read::list(rows, &plan.query, at.cursor())).await?;
-        let mut answer = v1::ApplyBulkResponse::default();
+        let (pass, query) = (at.pass(), at.pass().query(plan));
+        let page = partition.read(|rows| read::list(rows, &query, at.cursor())).await?;
+        let (mut answer, mark) = (v1::ApplyBulkResponse::default(), &at.marks[at.partition as usize]);
         let mut views = Vec::new();
         for view in page.items {
-            match plan.judge(&view, &at.marks[at.partition as usize]) {
-                Verdict::Change => views.push(view),
-                Verdict::Fired => answer.fired += 1,
-                Verdict::Keep | Verdict::Ignore => {}
+            match plan.judge(&view, mark) {
+                Verdict::Change if pass.includes(plan, &view) => views.push(view),
+                Verdict::Fired => answer.fired += u64::from(pass.counts_fired()),
+                Verdict::Change | Verdict::Keep | Verdict::Ignore => {}
             }
+        }
+        if plan.action == Action::Cancel && pass == Pass::First {
+            views = partition.read_local(|rows| without_awaited(rows, plan, mark, views))?;
         }
         if plan.action == Action::Skip {
             let held = self.held_when_stopped(partition, plan, &views).await?;
             answer.outstanding = held.iter().filter(|held| **held).count() as u64;
             views = views.into_iter().zip(held).filter_map(|(view, held)| (!held).then_some(view)).collect();
         }
-        // Queue all commands before awaiting any, so that they share log entries and keep their order.
-        let proposed: Result<Vec<_>, _> =
-            views.into_iter().map(|view| partition.proposer().propose(plan.command(view))).collect();
-        for awaited in proposed? {
-            match awaited.answer().await?.accepted(at.partition) {
-                Ok(_) => answer.changed += 1,
-                Err(Error::Refused {
-                    refusal: Refusal::AlreadyFired(receipt) | Refusal::AlreadyEnded(receipt),
-                    ..
-                }) => {
-                    answer.fired += u64::from(plan.action != Action::Skip && receipt.fired.is_some());
+        // A blocked trigger that has fired since is counted when the pass reaches its new lane.
+        let is_counted =
+            |view: &TriggerView| pass.counts_fired() && plan.action != Action::Skip && view.blocked.is_none();
+        let counted: Vec<bool> = views.iter().map(is_counted).collect();
+        for (reply, is_counted) in propose(plan, partition, pass, views).await?.into_iter().zip(counted) {
+            match reply {
+                Reply::Refused(Refusal::AlreadyFired(receipt) | Refusal::AlreadyEnded(receipt)) => {
+                    answer.fired += u64::from(is_counted && receipt.fired.is_some());
                 }
-                Err(Error::Refused {
-                    refusal: Refusal::VersionMismatch { .. } | Refusal::NotFound | Refusal::NotDeadLettered(_),
-                    ..
-                }) => {}
-                Err(error) => return Err(error),
+                Reply::Refused(Refusal::VersionMismatch { .. } | Refusal::NotFound | Refusal::NotDeadLettered(_)) => {}
+                // A trigger that was to be skipped has been blocked since.
+                Reply::Refused(Refusal::Invalid { field: "generation", .. }) => {}
+                Reply::Refused(refusal) => return Err(Error::Refused { partition: at.partition, refusal }),
+                _ => answer.changed += 1,
             }
         }
         Ok((answer, page.next))
@@ -167,6 +183,24 @@ impl BulkHandler {
         let (reply, held) = oneshot::channel();
         let rows = views.iter().map(|view| (view.lane, view.position)).collect();
         dispatcher.send(partition.number(), Event::Holds { rows, reply }).await?;
-        held.await.map_err(|_| partition.not_leader())
+        Ok(held.await.map_err(|_| partition.not_leader())?.into_iter().map(|row| row.is_held).collect())
     }
+}
+
+/// Proposes the change of each trigger, and returns the replies in order.
+async fn propose(plan: &Plan, partition: &Replica, pass: Pass, views: Vec<TriggerView>) -> Result<Vec<Reply>, Error> {
+    if pass != Pass::Only && !views.is_empty() {
+        // An entry unblocks triggers only after its commands, so none of these can release another.
+        let mut commands = Commands::default();
+        views.into_iter().for_each(|view| commands.append(Commands::of(plan.command(view))));
+        return partition.proposer().propose_all(commands)?.replies().await;
+    }
+    // Queue all commands before awaiting any, so that they share log entries and keep their order.
+    let proposed: Result<Vec<_>, _> =
+        views.into_iter().map(|view| partition.proposer().propose(plan.command(view))).collect();
+    let mut replies = Vec::new();
+    for awaited in proposed? {
+        replies.push(awaited.answer().await?.reply);
+    }
+    Ok(replies)
 }

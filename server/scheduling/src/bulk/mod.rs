@@ -5,6 +5,7 @@
 //! marks. It uses ordinary commands with an expected generation.
 
 mod apply;
+mod passes;
 mod plan;
 mod preview;
 mod token;
@@ -16,6 +17,8 @@ use std::time::Duration;
 use node::Node;
 use node::error::Error;
 use tokio::sync::{Semaphore, SemaphorePermit};
+
+pub(crate) use passes::has_blocked;
 
 /// Answers the calls about bulk changes.
 #[derive(Clone)]

@@ -36,7 +36,8 @@ pub(super) enum Action {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Change,
-    /// It belongs to a gift, an order or another record, is debounced, or is the timer of a series.
+    /// It belongs to a gift, an order or another record, is debounced, or is the timer of a series. A skip also
+    /// keeps blocked triggers.
     Keep,
     /// It fired after the preview.
     Fired,
@@ -72,9 +73,13 @@ impl Plan {
                 return Err(Error::invalid("change.action", "expected CANCEL, SHIFT, SKIP, REQUEUE or DROP"));
             }
         };
-        let filter = change.filter.unwrap_or_default();
+        let mut filter = change.filter.unwrap_or_default();
+        // Release 0.3.0 ignores `blocked` but rejects states, so clients send this state with it.
+        if filter.blocked && filter.states().eq([v1::TriggerState::Scheduled]) {
+            filter.states.clear();
+        }
         v.require(filter != v1::TriggerFilter::default(), "filter", || {
-            "expected a topic, a label or a due range".into()
+            "expected a topic, a label, a due range or blocked".into()
         });
         v.require(filter.states.is_empty(), "filter.states", || {
             "expected none: the action determines the states".into()
@@ -87,6 +92,10 @@ impl Plan {
         let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to == from);
         v.require(!is_empty, "filter.due_to", || "expected a time after due_from".into());
         v.finish(Plan { action, query, digest })
+    }
+
+    pub fn shifts_earlier(&self) -> bool {
+        matches!(self.action, Action::Shift(..0))
     }
 
     /// Returns the states that a preview lists.
@@ -105,7 +114,7 @@ impl Plan {
             Action::Requeue | Action::Drop => self.judge_dead_letter(view, mark),
             // The server's own topics cannot be paused.
             Action::Skip if is_open && view.due.as_millis() <= mark.time && !view.topic.starts_with(RESERVED) => {
-                Verdict::Change
+                if view.lane.class() == Class::Blocked { Verdict::Keep } else { Verdict::Change }
             }
             Action::Skip => Verdict::Ignore,
             _ if view.id.starts_with(DEBOUNCE_TIMER) => Verdict::Ignore,
@@ -147,7 +156,8 @@ impl Plan {
         match self.action {
             Action::Cancel => Kind::Cancel(Cancel { namespace, id, expected_generation, ..Cancel::default() }),
             Action::Shift(by) => {
-                let when = Some(When::At(view.due.as_millis().saturating_add_signed(by)));
+                let own_due = view.due.as_millis().saturating_sub(view.content.map_or(0, |it| it.blocked_ms));
+                let when = Some(When::At(own_due.saturating_add_signed(by)));
                 Kind::Reschedule(Reschedule { namespace, id, expected_generation, when, ..Reschedule::default() })
             }
             Action::Skip => Kind::Skip(Skip { namespace, id, generation: expected_generation }),

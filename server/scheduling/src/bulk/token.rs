@@ -5,6 +5,7 @@ use node::error::Error;
 use prost::Message;
 use scheduler::read::Cursor;
 
+use super::passes::Pass;
 use super::plan::Plan;
 use super::total::Tally;
 
@@ -40,6 +41,12 @@ pub(super) struct Token {
     /// The counts of the earlier pages of a change. Unset in a token that release 0.2.0 returned.
     #[prost(message, optional, tag = "5")]
     pub tally: Option<Tally>,
+    /// The pass of a change over that partition.
+    #[prost(enumeration = "Pass", tag = "6")]
+    pub pass: i32,
+    /// Whether that pass has changed a trigger.
+    #[prost(bool, tag = "7")]
+    pub has_changed: bool,
 }
 
 impl Token {

@@ -1,12 +1,14 @@
 //! Converts deliveries, leases and outcomes between the protocol and the dispatcher.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use node::error::Error;
 use node::validate::{self, Violations};
-use node::wire::{Range, delay, delay_of, moment, receipt, status, token, token_of};
+use node::wire::{Range, child_counts, delay, delay_of, dependency, moment, receipt, status, token, token_of};
 use prost::Message;
 use proto::v1;
-use scheduler::dispatcher::{Delivery, Done, HeldLease, Hints, Outcome, OutcomeResult, Verdict};
+use scheduler::dispatcher::{Delivery, Done, HeldLease, Hints, Outcome, OutcomeResult, Verdict, WorkProgress};
 use scheduler::lane::Generation;
 use scheduler::record::Trigger;
 use scheduler::time::{Delay, Timestamp};
@@ -14,6 +16,8 @@ use scheduler::time::{Delay, Timestamp};
 use super::within;
 
 const DAY_MS: u64 = 86_400_000;
+/// The message of a progress report is cut to this many characters.
+const PROGRESS_CHARS_MAX: usize = 200;
 
 /// Converts deliveries to messages for an executor.
 pub fn deliveries(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1::Delivery> {
@@ -29,6 +33,10 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
     let (run_alone, max_run_ms) = (record.runs_alone(), topic.settings.max_run_ms);
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
+    let (counts, dependencies) = match record.links {
+        Some(links) => (links.final_counts.map(child_counts), links.dependencies.into_iter().map(dependency).collect()),
+        None => (None, Vec::new()),
+    };
     v1::Delivery {
         namespace: topic.namespace.to_string(),
         id: row.id.to_string(),
@@ -51,6 +59,8 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
         max_run_time: (max_run_ms > 0).then(|| delay(Delay::from_millis(max_run_ms))),
         created: Some(moment(Timestamp::from_millis(record.created))),
         no_earlier_effect,
+        child_counts: counts,
+        dependencies,
     }
 }
 
@@ -71,10 +81,15 @@ fn held(lease: v1::HeldLease) -> Result<HeldLease, Error> {
         generation: Generation::from_number(lease.generation),
         token: lease.token.map(token_of).unwrap_or_default(),
         attempt: lease.attempt,
+        progress: lease.progress.map(progress_of),
     })
 }
 
-/// Converts a lease to its message.
+fn progress_of(v1::Progress { done, total, message }: v1::Progress) -> Arc<WorkProgress> {
+    Arc::new(WorkProgress { done, total, message: message.chars().take(PROGRESS_CHARS_MAX).collect() })
+}
+
+/// Converts a lease to its message in a response, which has no progress.
 pub fn lease(lease: HeldLease) -> v1::HeldLease {
     v1::HeldLease {
         namespace: lease.namespace.to_string(),
@@ -82,6 +97,7 @@ pub fn lease(lease: HeldLease) -> v1::HeldLease {
         generation: lease.generation.number(),
         token: Some(token(lease.token)),
         attempt: lease.attempt,
+        progress: None,
     }
 }
 
@@ -98,6 +114,7 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
         generation: outcome.generation,
         token: outcome.token,
         attempt: outcome.attempt,
+        progress: None,
     })?;
     use v1::delivery_outcome::Outcome as Given;
     let mut v = Violations::new();
@@ -111,7 +128,11 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
                 v.push("success.result", expected);
                 None
             });
-            done.unwrap_or(Done::Success { business: Bytes::new() })
+            // The triggers of gifts and orders keep no output, because an erasure of personal data would not reach it.
+            let keeps_output = !success.output.is_empty() && domain::triggers::Business::of(&lease.id).is_none();
+            let output = if keeps_output { success.output } else { Bytes::new() };
+            v.payload("success.output", &output);
+            done.unwrap_or(Done::Success { business: Bytes::new(), output })
         }
         Some(Given::Retry(failure)) => {
             let after =

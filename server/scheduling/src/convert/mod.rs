@@ -4,6 +4,7 @@
 
 pub(crate) mod debounce;
 pub(crate) mod deliveries;
+mod links;
 mod requests;
 mod results;
 pub(crate) mod rounded;
@@ -15,7 +16,9 @@ use node::error::Error;
 
 pub use debounce::debounce;
 pub use deliveries::{deliveries, held_of, lease, outcome_failed, outcome_of, outcome_results};
-pub use requests::{Scheduled, cancel, drop_letter, requeue, reschedule, run_now, schedule, topic_settings, when_of};
+pub use requests::{
+    Scheduled, cancel, close_children, drop_letter, requeue, reschedule, run_now, schedule, topic_settings, when_of,
+};
 pub(crate) use requests::{class_of, retry_of};
 pub use sent::Sent;
 pub use topics::topic;

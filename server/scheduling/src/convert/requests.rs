@@ -10,6 +10,7 @@ use proto::v1;
 use scheduler::command::{self, IfExists, TopicSettings, When};
 use scheduler::lane::Class;
 
+use super::links;
 use super::sent::Sent;
 
 /// Longest delay from now, in milliseconds: the horizon of ten years and some leap days.
@@ -48,7 +49,12 @@ fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: 
     let if_exists = if_exists_of(&mut v, take(&mut request.if_exists));
     let request_id = v.request_id("request_id", &take(&mut request.request_id));
     let traceparent = v.traceparent(&take(&mut request.traceparent));
+    let has_links = request.has_links();
+    if has_links {
+        links::fill_defaults(&mut v, &mut request);
+    }
     let sent = Sent::of(&request);
+    let links = has_links.then(|| links::take_links(&mut v, &mut request));
     let namespace = v.namespace("namespace", request.namespace);
     v.not_reserved_namespace("namespace", &namespace);
     let id = if request.id.is_empty() { uuid::Uuid::now_v7().to_string() } else { request.id };
@@ -86,6 +92,7 @@ fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: 
             Default::default()
         },
         traceparent,
+        links,
     };
     v.finish(Scheduled { command, sent })
 }
@@ -99,6 +106,17 @@ pub fn cancel(request: v1::CancelRequest, prefix: &str) -> Result<command::Cance
     v.callers_id("id", &id);
     let request = v.request_id("request_id", &request_id);
     v.finish(command::Cancel { namespace, id, expected_generation, request })
+}
+
+/// Validates a CloseChildren request.
+pub fn close_children(request: v1::CloseChildrenRequest) -> Result<command::CloseChildren, Error> {
+    let v1::CloseChildrenRequest { namespace, id, expected_generation, request_id } = request;
+    let mut v = Violations::new();
+    let namespace = v.namespace("namespace", namespace);
+    v.id("id", &id);
+    v.not_reserved("id", &id);
+    let request = v.request_id("request_id", &request_id);
+    v.finish(command::CloseChildren { namespace, id, expected_generation, request })
 }
 
 /// Validates a Reschedule request.

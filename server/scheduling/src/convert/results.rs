@@ -133,7 +133,7 @@ mod tests {
     fn a_notification_result_belongs_to_its_trigger() {
         let told = notification::Told { gift: "g".into(), provider_id: "m".into(), ..Default::default() };
         let result = any("bosingak.notification.v1.Told", told.encode_to_vec());
-        let Ok(Done::Success { business }) = done(&trigger("g"), &result) else { panic!("a command") };
+        let Ok(Done::Success { business, .. }) = done(&trigger("g"), &result) else { panic!("a command") };
         let expected = Told { gift: "g".into(), number: 7, provider_id: "m".into(), ..Told::default() };
         assert_eq!(domain::Command::decode(business).expect("read").kind, Some(Kind::Told(expected)));
     }

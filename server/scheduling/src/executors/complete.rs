@@ -28,9 +28,9 @@ impl ExecutorHandler {
         v.finish(())?;
         let omit_receipts = message.omit_receipts;
         let executor: Arc<str> = message.executor.as_str().into();
-        let mut results: Vec<Option<v1::OutcomeResult>> = match caller.scope() {
-            Some(_) => self.refuse_outcomes(caller, &message.outcomes).await,
-            None => vec![None; message.outcomes.len()],
+        let mut results: Vec<Option<v1::OutcomeResult>> = match self.must_screen(caller) {
+            true => self.refuse_outcomes(caller, &message.outcomes).await,
+            false => vec![None; message.outcomes.len()],
         };
         let sequences: Vec<u64> = message.outcomes.iter().map(|outcome| outcome.sequence).collect();
         let mut of_partition: BTreeMap<u32, Vec<(usize, v1::DeliveryOutcome)>> = BTreeMap::new();
@@ -95,6 +95,8 @@ impl ExecutorHandler {
                 Err(error) => results.push((place, convert::outcome_failed(sequence, error))),
             }
         }
+        let refused = self.admit_outputs(partition.number(), &mut valid).await;
+        results.extend(refused.into_iter().map(|result| (result.sequence as usize, result)));
         if valid.is_empty() {
             return results;
         }

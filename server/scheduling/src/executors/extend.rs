@@ -52,7 +52,7 @@ impl ExecutorHandler {
                 Ok(true) => {
                     of_partition.entry(self.node.partition_of(&namespace, &lease.id).number()).or_default().push(held);
                 }
-                Ok(false) => answer.lost.push(lease),
+                Ok(false) => answer.lost.push(convert::lease(held)),
                 // The topic cannot be looked up now, so the lease is reported neither as extended nor as lost.
                 Err(_) => {}
             }
@@ -163,10 +163,14 @@ impl ExecutorHandler {
             }
             Err(error) => {
                 let channel = self.node.forwarder().channel(&call.pass_on_to(&error)?).ok()?;
+                let with_progress = |lease: HeldLease| v1::HeldLease {
+                    progress: lease.progress.as_deref().map(node::wire::progress),
+                    ..convert::lease(lease)
+                };
                 let message = v1::ExtendLeasesRequest {
                     executor: executor.into(),
                     namespace: namespace.into(),
-                    leases: named(leases),
+                    leases: leases.into_iter().map(with_progress).collect(),
                     not_started,
                 };
                 Some(

@@ -3,6 +3,7 @@
 mod complete;
 mod extend;
 pub(crate) mod http;
+mod outputs;
 mod poll;
 mod poll_remote;
 mod poll_session;
@@ -25,11 +26,12 @@ pub(crate) struct ExecutorHandler {
     pub node: Node,
     pub triggers: TriggerHandler,
     watches: watch::Watches,
+    outputs: outputs::Outputs,
 }
 
 impl ExecutorHandler {
     pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
         node.serve::<readiness::AwaitReadiness>();
-        ExecutorHandler { node, triggers, watches: watch::Watches::default() }
+        ExecutorHandler { outputs: outputs::Outputs::new(&node), node, triggers, watches: watch::Watches::default() }
     }
 }

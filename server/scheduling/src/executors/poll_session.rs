@@ -11,8 +11,9 @@ use super::ExecutorHandler;
 use super::poll_remote::Remote;
 use crate::convert;
 
-/// An upper bound for the size of one delivery: 64 KiB of payload, 20 KiB of labels, and names.
-pub(super) const DELIVERY_BYTES_MAX: usize = 88 << 10;
+/// An upper bound for the size of one delivery: 64 KiB of payload and outputs, 20 KiB of labels, 4 KiB of ids of
+/// dependencies, and names.
+pub(super) const DELIVERY_BYTES_MAX: usize = 92 << 10;
 
 /// The parts of a validated poll request that all of its sessions share.
 pub(super) struct Poller {

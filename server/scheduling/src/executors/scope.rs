@@ -1,6 +1,7 @@
 //! Restricts an executor to the namespaces and topics of its key.
 //!
-//! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
+//! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup, and
+//! their outcomes pass through here only during an upgrade.
 
 use bytes::Bytes;
 use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
@@ -25,6 +26,11 @@ use crate::convert;
 const LOOKUPS_MAX: usize = 64;
 
 impl ExecutorHandler {
+    /// Returns whether this node must check the caller's outcomes before it passes them on.
+    pub(crate) fn must_screen(&self, caller: &Caller) -> bool {
+        caller.scope().is_some() || self.may_lose_outputs()
+    }
+
     /// Returns the result for an outcome that the caller may not report, or `None` if it may.
     pub(crate) async fn refuse_outcome(
         &self,
@@ -32,6 +38,9 @@ impl ExecutorHandler {
         outcome: &v1::DeliveryOutcome,
     ) -> Option<v1::OutcomeResult> {
         let sequence = outcome.sequence;
+        if let Err(error) = self.check_upgraded(outcome) {
+            return Some(convert::outcome_failed(sequence, error));
+        }
         match self.may_work_on(caller, &outcome.namespace, &outcome.id, outcome.generation).await {
             Ok(true) => check_result(caller, outcome).err().map(|error| convert::outcome_failed(sequence, error)),
             Ok(false) => {
@@ -69,7 +78,8 @@ impl ExecutorHandler {
     /// Removes and returns the leases that the caller may not hold, or that cannot be checked.
     pub(crate) async fn refuse_leases(&self, caller: &Caller, leases: &mut Vec<v1::HeldLease>) -> Vec<v1::HeldLease> {
         let mut allowed = self.may_hold(caller, leases).await.into_iter();
-        leases.extract_if(.., |_| !matches!(allowed.next(), Some(Ok(true)))).collect()
+        let refused = leases.extract_if(.., |_| !matches!(allowed.next(), Some(Ok(true))));
+        refused.map(|lease| v1::HeldLease { progress: None, ..lease }).collect()
     }
 
     /// Returns whether the key allows the namespace and the topic of this trigger.
@@ -170,7 +180,8 @@ impl Refusals {
 /// Rejects a result that belongs to another topic: the executor that sends a gift must not report its payment as
 /// captured.
 fn check_result(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
-    let Some(v1::delivery_outcome::Outcome::Success(v1::Success { result: Some(result) })) = &outcome.outcome else {
+    let Some(v1::delivery_outcome::Outcome::Success(v1::Success { result: Some(result), .. })) = &outcome.outcome
+    else {
         return Ok(());
     };
     match result.type_url.rsplit('/').next().unwrap_or_default() {

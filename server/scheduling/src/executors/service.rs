@@ -108,7 +108,7 @@ impl ExecutorHandler {
             _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
         };
         let may_forward = may_forward && !hello.direct;
-        if caller.scope().is_none() {
+        if !self.must_screen(&caller) {
             return self.begin_work(hello, inbound, may_forward).await;
         }
         caller.check_work(&hello.namespace, &hello.topics)?;
@@ -185,7 +185,7 @@ impl ExecutorHandler {
         };
         tokio::select! {
             () = send => {}
-            error = listen(session, executor, inbound, answers.clone()) => {
+            error = listen(&self, session, executor, inbound, answers.clone()) => {
                 let _ = answers.send(Err(error.into())).await;
             }
             () = answers.closed() => {}
@@ -236,6 +236,7 @@ pub fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
 /// Passes an executor's requests to the dispatcher, and returns only for a protocol error. When the requests end, the
 /// session is dropped, and the dispatcher closes the outbox.
 async fn listen(
+    handler: &ExecutorHandler,
     session: Session,
     executor: Arc<str>,
     mut inbound: Answers<v1::WorkRequest>,
@@ -247,7 +248,7 @@ async fn listen(
             Err(status) if status.code() == tonic::Code::InvalidArgument => return Error::Passed(Box::new(status)),
             Err(_) => break,
         };
-        let parsed = match parse(session.id, &executor, message) {
+        let parsed = match parse(handler, &session, &executor, message).await {
             Ok(parsed) => parsed,
             Err(error) => return error,
         };
@@ -275,9 +276,15 @@ struct Parsed {
     refused: Option<v1::work_response::Message>,
 }
 
-fn parse(session: SessionId, executor: &Arc<str>, message: v1::WorkRequest) -> Result<Parsed, Error> {
+async fn parse(
+    handler: &ExecutorHandler,
+    session: &Session,
+    executor: &Arc<str>,
+    message: v1::WorkRequest,
+) -> Result<Parsed, Error> {
     use v1::work_request::Message;
     use v1::work_response::Message as Answer;
+    let (partition, session) = (session.partition, session.id);
     let event = match message.message {
         Some(Message::Credit(v1::Credit { deliveries, max_in_flight: 0, withdrawn: 0 })) => {
             Event::Credit(session, deliveries)
@@ -291,17 +298,19 @@ fn parse(session: SessionId, executor: &Arc<str>, message: v1::WorkRequest) -> R
         }
         Some(Message::Drain(_)) => Event::Drain(session),
         Some(Message::Outcomes(report)) => {
-            let (outcomes, results) = split(report.outcomes, |outcome| {
+            let (mut outcomes, mut results) = split(report.outcomes, |outcome| {
                 let sequence = outcome.sequence;
                 convert::outcome_of(outcome, sequence).map_err(|error| convert::outcome_failed(sequence, error))
             });
+            results.extend(handler.admit_outputs(partition, &mut outcomes).await);
             let refused = (!results.is_empty()).then_some(Answer::Results(v1::OutcomeResults { results }));
             let event = (!outcomes.is_empty()).then(|| Event::Report(session, executor.clone(), outcomes));
             return Ok(Parsed { event, refused });
         }
         Some(Message::Extend(extend)) => {
-            let (leases, lost) =
-                split(extend.leases, |lease| convert::held_of(lease.clone(), "extend.leases").map_err(|_| lease));
+            let (leases, lost) = split(extend.leases, |lease| {
+                convert::held_of(lease.clone(), "extend.leases").map_err(|_| v1::HeldLease { progress: None, ..lease })
+            });
             let refused =
                 (!lost.is_empty()).then(|| Answer::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
             let not_started = extend.not_started;

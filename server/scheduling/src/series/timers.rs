@@ -54,7 +54,7 @@ fn complete(node: &Node, partition: &Replica, cache: &mut Cache, namespace: &str
         },
     };
     let command = Command { series: id, kind: Some(Kind::Occur(Box::new(occur))) };
-    Done::Success { business: commands::encode(Wrapped::Own(Own::of::<Recurring>(&command))) }
+    Done::success(commands::encode(Wrapped::Own(Own::of::<Recurring>(&command))))
 }
 
 /// Parsed rules, so that a timer neither lists the times of a day again nor decodes its calendars.

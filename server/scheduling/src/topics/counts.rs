@@ -25,6 +25,8 @@ pub(super) struct Counts {
     pub retries_due: u64,
     pub retrying: u64,
     pub dead_lettered: u64,
+    /// Triggers that their links keep from firing. They are not part of `due`.
+    pub blocked: u64,
     pub completed: u64,
 }
 
@@ -32,8 +34,9 @@ pub(super) struct Counts {
 /// left out.
 pub(super) async fn of(partition: &Replica, is_wanted: impl Fn(&Topic) -> bool) -> Result<Vec<(Topic, Counts)>, Error> {
     let until = partition.estimated_present().after(SOON);
-    let ((pending, soon), topics, snapshot) =
-        partition.with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until))).await?;
+    let ((pending, soon), topics, snapshot) = partition
+        .with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until, |_| true)))
+        .await?;
     let wanted = topics.iter().filter(|topic| !topic.deleted && !canary::is_own(topic) && is_wanted(topic));
     let count = |rows: &dyn Read, topic: &Topic| {
         let soon = soon.get(&topic.id).copied().unwrap_or(0);
@@ -55,6 +58,7 @@ fn of_topic(rows: &dyn Read, topic: &Topic, pending: &BTreeMap<LaneId, u64>) -> 
                 counts.retries_due += due;
             }
             Class::Dead => counts.dead_lettered = live,
+            Class::Blocked => counts.blocked = live,
         }
     }
     Ok(counts)

@@ -43,7 +43,10 @@ impl Delivery {
     pub async fn of(partition: &Replica, now: Timestamp) -> Option<Delivery> {
         let standing = backlog::standing(partition).await?;
         let until = partition.present().after(UNSERVED_AHEAD);
-        let counted = partition.with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until)));
+        // A blocked trigger needs no executor yet.
+        let counted = partition.with_wheel(|wheel| {
+            (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until, |lane| lane.class().is_delivered()))
+        });
         let ((pending, soon), topics, snapshot) = counted.await.ok()?;
 
         let status = &standing.status;

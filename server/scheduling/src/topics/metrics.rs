@@ -70,6 +70,26 @@ pub async fn write_metrics(page: &mut Page, node: &Node) {
     }
     page.gauge("bosingak_paused_seconds", "Time for which a topic has been paused. Labels: namespace, topic.");
     ages.into_iter().for_each(|(labels, age)| page.value(&labels, age as f64));
+
+    // Topics without blocked triggers get no series.
+    let mut blocked = BTreeMap::new();
+    for (replica, topic, counts) in all.iter().filter(|(.., counts)| counts.blocked > 0) {
+        let labels = [name(topic), vec![("partition", replica.number().to_string())]].concat();
+        let longest = replica.longest_blocked(topic.id).ok().flatten();
+        let (count, seconds) = blocked.entry(labels).or_insert((0, 0));
+        *count += counts.blocked;
+        *seconds = longest.map_or(0, |(past_due, _)| past_due.as_millis() / 1_000).max(*seconds);
+    }
+    page.gauge(
+        "bosingak_topic_blocked_triggers",
+        "Triggers that wait for dependencies, children or a concurrency key. Labels: namespace, topic, partition.",
+    );
+    blocked.iter().for_each(|(labels, (count, _))| page.value(labels, *count as f64));
+    page.gauge(
+        "bosingak_topic_blocked_seconds",
+        "How far the oldest blocked trigger is past its due time. Labels: namespace, topic, partition.",
+    );
+    blocked.iter().for_each(|(labels, (_, seconds))| page.value(labels, *seconds as f64));
 }
 
 fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
@@ -86,7 +106,7 @@ fn largest<'a>(all: &'a [(&Replica, Topic, Counts)]) -> BTreeSet<Name<'a>> {
     let mut sizes = BTreeMap::new();
     for (_, topic, it) in all {
         *sizes.entry((&*topic.namespace, &*topic.name)).or_insert(0) +=
-            it.soon + it.due + it.dead_lettered + it.completed;
+            it.soon + it.due + it.blocked + it.dead_lettered + it.completed;
     }
     choose_names(sizes.into_iter().collect(), NAMED_MAX)
 }

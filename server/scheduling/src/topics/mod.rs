@@ -1,6 +1,7 @@
 //! The calls about topics and namespaces: settings, pauses, deletion and backlogs.
 
 pub(crate) mod backlog;
+mod blocked;
 mod counts;
 mod delete;
 mod delivery;
@@ -22,6 +23,8 @@ use node::error::Error;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
+    node.serve::<blocked::WaitsQuery>();
+    node.serve::<node::health::open_parents::OpenParentsQuery>();
     node.serve::<delete::UsesQuery>();
     node.serve::<warnings::SizesQuery>();
     node.serve::<namespaces::UsageQuery>();

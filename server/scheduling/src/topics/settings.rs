@@ -198,6 +198,7 @@ impl TopicHandler {
             for (name, found) in part.topics {
                 let counts = totals.topics.entry(name).or_default();
                 counts.scheduled += found.scheduled;
+                counts.blocked += found.blocked;
                 counts.fired += found.fired;
                 counts.retrying += found.retrying;
                 counts.dead_lettered += found.dead_lettered;
@@ -280,6 +281,7 @@ impl Query for CountsQuery {
                 let counts = read::topic_counts(rows, topic.id)?;
                 let counts = v1::TopicCounts {
                     scheduled: counts.scheduled,
+                    blocked: counts.blocked,
                     fired: counts.fired,
                     retrying: counts.retrying,
                     dead_lettered: counts.dead_lettered,

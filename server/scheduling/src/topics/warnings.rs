@@ -1,4 +1,4 @@
-//! Warnings about topics and namespaces that have reached half of a limit.
+//! Collects the warnings about topics, and has those about topics and namespaces that have reached half of a limit.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,22 +13,26 @@ use node::partition::Replica;
 use node::peers::topic_allowance::{ACTIVE_MAX, RETAINED_MAX, Usage};
 use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED, TOPICS_SHARED_MAX};
 
+use super::blocked::{self, WaitsQuery};
+
 /// The most namespaces that get a warning of their own.
 const NAMED_MAX: usize = 5;
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 
 /// Returns the warnings for `cluster status`. An unavailable partition is left out, because it has an alarm of its own.
 pub async fn topic_warnings(node: &Node) -> Vec<String> {
-    let (mut sizes, mut keys) = (Vec::new(), Vec::new());
+    let (mut sizes, mut waits, mut keys) = (Vec::new(), Vec::new(), Vec::new());
     for partition in node.partitions().iter().filter(|it| it.has_leader() || it.complete().is_some()) {
         sizes.push(node.at(partition, &SizesQuery {}, Call::within(ANSWER_WITHIN)));
+        waits.push(node.at(partition, &WaitsQuery {}, Call::within(ANSWER_WITHIN)));
     }
     for (id, scope) in node.keys().topic_scopes() {
         keys.push(async move { of_key(id, Usage::of(node, scope).await) });
     }
-    let (sizes, keys) = tokio::join!(join_all(sizes), join_all(keys));
+    let (sizes, waits, keys) = tokio::join!(join_all(sizes), join_all(waits), join_all(keys));
     let mut warnings = of_partitions(&Vec::from_iter(sizes.into_iter().flatten()));
     warnings.extend(keys.into_iter().flatten());
+    warnings.extend(blocked::warnings(waits.into_iter().flatten()));
     warnings
 }
 

@@ -28,7 +28,8 @@ pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
 
 /// Schedules up to 1,000 triggers.
 ///
-/// Each item is the body of a single call, and has its own result. The batch is not atomic.
+/// Each item is the body of a single call, and has its own result. The batch is not atomic. If an item has a link,
+/// the items of each tag are scheduled in their order.
 #[utoipa::path(
     post,
     path = "/v1/namespaces/{namespace}/batch/schedule",

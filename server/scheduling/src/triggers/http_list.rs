@@ -39,6 +39,8 @@ struct ListParams {
     due_to: Option<String>,
     /// Only triggers with this label, as `KEY=VALUE`. May be repeated.
     label: Vec<String>,
+    /// Only triggers that wait for dependencies, children or a slot of their concurrency key.
+    blocked: Option<bool>,
     /// The page size, from 1 to 1,000. Default: 100.
     page_size: Option<u32>,
     /// The `nextPageToken` of the previous page.
@@ -106,7 +108,7 @@ async fn list(
     let namespace = Violations::check(|v| v.namespace("namespace", namespace))?;
     let message = v1::ListRequest {
         namespace: namespace.clone(),
-        filter: Some(filter),
+        filter: Some(v1::TriggerFilter { blocked: query.blocked == Some(true), ..filter }),
         page_size: query.page_size.unwrap_or_default(),
         page_token: query.page_token.unwrap_or_default(),
     };

@@ -38,6 +38,8 @@ struct WatchParams {
     due_to: Option<String>,
     /// Only triggers with this label, as `KEY=VALUE`. May be repeated.
     label: Vec<String>,
+    /// Only triggers that wait for dependencies, children or a slot of their concurrency key.
+    blocked: Option<bool>,
     /// Resume after the event with this id. For clients that cannot send Last-Event-ID.
     cursor: Option<String>,
 }
@@ -74,7 +76,7 @@ async fn watch(
     let message = v1::WatchRequest {
         namespace,
         id: query.id.unwrap_or_default(),
-        filter: Some(filter),
+        filter: Some(v1::TriggerFilter { blocked: query.blocked == Some(true), ..filter }),
         cursor: resumed.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
     };
     let permit = api.watch_permit()?;

@@ -10,6 +10,7 @@ use rpc::calls::Anywhere;
 use rpc::response_size::{LISTED_BYTES_MAX, Room};
 use scheduler::command::Label;
 use scheduler::read::{self, Cursor, ListQuery};
+use scheduler::upgrade::{LEVEL_FOURTH, LEVEL_PREVIOUS};
 
 use super::TriggerHandler;
 use super::service::states_of;
@@ -70,6 +71,7 @@ impl TriggerHandler {
         let at = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, Cursor::from_bytes);
         v.finish(())?;
         let partition = self.node.partition(at.partition)?;
+        self.node.check_builds(partition, level_of(&query))?;
         if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok((answer.triggers, answer.next_page_token));
         }
@@ -101,9 +103,15 @@ pub fn query_of(v: &mut Violations, namespace: String, filter: v1::TriggerFilter
         due_from: filter.due_from.map(|at| wire::moment_of(v, "filter.due_from", &at)),
         due_to: filter.due_to.map(|at| wire::moment_of(v, "filter.due_to", &at)),
         labels: filter.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
+        blocked: filter.blocked,
         bytes: LISTED_BYTES_MAX,
         ..ListQuery::default()
     }
+}
+
+/// Returns the feature level that a query needs. An older node would ignore `blocked`, and select too much.
+pub(crate) fn level_of(query: &ListQuery) -> u32 {
+    if query.blocked { LEVEL_FOURTH } else { LEVEL_PREVIOUS }
 }
 
 /// The start of a page: a partition, and a cursor in it. It is opaque to clients.

@@ -8,10 +8,12 @@ pub(crate) mod http_batch;
 pub(crate) mod http_list;
 pub(crate) mod http_watch;
 pub mod list;
+mod ordered;
 mod propose;
 mod schedule_stream;
 mod service;
 mod transact;
+mod wait;
 pub mod watch;
 mod watch_reads;
 
@@ -31,6 +33,7 @@ pub(crate) fn serve(node: &Node) {
 #[derive(Clone)]
 pub(crate) struct TriggerHandler {
     pub node: Node,
+    pub waits: wait::Waits,
 }
 
 rpc::handler!(TriggerHandler: SchedulerService, DeadLetterService);

@@ -112,6 +112,18 @@ impl<T> Bulk<T> {
 }
 
 impl<T> Queued<T> {
+    /// Queues requests as one group, whatever their size.
+    pub(super) fn together(partition: &Replica, requests: impl Iterator<Item = (T, Scheduled)>) -> Queued<T> {
+        let (mut commands, mut group) =
+            (Commands::default(), Group { partition: partition.clone(), requests: Vec::new() });
+        for (tag, Scheduled { mut command, sent }) in requests {
+            sent.match_rounded(partition, &mut command);
+            group.requests.push((tag, Pending { sent, namespace: command.namespace.clone(), id: command.id.clone() }));
+            commands.append(Commands::of(Kind::Schedule(command)));
+        }
+        Queued { awaited: partition.proposer().propose_all(commands), group }
+    }
+
     /// Waits for the log entry, or fails when `give_up` resolves. Calls `respond` with the result of each request.
     pub(super) async fn finish(self, give_up: impl Future<Output = Error>, mut respond: impl FnMut(T, Answered)) {
         let Queued { group: Group { partition, requests }, awaited } = self;

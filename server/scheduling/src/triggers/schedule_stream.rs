@@ -1,5 +1,7 @@
 //! ScheduleStream: items that have arrived together are proposed in bulk, and each is answered as soon as its entry is
-//! applied.
+//! applied. Items with links go through BatchSchedule instead, which keeps their order.
+
+use std::sync::Arc;
 
 use futures::FutureExt;
 use node::admission::Intake;
@@ -7,9 +9,11 @@ use node::call::Call;
 use node::error::Error;
 use node::ports::{Meter, Retained};
 use node::wire::status;
+use prost::Message;
 use proto::v1;
 use rpc::auth::caller::Caller;
 use rpc::calls::{Answers, Lead};
+use tokio::sync::RwLock;
 use tokio::sync::mpsc::{self, OwnedPermit};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -48,6 +52,16 @@ impl Slot {
     }
 }
 
+/// The items that have arrived together.
+struct Arrivals<'a> {
+    bulk: Bulk<Slot>,
+    /// The first item with a link and all later ones, and their size.
+    ordered: Vec<(Slot, v1::ScheduleRequest)>,
+    ordered_bytes: usize,
+    /// Each item of the stream that has its own call holds a read lock until it is answered.
+    calls: &'a Arc<RwLock<()>>,
+}
+
 impl TriggerHandler {
     pub(crate) fn schedule_each(
         &self,
@@ -61,7 +75,7 @@ impl TriggerHandler {
         let handler = self.clone();
         let (answers, stream) = mpsc::channel(UNANSWERED_MAX);
         tokio::spawn(async move {
-            let (mut is_open, mut failure) = (true, None);
+            let (mut is_open, mut failure, calls) = (true, None, Arc::default());
             while is_open {
                 // Reserve room for the response before reading an item. That applies backpressure to a caller that does
                 // not read its responses.
@@ -77,7 +91,8 @@ impl TriggerHandler {
                     let room = answers.clone().try_reserve_owned().ok()?;
                     Some((items.next().now_or_never()?, room))
                 });
-                let (mut bulk, call) = (Bulk::new(), call.renewed());
+                let mut arrivals = Arrivals { bulk: Bulk::new(), ordered: Vec::new(), ordered_bytes: 0, calls: &calls };
+                let call = call.renewed();
                 for (item, room) in std::iter::once((item, room)).chain(arrived).take(AT_ONCE) {
                     // The requests have ended or failed. Items in flight still get their responses.
                     let Some(Ok(item)) = item else {
@@ -86,11 +101,19 @@ impl TriggerHandler {
                     };
                     tally.add(item.item.as_ref());
                     let slot = Slot { sequence: item.sequence, room, _memory: meter.as_ref().map(Meter::retain) };
-                    handler.schedule_item(item.item, slot, &caller, call, &mut bulk);
+                    handler.schedule_item(item.item, slot, &caller, call, &mut arrivals);
+                    // The batch may have to be forwarded as one message.
+                    if arrivals.ordered_bytes > handler.node.config().message_bytes_max / 4 {
+                        break;
+                    }
                 }
-                for queued in bulk.propose() {
+                for queued in arrivals.bulk.propose() {
                     let too_late = tokio::time::sleep(call.left()).map(|()| missing_answer());
                     tokio::spawn(queued.finish(too_late, Slot::send_of_item));
+                }
+                if !arrivals.ordered.is_empty() {
+                    let _earlier_calls = calls.write().await;
+                    Box::pin(handler.schedule_as_batch(arrivals.ordered, call.renewed())).await;
                 }
             }
             drop(items);
@@ -105,15 +128,31 @@ impl TriggerHandler {
         Box::pin(ReceiverStream::new(stream))
     }
 
-    /// Adds an item to `bulk`. An item gets its own call if it is for another leader, or needs encryption or a quota
-    /// check.
+    async fn schedule_as_batch(&self, items: Vec<(Slot, v1::ScheduleRequest)>, call: Call) {
+        use v1::batch_schedule_result::Result as Item;
+        let (slots, items): (Vec<_>, _) = items.into_iter().unzip();
+        let batch = self.schedule_batch(v1::BatchScheduleRequest { items }, call);
+        match tokio::time::timeout(call.left(), batch).await.unwrap_or_else(|_| Err(missing_answer())) {
+            Ok(response) => slots.into_iter().zip(response.results).for_each(|(slot, item)| {
+                slot.send(match item.result {
+                    Some(Item::Ok(response)) => Ok(response),
+                    Some(Item::Error(error)) => Err(Error::Passed(Box::new(status::from_message(error)))),
+                    None => Err(missing_answer()),
+                })
+            }),
+            Err(error) => slots.into_iter().for_each(|slot| slot.send(Err(error.clone()))),
+        }
+    }
+
+    /// Adds an item to `arrivals`. An item gets its own call if it is for another leader, or needs encryption or a
+    /// quota check.
     fn schedule_item(
         &self,
         item: Option<v1::ScheduleRequest>,
         slot: Slot,
         caller: &Caller,
         call: Call,
-        bulk: &mut Bulk<Slot>,
+        arrivals: &mut Arrivals<'_>,
     ) {
         let Some(message) = item.map(with_id) else {
             return slot.send(Err(Error::invalid("item", "expected a request, got none")));
@@ -121,18 +160,27 @@ impl TriggerHandler {
         if let Err(error) = caller.check_namespace(&message.namespace) {
             return slot.send(Err(error));
         }
+        if message.has_links() || !arrivals.ordered.is_empty() {
+            // The batch would name invalid fields by their place in it.
+            if let Err(error) = convert::schedule(message.clone(), self.node.zones(), "") {
+                return slot.send_of_item(Err(error));
+            }
+            arrivals.ordered_bytes += message.encoded_len();
+            return arrivals.ordered.push((slot, message));
+        }
         let (namespace, partition) = self.place_of(&message);
         if let Some(partition) = &partition.led_here()
             && Intake::is_needless(&self.node, partition, namespace, &message.topic)
         {
             return match convert::schedule(message, self.node.zones(), "") {
-                Ok(scheduled) => bulk.add(partition, scheduled, slot),
+                Ok(scheduled) => arrivals.bulk.add(partition, scheduled, slot),
                 Err(error) => slot.send_of_item(Err(error)),
             };
         }
-        let handler = self.clone();
+        let (handler, in_flight) = (self.clone(), arrivals.calls.clone().try_read_owned());
         tokio::spawn(async move {
             let answer = tokio::time::timeout(call.left(), handler.ask(message, call)).await;
+            drop(in_flight);
             slot.send_of_item(answer.unwrap_or_else(|_| Err(missing_answer())));
         });
     }

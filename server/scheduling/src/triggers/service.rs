@@ -1,10 +1,13 @@
-//! SchedulerService: schedule, cancel, reschedule, run now, get, and their batches.
+//! SchedulerService: schedule, cancel, reschedule, run now, close children, get, and their batches.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
+use futures::future::join_all;
 use node::admission::Intake;
 use node::call::Call;
 use node::error::{Error, unexpected};
+use node::partition::commands::require_level;
 use node::partition::{Partition, Replica};
 use node::peers::topic_allowance::Denied;
 use node::validate::{DEFAULT_NAMESPACE, Violations};
@@ -18,6 +21,7 @@ use rpc::calls::{self, Answers, At, Lead};
 use scheduler::command::Kind;
 use scheduler::read;
 use scheduler::reply::{Outcome, Reply};
+use scheduler::upgrade::{LEVEL_FOURTH, LEVEL_PREVIOUS};
 use tonic::{Request, Response, Status};
 
 use super::TriggerHandler;
@@ -88,36 +92,55 @@ impl TriggerHandler {
         let mut results = vec![None; message.items.len()];
         let mut bulk = Bulk::new();
         let mut checked = Vec::new();
+        let is_ordered = message.items.iter().any(v1::ScheduleRequest::has_links);
+        let mut ordered: BTreeMap<u32, (Replica, Vec<_>)> = BTreeMap::new();
+        // All items of a partition take the same way, even if its leader changes meanwhile.
+        let mut ways: BTreeMap<u32, Result<Replica, Error>> = BTreeMap::new();
         let mut elsewhere: BTreeMap<String, Vec<(usize, v1::ScheduleRequest)>> = BTreeMap::new();
         for (place, item) in message.items.into_iter().enumerate() {
             let mut item = with_id(item);
             call.fill_traceparent(&mut item.traceparent);
             let (namespace, partition) = self.place_of(&item);
-            if let Err(error) = denied.check(partition.number(), &item) {
+            let number = partition.number();
+            if let Err(error) =
+                denied.check(number, &item).and_then(|()| self.node.check_builds(partition, level_of(&item)))
+            {
                 results[place] = batch_item(Err(error));
                 continue;
             }
-            // A new leader must catch up first. Otherwise later items could take the fast path and overtake this one.
-            let led = partition.led_here();
-            let mut led = if led.is_some() && partition.catch_up().await.is_ok() { led } else { None };
-            if let Some(replica) = led.take_if(|it| !Intake::is_needless(&self.node, it, namespace, &item.topic)) {
-                // Run these concurrently, because an item at a quota waits for the results of earlier items.
-                checked.push(Box::pin(async move {
-                    (place, self.schedule_one(&replica, item, &format!("items[{place}].")).await)
-                }));
-            } else if let Some(partition) = &led {
-                match convert::schedule(item, self.node.zones(), "") {
-                    Ok(scheduled) => bulk.add(partition, scheduled, place),
-                    Err(error) => results[place] = batch_item(Err(within(&format!("items[{place}]."), error))),
+            let way = match ways.entry(number) {
+                Entry::Occupied(way) => way.into_mut(),
+                // A new leader must catch up first. Otherwise later items could take the fast path and overtake
+                // this one.
+                Entry::Vacant(way) => way.insert(match partition.led_here() {
+                    Some(replica) => partition.catch_up().await.map(|()| replica),
+                    None => Err(partition.not_leader()),
+                }),
+            };
+            match way {
+                Ok(replica) if is_ordered => {
+                    ordered.entry(number).or_insert_with(|| (replica.clone(), Vec::new())).1.push((place, item));
                 }
-            } else {
-                let error = partition.not_leader();
-                match call.pass_on_to(&error) {
+                Ok(replica) if Intake::is_needless(&self.node, replica, namespace, &item.topic) => {
+                    match convert::schedule(item, self.node.zones(), "") {
+                        Ok(scheduled) => bulk.add(replica, scheduled, place),
+                        Err(error) => results[place] = batch_item(Err(within(&format!("items[{place}]."), error))),
+                    }
+                }
+                Ok(replica) => {
+                    // Run these concurrently, because an item at a quota waits for the results of earlier items.
+                    let replica = replica.clone();
+                    checked.push(Box::pin(async move {
+                        (place, self.schedule_one(&replica, item, &format!("items[{place}].")).await)
+                    }));
+                }
+                Err(error) => match call.pass_on_to(error) {
                     Some(leader) => elsewhere.entry(leader).or_default().push((place, item)),
-                    None => results[place] = batch_item(Err(error)),
-                }
+                    None => results[place] = batch_item(Err(error.clone())),
+                },
             }
         }
+        let ordered = ordered.into_values().map(|(replica, items)| self.schedule_in_order(replica, items));
         let queued = bulk.propose();
         let passed_on = elsewhere.into_iter().map(|(leader, items)| async move {
             let (places, items): (Vec<usize>, Vec<v1::ScheduleRequest>) = items.into_iter().unzip();
@@ -130,9 +153,9 @@ impl TriggerHandler {
                 group.finish(std::future::pending(), |place, result| results[place] = batch_item(result)).await;
             }
         };
-        let (passed_on, (), checked) =
-            tokio::join!(futures::future::join_all(passed_on), here, futures::future::join_all(checked));
-        for (place, result) in checked {
+        let (passed_on, (), checked, ordered) =
+            tokio::join!(join_all(passed_on), here, join_all(checked), join_all(ordered));
+        for (place, result) in checked.into_iter().chain(ordered.into_iter().flatten()) {
             results[place] = batch_item(result);
         }
         for (places, answer) in passed_on {
@@ -170,7 +193,7 @@ impl TriggerHandler {
         Violations::check(|v| v.batch("items", message.items.len()))?;
         // Polled in order, so that all are queued before any is answered.
         let items = message.items.into_iter().map(|item| self.ask(item, call));
-        let results = futures::future::join_all(items).await.into_iter().enumerate().map(|(place, result)| {
+        let results = join_all(items).await.into_iter().enumerate().map(|(place, result)| {
             use v1::batch_cancel_result::Result as Item;
             let item = match result {
                 Ok(ok) => Item::Ok(ok),
@@ -183,6 +206,10 @@ impl TriggerHandler {
 }
 
 impl Lead<v1::ScheduleRequest> for TriggerHandler {
+    fn level_needed(message: &v1::ScheduleRequest) -> u32 {
+        level_of(message)
+    }
+
     async fn lead(&self, at: At<'_>, mut message: v1::ScheduleRequest) -> Result<v1::ScheduleResponse, Error> {
         Denied::of(&self.node, at.call, std::slice::from_ref(&message))
             .await?
@@ -231,6 +258,21 @@ impl Lead<v1::RunNowRequest> for TriggerHandler {
     }
 }
 
+impl Lead<v1::CloseChildrenRequest> for TriggerHandler {
+    fn level_needed(_: &v1::CloseChildrenRequest) -> u32 {
+        LEVEL_FOURTH
+    }
+
+    async fn lead(&self, at: At<'_>, message: v1::CloseChildrenRequest) -> Result<v1::CloseChildrenResponse, Error> {
+        let command = convert::close_children(message)?;
+        require_level(at.partition, LEVEL_FOURTH)?;
+        match at.partition.decide(Kind::CloseChildren(command)).await? {
+            Reply::Closed(counts) => Ok(v1::CloseChildrenResponse { child_counts: counts.map(wire::child_counts) }),
+            other => Err(unexpected("CloseChildren", other)),
+        }
+    }
+}
+
 impl Lead<v1::GetRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetRequest) -> Result<v1::GetResponse, Error> {
         Violations::check(|v| v.id("id", &message.id))?;
@@ -245,13 +287,18 @@ impl Lead<v1::GetRequest> for TriggerHandler {
     }
 }
 
+/// Returns the feature level that a request needs.
+pub(super) fn level_of(message: &v1::ScheduleRequest) -> u32 {
+    if message.has_links() { LEVEL_FOURTH } else { LEVEL_PREVIOUS }
+}
+
 /// Converts the result of one item of a batch.
 fn batch_item(answer: Answered) -> Option<BatchItem> {
     Some(answer.map_or_else(|error| BatchItem::Error(status::rpc_status(error)), BatchItem::Ok))
 }
 
 pub(super) fn with_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
-    if message.id.is_empty() && !message.restarts() {
+    if message.id.is_empty() && !message.restarts() && !message.has_links() {
         message.id = uuid::Uuid::now_v7().to_string();
     }
     message

@@ -230,7 +230,17 @@ impl<'a> Reader<'a> {
     fn changed_ids(&self, from: Place, to: Place) -> Result<Vec<String>, Error> {
         if let Some(id) = self.id {
             // The receipt has the index of the trigger's last change, so no other trigger is read.
-            let is_changed = |view: &TriggerView| (from.index + 1..=to.index).contains(&view.receipt.log_index);
+            let is_decided = |view: &TriggerView| (from.index + 1..=to.index).contains(&view.receipt.log_index);
+            // The exception is a change of its obstacles, which leaves the receipt as it is.
+            let is_it = |what: &Changed| match what {
+                Changed::Trigger { namespace, id: changed } => changed == id && **namespace == self.query.namespace,
+                Changed::Released { .. } => false,
+            };
+            let has_moved = |view: &TriggerView| {
+                view.content.as_ref().is_some_and(|content| content.links.is_some())
+                    && self.replica.feed().changes_after(from.index, is_it).is_none_or(|found| !found.is_empty())
+            };
+            let is_changed = |view: &TriggerView| is_decided(view) || has_moved(view);
             return Ok(Vec::from_iter(self.get(id)?.filter(is_changed).map(|view| view.id)));
         }
         let is_ours =

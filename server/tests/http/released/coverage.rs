@@ -14,7 +14,7 @@ const NOT_RECORDED: &[(&str, &[&str])] = &[
         &["WriteAudit", "FencePartition", "RunStep", "EraseGiftDataStep", "CheckSessions", "EraseGifts"],
     ),
     ("the recorded clusters have no further node", &["AddNode"]),
-    ("no release has it yet", &["DeleteTopic", "Scrub", "ReissueVoucher"]),
+    ("no release has it yet", &["DeleteTopic", "Scrub", "ReissueVoucher", "Wait", "CloseChildren"]),
 ];
 
 #[test]

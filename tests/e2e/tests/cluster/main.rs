@@ -5,7 +5,7 @@
 //! - Faults: `failover`, `restart`, `load_limits`, `memory_cap`, `data_directory`.
 //! - Monitoring: `health`, `canary`, `late`, `idle`, `top`.
 //! - Operations: `setup`, `membership`, `scaling`, `upgrade`, `migrate`, `reload`, `rerun`, `stop`.
-//! - Clients and tools: `cli`, `output`, `python`, `loadtest`.
+//! - Clients and tools: `cli`, `links_cli`, `output`, `python`, `loadtest`.
 //! - Commands in the docs: `tutorial`, `manual`.
 
 mod canary;
@@ -15,6 +15,7 @@ mod failover;
 mod health;
 mod idle;
 mod late;
+mod links_cli;
 mod load_limits;
 mod loadtest;
 mod manual;

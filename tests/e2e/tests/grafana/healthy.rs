@@ -64,6 +64,9 @@ async fn every_expression_returns_a_series_and_no_alert_is_raised() {
     let client = client::Client::connect(scene.cluster.endpoints().join(",")).await.unwrap();
     scene.session(1).schedule(record::request("held", "paused", in_ms(7_200_000))).await.unwrap();
     client.pause_topic(v1::PauseTopicRequest { name: "paused".into(), ..Default::default() }).await.unwrap();
+    let open =
+        v1::ScheduleRequest { children: Some(v1::Children::default()), ..record::request("open", "panels", in_ms(0)) };
+    client.send(open).await.unwrap();
     let rule = Some(Rule::Every(prost_types::Duration { seconds: 5, nanos: 0 }));
     let trigger = Some(Template { topic: "panels".into(), ..Template::default() });
     let series = Some(Series { id: "often".into(), rule, trigger, ..Series::default() });

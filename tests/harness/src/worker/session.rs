@@ -274,6 +274,10 @@ fn said(act: &Act) -> (Report, Option<v1::delivery_outcome::Outcome>) {
     };
     match act {
         Act::Succeed => (Report::Success, Some(Outcome::Success(v1::Success::default()))),
+        Act::Output(output) => {
+            let success = v1::Success { output: output.clone().into(), ..v1::Success::default() };
+            (Report::Success, Some(Outcome::Success(success)))
+        }
         Act::Retry(after) => (Report::Retry, Some(Outcome::Retry(failure(*after)))),
         Act::Fail => (Report::Fail, Some(Outcome::Fail(failure(None)))),
         Act::Hold => (Report::Success, None),
@@ -301,5 +305,6 @@ fn lease(reported: &Reported) -> v1::HeldLease {
         generation: reported.generation,
         token: reported.token,
         attempt: reported.attempt,
+        progress: None,
     }
 }

@@ -381,6 +381,7 @@ impl World {
                     self.coverage.runs_alone += u64::from(delivery.run_alone);
                     self.record(Recorded::Delivery(sent));
                     self.dispatched(stream, delivery);
+                    self.links.iter_mut().for_each(|links| links.model.delivered(delivery));
                 }
                 self.send_down(stream, Message::Deliveries(v1::Deliveries { deliveries }));
             }

@@ -46,6 +46,7 @@ use crate::world::openraft::types::node_of;
 use crate::world::steps::Link;
 use crate::world::workloads::caller::Caller;
 use crate::world::workloads::gifts::{self, Gifts};
+use crate::world::workloads::links::Links;
 use crate::world::workloads::sales::{self, Sales};
 use crate::world::workloads::topics::Topics;
 use crate::world::workloads::worker::Worker;
@@ -102,6 +103,8 @@ pub struct World {
     pub sales: Option<Box<Sales>>,
     /// The workload that changes topic settings, if the run has it.
     pub topics: Option<Box<Topics>>,
+    /// The workload of linked triggers, if the run has it.
+    pub links: Option<Box<Links>>,
     /// The connection to the other partitions, if the run has several.
     pub link: Option<Box<Link>>,
     /// Executors.
@@ -179,6 +182,7 @@ impl World {
             gifts: Gifts::of(seed, epoch / 1_000),
             sales: Sales::of(seed),
             topics,
+            links: Links::of(seed),
             link,
             cluster: setting.map(|setting| Box::new(Cluster::new(setting))),
             workers,

@@ -274,6 +274,9 @@ impl World {
             let Some(payload) = payload else { continue };
             let level = node.machine.level();
             let applied = node.machine.apply(*index, payload.clone(), &mut overlay).map_err(|halt| halt.to_string())?;
+            if let Some(links) = &mut self.links {
+                links.applied(payload, &applied, &overlay);
+            }
             raised += u64::from(applied.level > level);
             self.coverage.levels_raised_from_previous += u64::from(level == LEVEL_PREVIOUS && applied.level > level);
             all.push((*index, payload, applied));

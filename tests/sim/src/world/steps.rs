@@ -171,7 +171,7 @@ impl World {
             coverage.debits_refused_across += u64::from(movement.refused);
             coverage.refunds_across += u64::from(movement.kind() == domain::wallet::Kind::Refund);
         }
-        self.end_step(number, Done::Success { business: encoded(result) });
+        self.end_step(number, Done::success(encoded(result)));
     }
 
     fn end_step(&mut self, number: u64, result: Done) {

@@ -18,6 +18,7 @@ use scheduler::reply::{Outcome as State, Receipt, Refusal, Reply};
 use scheduler::time::{Delay, Timestamp};
 use tonic::Code;
 
+use crate::world::workloads::links;
 use crate::world::{Response, endpoint};
 
 /// Converts a timestamp to its message.
@@ -57,6 +58,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
     let run_alone = record.runs_alone();
+    let (child_counts, dependencies) = (links::child_counts(&record), links::dependencies(&record));
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
     let max_run_ms = topic.settings.max_run_ms;
     v1::Delivery {
@@ -81,6 +83,8 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         max_run_time: (max_run_ms > 0).then(|| length(Delay::from_millis(max_run_ms))),
         created: Some(moment(Timestamp::from_millis(record.created))),
         no_earlier_effect,
+        child_counts,
+        dependencies,
     }
 }
 
@@ -90,13 +94,14 @@ pub fn run_internal(delivery: Delivery) -> Outcome {
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
     Outcome {
         sequence: delivery.row.position.generation.number(),
-        result: Done::Success { business: record.payload },
+        result: Done::success(record.payload),
         lease: HeldLease {
             namespace: delivery.topic.namespace.clone(),
             id: delivery.row.id,
             generation: delivery.row.position.generation,
             token: delivery.token,
             attempt: delivery.row.attempt,
+            progress: None,
         },
     }
 }
@@ -126,6 +131,7 @@ pub fn held(lease: v1::HeldLease) -> HeldLease {
         generation: Generation::from_number(lease.generation),
         token: token_of(lease.token),
         attempt: lease.attempt,
+        progress: None,
     }
 }
 
@@ -138,6 +144,7 @@ pub fn lease(lease: HeldLease) -> v1::HeldLease {
         generation: lease.generation.number(),
         token: Some(token(lease.token)),
         attempt: lease.attempt,
+        progress: None,
     }
 }
 
@@ -155,7 +162,10 @@ pub fn extended(extended: Extended) -> v1::ExtendResults {
 pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
     use v1::delivery_outcome::Outcome as Given;
     let result = match outcome.outcome {
-        Some(Given::Success(success)) => done(&outcome.id, success.result)?,
+        Some(Given::Success(v1::Success { result, output })) => match done(&outcome.id, result)? {
+            Done::Success { business, .. } => Done::Success { business, output },
+            other => other,
+        },
         Some(Given::Retry(failure)) => {
             let after = failure.retry_after.and_then(|after| Duration::try_from(after).ok()).unwrap_or_default();
             let hints = Hints { at_least: failure.at_least, at_once: false, no_effect: failure.no_effect };
@@ -184,6 +194,7 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
             generation: outcome.generation,
             token: outcome.token,
             attempt: outcome.attempt,
+            progress: None,
         }),
         result,
     })
@@ -194,7 +205,7 @@ fn done(trigger: &str, result: Option<prost_types::Any>) -> Result<Done, String>
     let Some(result) = result else {
         return match results::is_needed(trigger) {
             true => Err(format!("{trigger}: expected what came of it")),
-            false => Ok(Done::Success { business: bytes::Bytes::new() }),
+            false => Ok(Done::success(bytes::Bytes::new())),
         };
     };
     let command = domain::Command::decode(&result.value[..]).map_err(|error| format!("{trigger}: {error}"))?;
@@ -289,8 +300,10 @@ fn refused(refusal: &Refusal) -> Error {
         Refusal::TooManyTopics { .. } | Refusal::TooManyNamespaces { .. } => {
             (Code::FailedPrecondition, Reason::TooManyTopics)
         }
-        // No caller here sends a Transact.
-        Refusal::Invalid { .. } | Refusal::Operation { .. } => (Code::InvalidArgument, Reason::InvalidField),
+        // The history records no Transact and no link, so their exact reasons do not matter.
+        Refusal::Invalid { .. } | Refusal::Operation { .. } | Refusal::Link { .. } => {
+            (Code::InvalidArgument, Reason::InvalidField)
+        }
         Refusal::Business(_) => (Code::FailedPrecondition, Reason::DomainRefused),
     };
     error(code, reason, refusal.to_string(), None, None)

@@ -1,26 +1,46 @@
 //! `bosingak trigger explain`: shows why a trigger is waiting, and suggests commands.
 
-use proto::v1::{GetRequest, GetTopicRequest, ListBacklogRequest, TopicBacklog, TopicLimits, Trigger, TriggerState};
+use client::Client;
+use futures::StreamExt;
+use proto::v1::{
+    GetRequest, GetTopicRequest, ListBacklogRequest, ListRequest, TopicBacklog, TopicLimits, Trigger, TriggerFilter,
+    TriggerState,
+};
 
+use super::links;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::timestamp;
 use crate::scheduling::backlog::{Finding, executor_command};
 use crate::scheduling::pause;
 
+/// The number of blocked triggers that are followed.
+const CHAIN_MAX: usize = 20;
+
 pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
     let client = &context.client;
-    let trigger = client.get(GetRequest { id, ..Default::default() }).await?;
-    let (topic, partition) = (trigger.topic.clone(), trigger.receipt.as_ref().map(|receipt| receipt.partition));
-    let mut backlog = client.send(ListBacklogRequest { topic: topic.clone(), partition, ..Default::default() }).await?;
-    // Internal topics cannot be read, and have no limits.
-    let limits =
-        client.get_topic(GetTopicRequest { name: topic, ..Default::default() }).await.ok().and_then(|it| it.limits);
-    let now = backlog.as_of.unwrap_or_default();
-    let is_due = trigger.retry_at.or(trigger.due).is_some_and(|at| (at.seconds, at.nanos) <= (now.seconds, now.nanos));
-    let mut findings = vec![state(&trigger, is_due)];
-    if matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) && !trigger.delivered {
-        findings.extend(obstacles(&backlog.topics.pop().unwrap_or_default(), &limits.unwrap_or_default(), is_due));
+    let mut next = Some(client.get(GetRequest { id, ..Default::default() }).await?);
+    let mut findings = Vec::new();
+    while let Some(trigger) = next.take() {
+        let Some(obstacles) = links::obstacles(&trigger) else {
+            findings.extend(unblocked(client, &trigger).await?);
+            break;
+        };
+        if findings.len() == CHAIN_MAX {
+            let text = format!("{} is blocked too; the chain continues there", trigger.id);
+            findings.push(Finding { text, command: command(&trigger, "trigger explain") });
+            break;
+        }
+        let is_open = trigger.child_counts.is_some_and(|counts| !counts.closed);
+        let close = if is_open { command(&trigger, "trigger close-children") } else { String::new() };
+        findings.push(Finding { text: format!("{} waits for {obstacles}", trigger.id), command: close });
+        match first_obstacle(client, &trigger).await {
+            Ok(obstacle) => next = obstacle,
+            Err(error) => findings.push(Finding {
+                text: format!("the trigger that it waits for is unknown: {error}"),
+                command: String::new(),
+            }),
+        }
     }
     if context.out.is_json() {
         context.out.list("findings", findings.iter().map(Finding::to_json).collect(), None)?;
@@ -30,25 +50,77 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
     Ok(0)
 }
 
+/// Returns a trigger that a blocked one waits for: a dependency, a holder of its key, or a child.
+async fn first_obstacle(client: &Client, trigger: &Trigger) -> Result<Option<Trigger>, client::Error> {
+    let mut named = trigger.blocked.iter().flat_map(|blocked| blocked.dependencies.iter().chain(&blocked.key_holders));
+    if let Some(id) = named.next() {
+        return client.get(GetRequest { id: id.clone(), ..Default::default() }).await.map(Some);
+    }
+    if trigger.child_counts.is_none_or(|counts| counts.pending == 0) {
+        return Ok(None);
+    }
+    // A dead letter comes first, because it needs an operator.
+    let dead = trigger.children.filter(|it| it.wait_for_dead_letters).map(|_| TriggerState::DeadLettered);
+    let lists = dead.into_iter().chain([TriggerState::Fired, TriggerState::Scheduled]).map(|state| {
+        let labels = [("parent".to_owned(), trigger.id.clone())].into();
+        let filter = Some(TriggerFilter { labels, states: vec![state.into()], ..Default::default() });
+        client.list_all(ListRequest { filter, page_size: 1, ..Default::default() })
+    });
+    let mut children = std::pin::pin!(futures::stream::iter(lists).flatten());
+    let after = client.policy().total;
+    tokio::time::timeout(after, children.next()).await.map_err(|_| client::Error::TimedOut { after })?.transpose()
+}
+
+/// Returns the findings for a trigger that no other one blocks.
+async fn unblocked(client: &Client, trigger: &Trigger) -> Result<Vec<Finding>, Failure> {
+    let (topic, partition) = (trigger.topic.clone(), trigger.receipt.as_ref().map(|receipt| receipt.partition));
+    let mut backlog = client.send(ListBacklogRequest { topic: topic.clone(), partition, ..Default::default() }).await?;
+    // Internal topics cannot be read, and have no limits.
+    let limits =
+        client.get_topic(GetTopicRequest { name: topic, ..Default::default() }).await.ok().and_then(|it| it.limits);
+    let now = backlog.as_of.unwrap_or_default();
+    let is_due = trigger.retry_at.or(trigger.due).is_some_and(|at| (at.seconds, at.nanos) <= (now.seconds, now.nanos));
+    let mut findings = vec![state(trigger, is_due)];
+    if matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) && !trigger.delivered {
+        findings.extend(obstacles(&backlog.topics.pop().unwrap_or_default(), &limits.unwrap_or_default(), is_due));
+    }
+    if trigger.blocks_others {
+        let text = "other triggers wait until it is requeued or dropped; a drop cancels those that depend on it".into();
+        findings.push(Finding { text, command: command(trigger, "dead-letter drop") });
+    }
+    Ok(findings)
+}
+
+/// Returns the command line that applies `verb` to a trigger.
+fn command(trigger: &Trigger, verb: &str) -> String {
+    format!("bosingak -n {} {verb} '{}'", trigger.namespace, trigger.id.replace('\'', r"'\''"))
+}
+
 fn state(trigger: &Trigger, is_due: bool) -> Finding {
     let Trigger { namespace, id, attempt, last_error, .. } = trigger;
     let receipt = trigger.receipt.clone().unwrap_or_default();
     let (due, decided) = (timestamp::show(trigger.due), timestamp::show(receipt.decided));
-    let command = |verb: &str| format!("bosingak -n {namespace} {verb} '{}'", id.replace('\'', r"'\''"));
     let text = match trigger.state() {
         TriggerState::Completed => format!("{id} was completed at {decided} by {}", receipt.executor),
+        TriggerState::Cancelled if !last_error.is_empty() => format!("{id} was cancelled at {decided}: {last_error}"),
         TriggerState::Cancelled => format!("{id} was cancelled at {decided}"),
         TriggerState::Aborted => format!("{id} was aborted at {decided}: {}", super::abort::execution(&receipt)),
         TriggerState::DeadLettered => {
-            let command = command("dead-letter requeue");
+            let command = command(trigger, "dead-letter requeue");
             return Finding { text: format!("{id} was dead-lettered at {decided}: {last_error}"), command };
         }
-        _ if trigger.delivered => format!("{id} is with an executor, in attempt {}", attempt + 1),
+        _ if trigger.delivered => {
+            let progress = trigger.progress.as_ref().map(|progress| format!(", at {}", links::progress(progress)));
+            format!("{id} is with an executor, in attempt {}{}", attempt + 1, progress.unwrap_or_default())
+        }
         _ if *attempt > 0 || trigger.retry_at.is_some() => {
             // A snooze uses no attempt.
             let cause = if *attempt > 0 { format!("attempt {attempt} failed") } else { "it was snoozed".to_owned() };
             let text = format!("{id} is retried from {}; {cause}: {last_error}", timestamp::show(trigger.retry_at));
-            return Finding { text, command: if is_due { String::new() } else { command("trigger retry-now") } };
+            return Finding {
+                text,
+                command: if is_due { String::new() } else { command(trigger, "trigger retry-now") },
+            };
         }
         _ if is_due => format!("{id} has been due since {due}"),
         _ if is_parked_round(trigger) => {

@@ -38,6 +38,9 @@ pub struct Filter {
 pub struct Options {
     #[command(flatten)]
     filter: Filter,
+    /// Only triggers that wait for dependencies, children or a slot of a concurrency key.
+    #[arg(long)]
+    blocked: bool,
     /// The maximum number of results; 0 means no limit.
     #[arg(long, default_value_t = 1_000, value_name = "N")]
     limit: u32,
@@ -109,13 +112,14 @@ impl Filter {
             due_from: moment("--due-from", &self.due_from)?,
             due_to: moment("--due-to", &self.due_to)?,
             labels: label_map(&self.labels)?,
+            blocked: false,
         })
     }
 }
 
 pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
     let mut request = ListRequest {
-        filter: Some(options.filter.to_proto()?),
+        filter: Some(TriggerFilter { blocked: options.blocked, ..options.filter.to_proto()? }),
         page_token: options.page_token,
         ..ListRequest::default()
     };
@@ -127,7 +131,9 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
             0 => PAGE,
             limit => limit.saturating_sub(have).clamp(1, PAGE),
         };
-        let page = context.client.list(request.clone()).await?;
+        let mut page = context.client.list(request.clone()).await?;
+        // Releases before 0.4.0 ignore this filter, and the ids may be piped into `trigger cancel`.
+        page.triggers.retain(|trigger| !options.blocked || trigger.blocked.is_some());
         have = have.saturating_add(u32::try_from(page.triggers.len()).unwrap_or(u32::MAX));
         triggers.extend(page.triggers);
         request.page_token = page.next_page_token;

@@ -4,13 +4,18 @@ mod abort;
 mod batch;
 mod debounce;
 mod explain;
+mod links;
 pub mod list;
 pub mod schedule;
 mod transact;
+mod wait;
 mod watch;
 
 use clap::Subcommand;
-use proto::v1::{GetRequest, Priority, RescheduleRequest, RetryNowRequest, RunNowRequest, Trigger, TriggerState};
+use proto::v1::{
+    CloseChildrenRequest, GetRequest, Priority, RescheduleRequest, RetryNowRequest, RunNowRequest, Trigger,
+    TriggerState,
+};
 
 use crate::common::context::Context;
 use crate::common::duration;
@@ -35,9 +40,25 @@ pub enum Verb {
         /// The id of the trigger.
         id: String,
     },
+    /// Waits until a trigger has ended or is a dead letter, and prints its output.
+    ///
+    /// A pipe or a file gets the output unchanged. With -o json, the whole trigger is printed.
+    ///
+    /// Exit codes: 0 if it has completed, 4 for another ending, 6 at the deadline, and 3 for an unknown id.
+    Wait(wait::Options),
+    /// Lets a parent fire once all its children have ended.
+    CloseChildren {
+        /// The id of the parent.
+        id: String,
+        /// Fails if the trigger has another generation; 0 skips the check.
+        #[arg(long, default_value_t = 0, value_name = "GENERATION")]
+        expected: u64,
+    },
     /// Lists triggers in order of partition, topic, priority and due time.
     List(list::Options),
     /// Explains why a trigger is waiting, and suggests what to do.
+    ///
+    /// If other triggers block it, they are followed to the first one that is not blocked.
     Explain {
         /// The id of the trigger.
         id: String,
@@ -85,6 +106,14 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Debounce(options) => debounce::run(context, *options).await,
         Verb::Transact(options) => transact::run(context, options).await,
         Verb::Get { id } => get(context, id).await,
+        Verb::Wait(options) => wait::run(context, options).await,
+        Verb::CloseChildren { id, expected } => {
+            let request = CloseChildrenRequest { id: id.clone(), expected_generation: expected, ..Default::default() };
+            let answer = context.client.close_children(request).await?;
+            let text = answer.child_counts.map_or_else(|| "it has ended".to_owned(), links::counts);
+            context.out.print(&answer, &format!("{}: {text}", clean(&id)))?;
+            Ok(0)
+        }
         Verb::Explain { id } => explain::run(context, id).await,
         Verb::List(options) => list::run(context, options).await,
         Verb::Cancel(options) => batch::cancel(context, options).await,
@@ -111,7 +140,15 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::RunNow { id, expected } => {
             let request = RunNowRequest { id: id.clone(), expected_generation: expected, ..RunNowRequest::default() };
             let answer = context.client.run_now(request).await?;
-            context.out.print(&answer, &format!("{} fires now, generation {}", clean(&id), answer.generation))?;
+            // The response does not show obstacles. The call has succeeded even if this read fails.
+            let trigger = context.client.get(GetRequest { id: id.clone(), ..GetRequest::default() }).await;
+            let text = match trigger.ok().as_ref().and_then(links::obstacles) {
+                Some(obstacles) => {
+                    format!("{id} is due now, generation {}, but waits for {obstacles}", answer.generation)
+                }
+                None => format!("{id} fires now, generation {}", answer.generation),
+            };
+            context.out.print(&answer, &clean(&text))?;
             Ok(0)
         }
     }
@@ -179,8 +216,14 @@ fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
         ("RETRY AT", timestamp::both(trigger.retry_at)),
         ("CREATED", timestamp::show(trigger.created)),
         ("TRACEPARENT", clean(&trigger.traceparent)),
-        ("PAYLOAD", payload_of(trigger)),
     ];
+    rows.extend(links::detail(trigger));
+    // A completed trigger has an output and no payload.
+    rows.push(match trigger.state() {
+        TriggerState::Completed if trigger.unreadable => ("OUTPUT", UNREADABLE.to_owned()),
+        TriggerState::Completed => ("OUTPUT", payload(&trigger.output)),
+        _ => ("PAYLOAD", payload_of(trigger)),
+    });
     if let Some(receipt) = &trigger.receipt {
         let outcome = receipt.outcome().as_str_name().trim_start_matches("OUTCOME_").to_owned();
         rows.push(("FIRED", timestamp::both(receipt.fired)));

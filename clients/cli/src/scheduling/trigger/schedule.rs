@@ -1,11 +1,12 @@
 //! `bosingak trigger schedule`: schedules one trigger from options, or many from lines of JSON.
 
 use std::borrow::Cow;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::new_id;
+use client::{Error, id_for, new_id};
 use prost::Name;
 use proto::v1::{
     IfExists, LatePolicy, Outcome, Priority, Receipt, ScheduleRequest, ScheduleResponse, TriggerState, When, when,
@@ -20,6 +21,7 @@ use crate::common::when::WhenOptions;
 use crate::common::{duration, json, text_file, timestamp, when as words};
 use crate::scheduling::retry::RetryOptions;
 use crate::scheduling::trigger::batch::Results;
+use crate::scheduling::trigger::links::Links;
 use crate::scheduling::trigger::list::{label, label_map};
 use crate::scheduling::trigger::state_name;
 
@@ -39,6 +41,8 @@ pub struct Options {
     when: WhenOptions,
     #[command(flatten)]
     content: Content,
+    #[command(flatten)]
+    links: Links,
     /// The rule for an id that is already in use. With --batch, the default for lines without a rule.
     #[arg(long, value_enum, value_name = "RULE")]
     if_exists: Option<Rule>,
@@ -50,7 +54,7 @@ pub struct Options {
     /// the protocol, a line may have `payloadText`, and `at` or `in` as on the command line.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "id", "what", "when", "labels", "shard_key",
         "priority", "max_attempts", "initial_backoff", "max_backoff", "skip_when_later_than", "local_policy",
-        "traceparent", "request_id"])]
+        "traceparent", "request_id", "Links"])]
     batch: Option<PathBuf>,
 }
 
@@ -127,13 +131,15 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     if let Some(file) = &options.batch {
         return batch(context, file, if_exists).await;
     }
+    let content = options.links.added_to(options.content.request()?);
+    let generated = || if if_exists == IfExists::Restart { String::new() } else { id_for(&content, new_id()) };
     let request = ScheduleRequest {
         topic: options.topic.unwrap_or_default(),
-        id: options.id.unwrap_or_else(|| if if_exists == IfExists::Restart { String::new() } else { new_id() }),
-        when: Some(options.when.required()?),
+        id: options.id.unwrap_or_else(generated),
+        when: if content.has_links() { options.when.when()? } else { Some(options.when.required()?) },
         if_exists: if_exists.into(),
         request_id: options.request_id.unwrap_or_default(),
-        ..options.content.request()?
+        ..content
     };
     let answer = context.client.schedule_request(request).await?;
     context.out.print(&answer, &sentence(&answer, if_exists))?;
@@ -220,23 +226,28 @@ async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Resul
         item.set_if_exists(if_exists);
     }
     let (mut results, mut ended) = (Results::new(), 0);
+    // Once an item has failed temporarily, later items of its key are not sent. A second run then keeps their order.
+    let mut stopped: HashMap<_, Error> = HashMap::new();
+    let key = |item: &ScheduleRequest| item.concurrency.as_ref().map(|it| (item.namespace.clone(), it.key.clone()));
     for chunk in items.chunks(BATCH) {
-        let answers = match context.client.batch_schedule(chunk.to_vec()).await {
-            Ok(answers) => answers,
-            Err(error) => {
-                // Every item has an id, given or generated. Report it, so that the caller can retry safely.
-                chunk.iter().for_each(|item| results.failed(&item.id, error.clone()));
-                continue;
-            }
-        };
-        for (item, answer) in chunk.iter().zip(answers) {
-            match answer {
+        let held: Vec<Option<Error>> = chunk.iter().map(|item| stopped.get(&key(item)?).cloned()).collect();
+        let sent = chunk.iter().zip(&held).filter(|(_, error)| error.is_none()).map(|(item, _)| item.clone());
+        let answers = context.client.batch_schedule(sent.collect()).await;
+        // Every item has an id, given or generated. Report it, so that the caller can retry safely.
+        let mut answers = answers.unwrap_or_else(|error| vec![Err(error); chunk.len()]).into_iter();
+        for (item, held) in chunk.iter().zip(held) {
+            match held.map(Err).or_else(|| answers.next()).expect("every item that was sent has a result") {
                 Ok(answer) => {
                     ended += usize::from(has_ended(&answer));
                     warn_if_ended(context.out.format, &answer, item.if_exists());
                     results.done(&answer.id, json::value(&answer)?, sentence(&answer, item.if_exists()));
                 }
-                Err(error) => results.failed(&item.id, error),
+                Err(error) => {
+                    let is_temporary =
+                        error.is_retryable() || error.reason().is_some_and(|it| it.as_str() == "QUOTA_EXCEEDED");
+                    stopped.extend(key(item).filter(|_| is_temporary).map(|key| (key, error.clone())));
+                    results.failed(&item.id, error);
+                }
             }
         }
     }
@@ -285,14 +296,14 @@ fn invalid(error: JsonError) -> Failure {
 fn item(line: &str) -> Result<ScheduleRequest, Failure> {
     let line = Document::parse(line).map_err(invalid)?;
     let mut request = read_timed(line.json(), |request: &mut ScheduleRequest| &mut request.when)?;
-    if request.when.is_none() {
+    if request.when.is_none() && !request.has_links() {
         return Err(Failure::error("a due time is required: at, in or when"));
     }
     if request.topic.is_empty() {
         return Err(Failure::error("topic: is missing"));
     }
     if request.id.is_empty() && !request.restarts() {
-        request.id = new_id();
+        request.id = id_for(&request, new_id());
     }
     Ok(request)
 }

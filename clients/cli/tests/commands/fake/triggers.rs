@@ -125,7 +125,28 @@ impl SchedulerService for Fake {
 
     async fn get(&self, request: Request<GetRequest>) -> Answer<GetResponse> {
         let id = accepted(request.into_inner().id)?;
-        ok(GetResponse { trigger: Some(trigger(&id)) })
+        // `link-N` depends on `link-N+1`, without end.
+        let next = id.strip_prefix("link-").and_then(|number| number.parse::<u32>().ok());
+        let blocked = next.map(|n| Blocked { dependencies: vec![format!("link-{}", n + 1)], ..Blocked::default() });
+        ok(GetResponse { trigger: Some(Trigger { blocked, ..trigger(&id) }) })
+    }
+
+    async fn wait(&self, request: Request<WaitRequest>) -> Answer<WaitResponse> {
+        let id = accepted(request.into_inner().id)?;
+        let output = match id.as_str() {
+            "binary" => (0..=255).collect(),
+            "sealed" => Default::default(),
+            _ => r#"{"rows":42}"#.into(),
+        };
+        let state = TriggerState::Completed.into();
+        let trigger = Trigger { state, output, unreadable: id == "sealed", ..trigger(&id) };
+        ok(WaitResponse { trigger: Some(trigger), ended: true })
+    }
+
+    async fn close_children(&self, request: Request<CloseChildrenRequest>) -> Answer<CloseChildrenResponse> {
+        refused(&request.into_inner().id)?;
+        let counts = ChildCounts { closed: true, total: 10, pending: 4, completed: 3, failed: 2, cancelled: 1 };
+        ok(CloseChildrenResponse { child_counts: Some(counts) })
     }
 
     /// Lists five triggers in pages.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use proto::v1;
 use scheduler::command::Abort;
 use scheduler::dispatcher::{Delivery, Extended, HeldLease, Hello, Outcome, OutcomeResult, SessionId, Welcome};
 use scheduler::lane::{Generation, LaneId, Position};
@@ -107,8 +108,15 @@ pub enum Event {
     Holds {
         rows: Vec<(LaneId, Position)>,
         /// One value for each row, in order.
-        reply: oneshot::Sender<Vec<bool>>,
+        reply: oneshot::Sender<Vec<Holding>>,
     },
+}
+
+/// The response to [`Event::Holds`] for one row.
+#[derive(Default)]
+pub struct Holding {
+    pub is_held: bool,
+    pub progress: Option<v1::Progress>,
 }
 
 /// The response to [`Event::ShareReports`].

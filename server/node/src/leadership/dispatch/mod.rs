@@ -31,7 +31,7 @@ use scheduler::time::{Delay, Now, Timestamp, Uptime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-pub use messages::{Event, Handle, Outbound, ShareReports};
+pub use messages::{Event, Handle, Holding, Outbound, ShareReports};
 pub use outbox::{Outbox, Unread, encoding_outbox, outbox};
 pub use pollers::{Activity, PollerName, is_poller};
 pub use standing::Standing;
@@ -486,7 +486,7 @@ impl Runner {
                 assignments.into_iter().for_each(|it| self.driver.dispatcher.assign_share(it))
             }
             Event::Holds { rows, reply } => {
-                let held = rows.into_iter().map(|(lane, position)| self.driver.dispatcher.holds(lane, position));
+                let held = rows.into_iter().map(|(lane, position)| self.holding(lane, position));
                 let _ = reply.send(held.collect());
             }
         }

@@ -5,12 +5,14 @@ use std::collections::HashSet;
 use std::time::Instant;
 
 use scheduler::dispatcher::{Cause, Status};
+use scheduler::lane::{LaneId, Position};
 use scheduler::time::Timestamp;
 
-use super::Runner;
 use super::pollers::TopicName;
+use super::{Holding, Runner};
 use crate::leadership::targets::Targets;
 use crate::metrics::lateness::Lateness;
+use crate::wire::progress;
 
 /// The state of a dispatcher after it has dispatched all that it could.
 pub struct Standing {
@@ -62,6 +64,14 @@ impl Runner {
             is_proposing,
             renewals: self.renewals,
             wake: wake.map(|at| now.time.after(at.since(now.up))),
+        }
+    }
+
+    pub(super) fn holding(&self, lane: LaneId, position: Position) -> Holding {
+        let dispatcher = &self.driver.dispatcher;
+        Holding {
+            is_held: dispatcher.holds(lane, position),
+            progress: dispatcher.progress(lane, position).map(progress),
         }
     }
 

@@ -1,4 +1,5 @@
-//! Decrypts sealed payloads before delivery. A trigger whose payload cannot be decrypted becomes a dead letter.
+//! Decrypts sealed payloads, and the outputs of dependencies, before delivery. If that fails, the trigger becomes a
+//! dead letter.
 
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
@@ -8,7 +9,6 @@ use scheduler::record::Trigger;
 
 use super::Runner;
 use crate::security::payload_keys::Keyring;
-use crate::security::vault::Unreadable;
 
 /// The executor name in the receipts of such dead letters.
 const EXECUTOR: &str = "bosingakd";
@@ -24,9 +24,9 @@ impl Runner {
         let Action::Deliver { session, deliveries } = action else { return false };
         let mut failures = Vec::new();
         deliveries.retain_mut(|delivery| {
-            let opened = open(&self.context.keyring, delivery).is_ok();
-            failures.extend((!opened).then(|| failure(delivery)));
-            opened
+            let opened = open(&self.context.keyring, delivery);
+            failures.extend(opened.err().map(|what| failure(delivery, what)));
+            opened.is_ok()
         });
         if failures.is_empty() {
             return false;
@@ -39,10 +39,20 @@ impl Runner {
     }
 }
 
-fn open(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), Unreadable> {
-    if payload_of(&delivery.row.value).is_some_and(is_sealed) {
-        let mut trigger = Trigger::decode(delivery.row.value.clone()).map_err(|_| Unreadable)?;
-        trigger.payload = keyring.open(&delivery.topic.namespace, trigger.payload)?;
+/// Decrypts the row of a delivery. The error names the part that cannot be decrypted.
+fn open(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), &'static str> {
+    if !delivery.row.has_links && !payload_of(&delivery.row.value).is_some_and(is_sealed) {
+        return Ok(());
+    }
+    let mut trigger = Trigger::decode(delivery.row.value.clone()).map_err(|_| "the payload")?;
+    let dependencies = trigger.links.iter_mut().flat_map(|links| &mut links.dependencies);
+    let outputs = dependencies.map(|dependency| ("the output of a dependency", &mut dependency.output));
+    let mut has_changed = false;
+    for (what, part) in [("the payload", &mut trigger.payload)].into_iter().chain(outputs) {
+        has_changed |= is_sealed(part);
+        *part = keyring.open(&delivery.topic.namespace, std::mem::take(part)).map_err(|_| what)?;
+    }
+    if has_changed {
         delivery.row.value = trigger.encode_to_vec().into();
     }
     Ok(())
@@ -61,9 +71,10 @@ fn payload_of(mut value: &[u8]) -> Option<&[u8]> {
     }
 }
 
-fn failure(Delivery { topic, row, token, .. }: &Delivery) -> Outcome {
+fn failure(Delivery { topic, row, token, .. }: &Delivery, what: &str) -> Outcome {
     let (namespace, generation) = (topic.namespace.clone(), row.position.generation);
-    let error = format!("the payload is sealed, and the leader's {namespace}.key is missing or holds another key");
-    let lease = HeldLease { namespace, id: row.id.clone(), generation, token: *token, attempt: row.attempt };
+    let error = format!("{what} is sealed, and the leader's {namespace}.key is missing or holds another key");
+    let lease =
+        HeldLease { namespace, id: row.id.clone(), generation, token: *token, attempt: row.attempt, progress: None };
     Outcome { sequence: 0, lease, result: Done::Fail { error } }
 }

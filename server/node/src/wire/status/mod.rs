@@ -7,7 +7,8 @@
 use std::collections::HashMap;
 
 use prost::Message;
-use scheduler::reply::{Receipt, Refusal};
+use scheduler::command::Links;
+use scheduler::reply::{LinkProblem, Receipt, Refusal};
 use scheduler::time::Timestamp;
 use tonic::{Code, Status};
 use tonic_types::pb;
@@ -278,6 +279,7 @@ fn refused(partition: u32, refusal: Refusal, details: &mut Details) -> Reason {
             details.bad_request(vec![Violation { field: field.into(), description: expected.into() }]);
             Reason::InvalidField
         }
+        Refusal::Link { id, problem } => refused_link(&id, problem, details),
         Refusal::Operation { index, refusal } => {
             details.metadata("operation", index);
             details.within = format!("operations[{index}].");
@@ -285,6 +287,22 @@ fn refused(partition: u32, refusal: Refusal, details: &mut Details) -> Reason {
         }
         Refusal::Business(_) => Reason::DomainRefused,
     }
+}
+
+/// `what` and `id` show that the error concerns a dependency or a parent, and not the trigger of the request.
+fn refused_link(id: &str, problem: LinkProblem, details: &mut Details) -> Reason {
+    let (what, reason, max) = match problem {
+        LinkProblem::UnknownDependency => ("dependency", Reason::NotFound, None),
+        LinkProblem::FailedDependency => ("dependency", Reason::WrongState, None),
+        LinkProblem::TooManyDependents => ("dependency", Reason::LimitReached, Some(Links::DEPENDENTS_MAX)),
+        LinkProblem::UnknownParent => ("parent", Reason::NotFound, None),
+        LinkProblem::NotParent | LinkProblem::FinishedParent => ("parent", Reason::WrongState, None),
+        LinkProblem::TooManyChildren => ("parent", Reason::LimitReached, Some(Links::CHILDREN_MAX as usize)),
+    };
+    details.metadata("what", what);
+    details.metadata("id", id);
+    max.into_iter().for_each(|max| details.metadata("max", max));
+    reason
 }
 
 #[derive(Default)]

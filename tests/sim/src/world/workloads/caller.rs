@@ -137,9 +137,8 @@ impl World {
         if self.change_setting(number) || self.quiet {
             return;
         }
-        if let Some((ask, about)) =
-            self.invent_purchase().or_else(|| self.invent_top_up()).or_else(|| self.invent_gift(number))
-        {
+        let business = self.invent_purchase().or_else(|| self.invent_top_up()).or_else(|| self.invent_gift(number));
+        if let Some((ask, about)) = business.or_else(|| self.invent_link()) {
             return self.begin_call(number, ask, about);
         }
         let (ask, recorded) = self.invent(number);

@@ -2,6 +2,7 @@
 
 pub mod caller;
 pub mod gifts;
+pub mod links;
 pub mod sales;
 pub mod topics;
 pub mod worker;

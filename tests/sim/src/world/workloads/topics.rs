@@ -238,7 +238,7 @@ impl World {
         let node = &self.nodes[leader];
         let due = Position::end_of(node.machine.watermark());
         node.machine.topics().iter().find_map(|topic| {
-            let waits = Class::ALL.into_iter().any(|class| {
+            let waits = Class::DELIVERED.into_iter().any(|class| {
                 let released = topic.lanes[class as usize].released;
                 let lane = LaneId::new(topic.id, class);
                 released.is_some_and(|from| {

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use checkers::convert;
 use checkers::effects::Effect;
 use checkers::history::{Completion, Event as Recorded, Key, Report};
+use checkers::{convert, links};
 use executor::Outcome;
 use executor::engine::{Action, Engine, Event, Settings, Settled};
 use proto::v1::{self, delivery_outcome, work_request, work_response};
@@ -16,6 +16,7 @@ use crate::events::{MS, Micros};
 use crate::rng::Rng;
 use crate::swarm::{NODES, Swarm};
 use crate::world::workloads::gifts::executors::{Happened, Job};
+use crate::world::workloads::links::FRAGILE;
 use crate::world::{Event as Happens, WorkerEvent, World, duration, endpoint, micros, node_at};
 
 /// The topics that executors subscribe to.
@@ -305,6 +306,7 @@ impl World {
             if quiet { (0, 0, 0) } else { (self.swarm.retry_ppm, self.swarm.fail_ppm, self.swarm.hang_ppm) };
         // A poison trigger fails on every attempt, and ends as a dead letter.
         let poison = delivery.id.ends_with("-poison");
+        let fail = if !quiet && delivery.id.ends_with(FRAGILE) { 500_000 } else { fail };
         let outcome = match () {
             () if poison || self.rng.chance(retry) => {
                 let after = self.rng.coin().then(|| Duration::from_millis(self.rng.between(1, 400)));
@@ -362,10 +364,15 @@ impl World {
         if let Some(report) = working.postponement() {
             return self.report_work(number, work, report);
         }
+        let output = links::output(&working.key.id, convert::token(working.token.as_ref()));
         if working.outcome == Outcome::Success {
             let executor = worker.name();
             self.handovers.took_effect(working.token.as_ref());
             self.ledger.push(Effect { trigger: working.key, generation: working.generation, executor, at_us });
+            if !working.reported && !output.is_empty() {
+                let success = v1::Success { result: None, output: output.into() };
+                return self.report_work(number, work, delivery_outcome::Outcome::Success(success));
+            }
         }
         if !working.reported {
             self.tell_worker(number, Some(Event::Finished { work, outcome: working.outcome }));

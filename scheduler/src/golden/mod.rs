@@ -3,6 +3,9 @@
 //! Existing rows and logs must stay readable, and this build must write identical bytes. Otherwise replicas of two
 //! versions would diverge. `tests/golden/src/lib.rs` explains how to add a format.
 
+mod commands;
+mod linked;
+
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -120,7 +123,7 @@ fn keys_of_every_table(golden: &mut Golden) {
 
 fn values_of_every_table(golden: &mut Golden) {
     let sweep = Some(Sweep { lane: 9, oldest_due_ms: 4_000 });
-    let meta = Meta { watermark_ms: 5_000, applied: 99, feature_level: 1, epoch: 2, sweep, thinned_ms: 0 };
+    let meta = Meta { watermark_ms: 5_000, applied: 99, feature_level: 1, epoch: 2, sweep, ..Meta::default() };
     golden.value("meta", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
     golden.value("topic-name", TopicId(7), |id| encode_topic_number(*id), |kept| decode_topic_number(&kept).unwrap());
     let lanes = Default::default();
@@ -174,7 +177,7 @@ fn values_of_every_table(golden: &mut Golden) {
     golden.value(
         "history",
         "order-1".to_owned(),
-        |id| encode_history(id),
+        |id| encode_history(id, &History::default()),
         |kept| trigger_id(&kept).unwrap().to_owned(),
     );
 
@@ -224,132 +227,6 @@ fn values_of_every_table(golden: &mut Golden) {
     let release = (position(), Fired { time: at(5_001), index: 98 });
     golden.value("release", release, |row| encode_release(row.0, row.1), |kept| decode_release(&kept).unwrap());
     golden.value("counter", -5, |count| encode_counter(*count), |kept| decode_counter(&kept));
-}
-
-fn commands_of_every_kind(golden: &mut Golden) {
-    let (namespace, id, request) = ("shop".to_owned(), "order-1".to_owned(), Bytes::from_static(&[7; 16]));
-    let report = Some(Report {
-        namespace: namespace.clone(),
-        id: id.clone(),
-        generation: 4_097,
-        token: token(),
-        attempt: 2,
-        executor: "e-1".into(),
-    });
-    let expected_generation = 4_097;
-    let schedule = Schedule {
-        namespace: namespace.clone(),
-        id: id.clone(),
-        topic: "mail".into(),
-        when: Some(When::At(5_000)),
-        shard_key: "customer-9".into(),
-        payload: Bytes::from_static(b"\x00\xffhello"),
-        labels: vec![Label { key: "kind".into(), value: "gift".into() }],
-        priority: 2,
-        retry: policy(),
-        skip_when_later_ms: 700,
-        fingerprint: 0x0123_4567_89ab_cdef,
-        local: local(),
-        ..Schedule::default()
-    };
-    let kinds = [
-        ("schedule", Kind::Schedule(schedule)),
-        (
-            "cancel",
-            Kind::Cancel(Cancel {
-                namespace: namespace.clone(),
-                id: id.clone(),
-                expected_generation,
-                request: request.clone(),
-            }),
-        ),
-        (
-            "reschedule",
-            Kind::Reschedule(Reschedule {
-                namespace: namespace.clone(),
-                id: id.clone(),
-                expected_generation,
-                request: request.clone(),
-                when: Some(When::After(9)),
-                local: local(),
-            }),
-        ),
-        (
-            "run-now",
-            Kind::RunNow(RunNow {
-                namespace: namespace.clone(),
-                id: id.clone(),
-                expected_generation,
-                request: request.clone(),
-            }),
-        ),
-        ("complete", Kind::Complete(Complete { report: report.clone(), business: Bytes::from_static(b"sold") })),
-        (
-            "retry",
-            Kind::Retry(Retry {
-                report: report.clone(),
-                error: "no".into(),
-                retry_after_ms: 8,
-                lease_expired: true,
-                ..Retry::default()
-            }),
-        ),
-        ("fail", Kind::Fail(Fail { report, error: "never".into() })),
-        (
-            "complete-run",
-            Kind::CompleteRun(CompleteRun {
-                lane: 58,
-                due_deltas: vec![5_000, 0, 3],
-                generation_deltas: vec![4_096, 1, -2],
-                executors: vec!["e-1".into(), "e-2".into()],
-                executor_counts: vec![2, 1],
-                token: token(),
-                counter_deltas: vec![1, -9],
-                ids: Bytes::new(),
-            }),
-        ),
-        ("release", Kind::Release(Release { lane: 58, due: 5_000, generation: 4_097 })),
-        ("skip-late", Kind::SkipLate(SkipLate { namespace: namespace.clone(), id: id.clone(), generation: 4_097 })),
-        (
-            "set-topic",
-            Kind::SetTopic(SetTopic {
-                namespace: namespace.clone(),
-                topic: "mail".into(),
-                version: 4,
-                settings: Some(settings()),
-            }),
-        ),
-        (
-            "requeue",
-            Kind::Requeue(Requeue {
-                namespace: namespace.clone(),
-                id: id.clone(),
-                expected_generation,
-                request: request.clone(),
-            }),
-        ),
-        ("drop", Kind::Drop(Drop { namespace: namespace.clone(), id, expected_generation, request })),
-        ("raise-floor", Kind::RaiseFloor(RaiseFloor { lane: 58, due: 5_000, generation: 4_097 })),
-        (
-            "clear",
-            Kind::Clear(Clear {
-                lane: 58,
-                from_due: 4_000,
-                from_generation: 4_096,
-                due: 5_000,
-                generation: 4_097,
-                together_min: 64,
-            }),
-        ),
-        ("business", Kind::Business(Business { namespace, body: Bytes::from_static(b"buy") })),
-    ];
-    let decode = |kept: Bytes| Entry::decode(kept).unwrap();
-    for (name, kind) in kinds {
-        let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(kind) }], level: 1 };
-        golden.value(&format!("entry-{name}"), entry, Entry::encode_to_vec, decode);
-    }
-    let bare = Entry { time: 5_000, commands: Vec::new(), level: 1 };
-    golden.value("entry-bare", bare, Entry::encode_to_vec, decode);
 }
 
 fn pauses(golden: &mut Golden) {
@@ -582,7 +459,7 @@ fn golden_bytes_survive_a_round_trip() {
     let mut golden = Golden::of(dir());
     keys_of_every_table(&mut golden);
     values_of_every_table(&mut golden);
-    commands_of_every_kind(&mut golden);
+    commands::of_every_kind(&mut golden);
     pauses(&mut golden);
     conditions(&mut golden);
     quotas(&mut golden);
@@ -591,5 +468,8 @@ fn golden_bytes_survive_a_round_trip() {
     stamps(&mut golden);
     retries(&mut golden);
     deletions(&mut golden);
+    linked::entries(&mut golden);
+    linked::new_tables(&mut golden);
+    linked::old_tables(&mut golden);
     golden.done();
 }

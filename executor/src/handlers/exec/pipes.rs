@@ -1,12 +1,15 @@
-//! Relays the standard error of a command to that of the executor.
+//! Reads the standard error and standard output of a command.
 
 use std::io;
 use std::process::Stdio;
 use std::time::Duration;
 
 use futures::FutureExt;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::process::{ChildStderr, Command};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::process::{ChildStderr, ChildStdout, Command};
+use tokio::sync::Notify;
+
+use crate::outcome::OUTPUT_BYTES_MAX;
 
 /// How much of the end of standard error is kept for the error text.
 const TAIL_BYTES: usize = 2_048;
@@ -15,15 +18,40 @@ const CHUNK_BYTES: usize = 65_536;
 /// How long the pipe is still read after the command has ended. A filter such as `tee` may have the last lines.
 const GRACE: Duration = Duration::from_millis(200);
 
-/// Copies the pipe until it closes, or until shortly after `command_ended`, and returns the end of its content.
-pub(super) async fn relay(mut pipe: ChildStderr, command_ended: impl Future) -> Vec<u8> {
+/// Copies standard error to that of the executor, and returns its end.
+pub(super) async fn relay(pipe: ChildStderr, command_ended: impl Future) -> Vec<u8> {
+    let keep_tail = |kept: &mut Vec<u8>| drop(kept.drain(..kept.len().saturating_sub(TAIL_BYTES)));
+    copy(pipe, tokio::io::stderr(), command_ended, keep_tail).await
+}
+
+/// Returns standard output. If it is too large, this notifies `too_large`, and keeps one byte more than the limit.
+pub(super) async fn collect(
+    pipe: Option<ChildStdout>,
+    command_ended: impl Future,
+    too_large: &Notify,
+) -> Option<Vec<u8>> {
+    let shorten = |kept: &mut Vec<u8>| {
+        if kept.len() > OUTPUT_BYTES_MAX {
+            kept.truncate(OUTPUT_BYTES_MAX + 1);
+            too_large.notify_one();
+        }
+    };
+    Some(copy(pipe?, tokio::io::sink(), command_ended, shorten).await)
+}
+
+/// Copies a pipe until it closes, or until shortly after `command_ended`. Returns the part that `shorten` has left.
+async fn copy(
+    mut pipe: impl AsyncRead + TryInto<Stdio, Error = io::Error> + Unpin,
+    mut output: impl AsyncWrite + Unpin,
+    command_ended: impl Future,
+    shorten: impl Fn(&mut Vec<u8>),
+) -> Vec<u8> {
     let grace = async {
         command_ended.await;
         tokio::time::sleep(GRACE).await;
     };
     tokio::pin!(grace);
-    let mut output = tokio::io::stderr();
-    let (mut chunk, mut tail) = (Vec::with_capacity(CHUNK_BYTES), Vec::new());
+    let (mut chunk, mut kept) = (Vec::with_capacity(CHUNK_BYTES), Vec::new());
     let (mut is_open, mut is_over) = (true, false);
     while is_open && !is_over {
         chunk.clear();
@@ -38,23 +66,22 @@ pub(super) async fn relay(mut pipe: ChildStderr, command_ended: impl Future) -> 
         };
         is_open = !matches!(read, Some(Ok(0) | Err(_)));
         if !chunk.is_empty() {
-            tail.extend_from_slice(&chunk);
-            tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
+            kept.extend_from_slice(&chunk);
+            shorten(&mut kept);
             // The command must not fail because the executor's standard error is closed.
             let _ = output.write_all(&chunk).await;
             let _ = output.flush().await;
         }
     }
-    if is_open && let Err(error) = hand_over(pipe) {
-        tracing::warn!(%error, "could not keep standard error open for the background programs of a command");
+    if is_open && let Err(error) = pipe.try_into().and_then(hand_over) {
+        tracing::warn!(%error, "could not keep a pipe open for the background programs of a command");
     }
-    tail
+    kept
 }
 
 /// Passes the pipe to a process that copies it until the last background program has closed it. Without a reader, such
 /// a program would die of SIGPIPE. A task is not enough, because the program may outlive the executor.
-fn hand_over(pipe: ChildStderr) -> io::Result<()> {
-    let input: Stdio = pipe.try_into()?;
+fn hand_over(input: Stdio) -> io::Result<()> {
     Command::new("sh")
         // The second `cat` takes over when the executor's standard error no longer has a reader.
         .args(["-c", "cat >&2 || exec cat 2>/dev/null"])

@@ -1,5 +1,7 @@
 //! Damages every kind of row in ways that a checksum would not detect.
 
+mod links;
+
 use bytes::Bytes;
 use prost::Message;
 
@@ -11,7 +13,7 @@ use crate::machine::domain::NoDomain;
 use crate::machine::{FEATURE_LEVEL, Machine};
 use crate::memory::MemoryStore;
 use crate::overlay::encode_counter;
-use crate::record::{IdRecord, Run, Stage, encode_fired, encode_history, encode_release, encode_trigger};
+use crate::record::{History, IdRecord, Run, Stage, encode_fired, encode_history, encode_release, encode_trigger};
 use crate::reply::Fired;
 use crate::store::Write;
 
@@ -82,14 +84,18 @@ fn partition() -> MemoryStore {
     let cancel = Cancel { namespace: "shop".into(), id: "gone".into(), ..Cancel::default() };
     let mark = |position: Position| (position.due.as_millis(), position.generation.number());
     let (floor, released) = (mark(at(1_000, 1, 1)), mark(at(1_500, 1, 10)));
-    let log = [
+    let log = vec![
         (1_000, first),
         (
             2_000,
             vec![
                 run(mail(Class::Normal), &[at(1_000, 1, 0), at(1_000, 1, 2)]),
                 Kind::Cancel(cancel),
-                Kind::Complete(Complete { report: report("alone", at(1_000, 1, 4)), business: Bytes::new() }),
+                Kind::Complete(Complete {
+                    report: report("alone", at(1_000, 1, 4)),
+                    business: Bytes::new(),
+                    output: Default::default(),
+                }),
                 Kind::Retry(Retry { retry_after_ms: 3 * MINUTE, ..failed("again", 5) }),
                 Kind::Fail(Fail { report: report("dead", at(1_000, 1, 6)), error: "no".into() }),
                 Kind::Release(Release { lane: slow().number(), due: released.0, generation: released.1 }),
@@ -104,11 +110,16 @@ fn partition() -> MemoryStore {
             })],
         ),
     ];
+    applied(1, log)
+}
+
+/// Returns the rows after entries with these times and commands, which must be accepted.
+fn applied(level: u32, log: Vec<(u64, Vec<Kind>)>) -> MemoryStore {
     let mut store = MemoryStore::default();
     let mut machine = Machine::new(NoDomain);
     for (number, (time, commands)) in log.into_iter().enumerate() {
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-        let entry = Entry { time, commands, level: 1 }.encode_to_vec().into();
+        let entry = Entry { time, commands, level }.encode_to_vec().into();
         let applied = store.apply(&mut machine, number as u64 + 1, entry).unwrap();
         let refused = |reply: &crate::reply::Reply| matches!(reply, crate::reply::Reply::Refused(_));
         assert!(!applied.replies.iter().any(refused), "{:?}", applied.replies);
@@ -237,7 +248,7 @@ fn inconsistent_rows_are_reported() {
         (meta(&|meta| meta.epoch = 0), "impossible applied index or epoch"),
         (put(&[keys::META, 7], ""), "longer than one byte"),
         (put(&[0x07, 1], ""), "unknown tag 0x07"),
-        (put(&[0x1d, 1], ""), "unknown tag 0x1d"),
+        (put(&[0x22, 1], ""), "unknown tag 0x22"),
         (put(&keys::erased(1), ""), "cannot be read"),
         (put(&keys::deleted_version(), ""), "cannot be read"),
         (deleted(0), "triggers have not ended"),
@@ -310,8 +321,11 @@ fn inconsistent_rows_are_reported() {
         (changed_run(&|run| run.decided = far), "impossible time or entry index"),
         (changed_run(&|run| run.visible_until = minute(0)), "visible until"),
         (put(&keys::run(normal, far, 1, 2), whole.rows()[&run_key[..]].to_vec()), "has not fired"),
-        (put(&keys::history(normal, at(77, 1, 3)), encode_history("nobody")), "neither an expiry row nor an id row"),
-        (put(&keys::history(normal, at(5 * MINUTE, 1, 3)), encode_history("b")), "a different id"),
+        (
+            put(&keys::history(normal, at(77, 1, 3)), encode_history("nobody", &History::default())),
+            "neither an expiry row nor an id row",
+        ),
+        (put(&keys::history(normal, at(5 * MINUTE, 1, 3)), encode_history("b", &History::default())), "a different id"),
         (
             put(&keys::ended(far, IdHash::of("shop", "b")), keys::history(normal, at(5 * MINUTE, 1, 3)).to_vec()),
             "a different id",

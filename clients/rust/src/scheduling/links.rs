@@ -1,0 +1,105 @@
+//! Links between triggers, and waiting for the end of a trigger.
+
+use std::any::Any;
+use std::time::Duration;
+
+use proto::v1::operation::Operation as Kind;
+use proto::v1::{CloseChildrenRequest, CloseChildrenResponse, ScheduleRequest, TransactRequest, Trigger, WaitRequest};
+
+use super::triggers::service;
+use crate::call::{CallOptions, Client};
+use crate::error::Error;
+use crate::route;
+
+const ID_BYTES_MAX: usize = 128;
+/// The longest wait of one call. A node that hangs delays the result by about this much.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+/// The shortest wait of one call.
+const WAIT_MIN: Duration = Duration::from_millis(1);
+
+/// Returns `{TAG}-UNIQUE` with the tag of the request's links, or just `unique` if they require no tag.
+///
+/// Returns an empty id if the tag is too long for that, or contains `}`. The server then asks for an id.
+pub fn id_for(request: &ScheduleRequest, unique: String) -> String {
+    match linked_id(request) {
+        Some(linked) => {
+            let id = format!("{{{}}}-{unique}", route::tag(linked));
+            if id.len() <= ID_BYTES_MAX && route::tag(&id) == route::tag(linked) { id } else { String::new() }
+        }
+        None => unique,
+    }
+}
+
+/// Returns an id or a key whose tag the trigger must have.
+fn linked_id(request: &ScheduleRequest) -> Option<&String> {
+    let parent = Some(&request.parent).filter(|id| !id.is_empty());
+    parent.or(request.depends_on.first()).or(request.concurrency.as_ref().map(|concurrency| &concurrency.key))
+}
+
+impl Client {
+    /// Lets a parent fire once all its children have ended, and returns their counts. Closing again succeeds.
+    pub async fn close_children(&self, request: CloseChildrenRequest) -> Result<CloseChildrenResponse, Error> {
+        self.send(request).await
+    }
+
+    /// Returns a trigger as soon as it has ended or become a dead letter. Check its `state` before using its `output`.
+    ///
+    /// The call is repeated through leader changes and outages, so the request's own `wait` is ignored. After
+    /// `timeout`, it fails with [`Error::TimedOut`], or with the last error if the cluster was unavailable. If the
+    /// cluster does not respond then, that can take longer by the time limit of one attempt.
+    ///
+    /// ```no_run
+    /// # async fn example(client: client::Client) -> Result<(), client::Error> {
+    /// use client::proto::v1::WaitRequest;
+    /// let request = WaitRequest { id: "report-{c9}".into(), ..Default::default() };
+    /// let trigger = client.wait(request, std::time::Duration::from_secs(600)).await?;
+    /// println!("{:?}, with an output of {} bytes", trigger.state(), trigger.output.len());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn wait(&self, mut request: WaitRequest, timeout: Duration) -> Result<Trigger, Error> {
+        self.fill_namespace(&mut request.namespace);
+        let deadline = self.now().saturating_add(timeout);
+        let left = || deadline.saturating_sub(self.now());
+        let send = |channel, mut request: tonic::Request<WaitRequest>| {
+            request.get_mut().wait = left().clamp(WAIT_MIN, WAIT_MAX).try_into().ok();
+            async move { service(channel).wait(request).await }
+        };
+        let (mut failures, mut last) = (0, Error::TimedOut { after: timeout });
+        loop {
+            let how = CallOptions { patience: WAIT_MAX, ..self.about(&request.namespace, &request.id) };
+            let limit = left().saturating_add(self.policy.attempt);
+            match tokio::time::timeout(limit, self.call(how, request.clone(), send)).await {
+                Ok(Ok(response)) if response.ended => return Ok(response.trigger.unwrap_or_default()),
+                Ok(Ok(_)) => (failures, last) = (0, Error::TimedOut { after: timeout }),
+                Ok(Err(error)) if !error.is_retryable() => return Err(error),
+                Ok(Err(error)) => {
+                    if failures == 0 {
+                        tracing::warn!(id = request.id, %error, "could not wait for the trigger; trying again");
+                    }
+                    (failures, last) = (failures + 1, error);
+                    tokio::time::sleep(self.policy.backoff.delay(failures, rand::random()).min(left())).await;
+                }
+                Err(_) => {}
+            }
+            if left().is_zero() {
+                return Err(last);
+            }
+        }
+    }
+
+    /// Generates the missing ids of the linked triggers in a Schedule or Transact request.
+    pub(crate) fn fill_linked_ids(&self, request: &mut dyn Any) {
+        if let Some(request) = request.downcast_mut::<ScheduleRequest>() {
+            if request.id.is_empty() && !request.restarts() && request.has_links() {
+                request.id = id_for(request, self.new_request_id());
+            }
+        } else if let Some(request) = request.downcast_mut::<TransactRequest>() {
+            for operation in &mut request.operations {
+                if let Some(Kind::Schedule(request)) = &mut operation.operation {
+                    self.fill_linked_ids(request);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The entries of the basic commands.
+
+use super::*;
+
+pub(super) fn of_every_kind(golden: &mut Golden) {
+    let (namespace, id, request) = ("shop".to_owned(), "order-1".to_owned(), Bytes::from_static(&[7; 16]));
+    let report = Some(Report {
+        namespace: namespace.clone(),
+        id: id.clone(),
+        generation: 4_097,
+        token: token(),
+        attempt: 2,
+        executor: "e-1".into(),
+    });
+    let expected_generation = 4_097;
+    let schedule = Schedule {
+        namespace: namespace.clone(),
+        id: id.clone(),
+        topic: "mail".into(),
+        when: Some(When::At(5_000)),
+        shard_key: "customer-9".into(),
+        payload: Bytes::from_static(b"\x00\xffhello"),
+        labels: vec![Label { key: "kind".into(), value: "gift".into() }],
+        priority: 2,
+        retry: policy(),
+        skip_when_later_ms: 700,
+        fingerprint: 0x0123_4567_89ab_cdef,
+        local: local(),
+        ..Schedule::default()
+    };
+    let kinds = [
+        ("schedule", Kind::Schedule(schedule)),
+        (
+            "cancel",
+            Kind::Cancel(Cancel {
+                namespace: namespace.clone(),
+                id: id.clone(),
+                expected_generation,
+                request: request.clone(),
+            }),
+        ),
+        (
+            "reschedule",
+            Kind::Reschedule(Reschedule {
+                namespace: namespace.clone(),
+                id: id.clone(),
+                expected_generation,
+                request: request.clone(),
+                when: Some(When::After(9)),
+                local: local(),
+            }),
+        ),
+        (
+            "run-now",
+            Kind::RunNow(RunNow {
+                namespace: namespace.clone(),
+                id: id.clone(),
+                expected_generation,
+                request: request.clone(),
+            }),
+        ),
+        (
+            "complete",
+            Kind::Complete(Complete {
+                report: report.clone(),
+                business: Bytes::from_static(b"sold"),
+                output: Default::default(),
+            }),
+        ),
+        (
+            "retry",
+            Kind::Retry(Retry {
+                report: report.clone(),
+                error: "no".into(),
+                retry_after_ms: 8,
+                lease_expired: true,
+                ..Retry::default()
+            }),
+        ),
+        ("fail", Kind::Fail(Fail { report, error: "never".into() })),
+        (
+            "complete-run",
+            Kind::CompleteRun(CompleteRun {
+                lane: 58,
+                due_deltas: vec![5_000, 0, 3],
+                generation_deltas: vec![4_096, 1, -2],
+                executors: vec!["e-1".into(), "e-2".into()],
+                executor_counts: vec![2, 1],
+                token: token(),
+                counter_deltas: vec![1, -9],
+                ids: Bytes::new(),
+            }),
+        ),
+        ("release", Kind::Release(Release { lane: 58, due: 5_000, generation: 4_097 })),
+        ("skip-late", Kind::SkipLate(SkipLate { namespace: namespace.clone(), id: id.clone(), generation: 4_097 })),
+        (
+            "set-topic",
+            Kind::SetTopic(SetTopic {
+                namespace: namespace.clone(),
+                topic: "mail".into(),
+                version: 4,
+                settings: Some(settings()),
+            }),
+        ),
+        (
+            "requeue",
+            Kind::Requeue(Requeue {
+                namespace: namespace.clone(),
+                id: id.clone(),
+                expected_generation,
+                request: request.clone(),
+            }),
+        ),
+        ("drop", Kind::Drop(Drop { namespace: namespace.clone(), id, expected_generation, request })),
+        ("raise-floor", Kind::RaiseFloor(RaiseFloor { lane: 58, due: 5_000, generation: 4_097 })),
+        (
+            "clear",
+            Kind::Clear(Clear {
+                lane: 58,
+                from_due: 4_000,
+                from_generation: 4_096,
+                due: 5_000,
+                generation: 4_097,
+                together_min: 64,
+            }),
+        ),
+        ("business", Kind::Business(Business { namespace, body: Bytes::from_static(b"buy") })),
+    ];
+    let decode = |kept: Bytes| Entry::decode(kept).unwrap();
+    for (name, kind) in kinds {
+        let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(kind) }], level: 1 };
+        golden.value(&format!("entry-{name}"), entry, Entry::encode_to_vec, decode);
+    }
+    let bare = Entry { time: 5_000, commands: Vec::new(), level: 1 };
+    golden.value("entry-bare", bare, Entry::encode_to_vec, decode);
+}

@@ -1,0 +1,103 @@
+//! The entries, rows and keys of links and outputs.
+
+use std::fmt::Debug;
+
+use super::*;
+use crate::record::links::{self, Dependency, Dependent, Ending, FollowUp, Key, Member, Moves, Parent, Queued};
+use crate::reply::{ChildCounts, Outcome};
+
+const CHILDREN: Option<Children> = Some(Children { wait_for_dead_letters: true });
+const COUNTS: ChildCounts = ChildCounts { closed: true, pending: 1, completed: 2, failed: 3, cancelled: 4 };
+
+fn concurrency() -> Option<Concurrency> {
+    Some(Concurrency { key: "shop-3".into(), limit: 5, strict: true })
+}
+
+fn dependency() -> Dependency {
+    Dependency { output_omitted: true, ..Dependency::ended("a".into(), Outcome::Completed, Bytes::from_static(b"42")) }
+}
+
+fn dependents() -> Vec<Dependent> {
+    vec![Dependent { id: "d".into(), first_generation: 4_099 }]
+}
+
+fn row<T: Message + Default + Debug + PartialEq>(golden: &mut Golden, name: &str, value: T) {
+    golden.value(name, value, links::encode, |kept| links::decode(&kept).unwrap());
+}
+
+pub(super) fn entries(golden: &mut Golden) {
+    let links = Links {
+        depends_on: vec!["a".into(), "b".into()],
+        ignore_failed_dependencies: true,
+        parent: "p".into(),
+        children: CHILDREN,
+        concurrency: concurrency(),
+    };
+    let (namespace, id, request) = ("shop".into(), "p".into(), Bytes::from_static(&[7; 16]));
+    let kinds = [
+        Kind::Schedule(Schedule { when: Some(When::After(0)), links: Some(Box::new(links)), ..Schedule::default() }),
+        Kind::CloseChildren(CloseChildren { namespace, id, expected_generation: 4_097, request }),
+        Kind::Complete(Complete { output: Bytes::from_static(b"\x00\xff42"), ..Complete::default() }),
+    ];
+    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 4 };
+    golden.value("entry-links", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
+}
+
+pub(super) fn new_tables(golden: &mut Golden) {
+    let hash = IdHash::of("shop", "order-1");
+    assert_eq!(keys::linked_topic(&golden.bytes("key-linked", &keys::linked(TopicId(7)))), Some(TopicId(7)));
+    golden.bytes("key-children", &keys::children(hash));
+    golden.bytes("key-concurrency", &keys::concurrency_key(hash));
+    golden.bytes("key-queue", &keys::key_queue(hash, position()));
+    golden.bytes("key-follow-up", &keys::follow_up(0x0102));
+
+    let namespace = || "shop".to_owned();
+    let member = |id: &str, has_fired| Member { id: id.into(), due: 5_000, first_generation: 4_097, has_fired };
+    let (id, first_generation) = ("p".into(), 4_096);
+    let parent = Parent { namespace: namespace(), id, first_generation, wait_for_dead_letters: true, counts: COUNTS };
+    row(golden, "children", parent);
+    let (name, holders, head) = ("shop-3".into(), vec![member("a", true)], Some(member("b", false)));
+    let key = Key { namespace: namespace(), name, limit: 5, limit_generation: 4_098, holders, queued: 9, head };
+    row(golden, "concurrency", key);
+    row(golden, "queue", Queued { namespace: namespace(), member: member("b", false) });
+    let ending = Ending { dependency: dependency(), may_return: true, dependents: dependents() };
+    for (name, moves) in [
+        ("follow-up-dependents", Moves::Dependents(Box::new(ending))),
+        ("follow-up-parent", Moves::Parent("p".into())),
+        ("follow-up-key", Moves::Key("shop-3".into())),
+    ] {
+        row(golden, name, FollowUp { namespace: namespace(), moves: Some(moves) });
+    }
+}
+
+pub(super) fn old_tables(golden: &mut Golden) {
+    let meta = Meta { follow_ups_start: 3, follow_ups_end: 9, ..Meta::first() };
+    golden.value("meta-with-follow-ups", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
+    let links = links::TriggerLinks {
+        first_generation: 4_097,
+        class: 2,
+        dependencies: vec![dependency(), Dependency::awaited("b".into())],
+        ignore_failed_dependencies: true,
+        dependents: dependents(),
+        parent: "p".into(),
+        children: CHILDREN,
+        final_counts: Some(COUNTS),
+        concurrency: concurrency(),
+        key_due: 5_000,
+        limit_generation: 4_098,
+    };
+    let linked = ("c".to_owned(), Trigger { links: Some(Box::new(links)), blocked_ms: 700, ..Trigger::default() });
+    golden.value("trigger-linked", linked, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
+    let history = History { output: Bytes::from_static(b"\x00\xff42"), error: "the dependency a was dropped".into() };
+    golden.value("history-with-output", history, |row| encode_history("c", row), |kept| decode_history(&kept).unwrap());
+    let record = IdRecord {
+        stage: Stage::Blocked,
+        lane: LaneId::new(TopicId(7), Class::Blocked),
+        position: position(),
+        fingerprint: 8,
+        created: at(1_000),
+        visible_until: Timestamp::MIN,
+        tail: Tail::default(),
+    };
+    golden.value("id-blocked", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
+}

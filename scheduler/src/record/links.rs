@@ -1,0 +1,253 @@
+//! The stored state of links: a part of each linked trigger's row, and the rows of parents, keys and follow-ups.
+//!
+//! A trigger is named by its id and its **first generation**, which stays the same until it ends. So a later trigger
+//! with the same id is never mistaken for it. Each row has a namespace and an id, from which a restore derives its
+//! partition.
+
+use bytes::Bytes;
+use prost::Message;
+
+use crate::command::{Children, Concurrency};
+use crate::lane::{Class, Generation, Position};
+use crate::reply::{ChildCounts, Outcome};
+use crate::store::{Read, StoreError};
+use crate::time::Timestamp;
+
+use super::receipt::{numbered_outcome, outcome_number};
+use super::{FORMAT, corrupt, strip_format};
+
+/// The links in a trigger's row. If the trigger has only dependents, the other fields may be unset.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct TriggerLinks {
+    #[prost(uint64, tag = "1")]
+    pub first_generation: u64,
+    /// The number of the class of its first attempt, which the key of a blocked row does not have.
+    #[prost(uint32, tag = "2")]
+    pub class: u32,
+    /// In the order of the request.
+    #[prost(message, repeated, tag = "3")]
+    pub dependencies: Vec<Dependency>,
+    #[prost(bool, tag = "4")]
+    pub ignore_failed_dependencies: bool,
+    /// The triggers that have waited for it. Some may have ended or gone on since.
+    #[prost(message, repeated, tag = "5")]
+    pub dependents: Vec<Dependent>,
+    /// The id of its parent, or empty.
+    #[prost(string, tag = "6")]
+    pub parent: String,
+    /// Set for a parent.
+    #[prost(message, optional, tag = "7")]
+    pub children: Option<Children>,
+    /// The counts of its children once they are final. Until then they are in a [`Parent`] row.
+    #[prost(message, optional, tag = "8")]
+    pub final_counts: Option<ChildCounts>,
+    #[prost(message, optional, tag = "9")]
+    pub concurrency: Option<Concurrency>,
+    /// The due time by which it is ordered in its key, in milliseconds.
+    #[prost(uint64, tag = "10")]
+    pub key_due: u64,
+    /// The generation whose request set the limit of its key.
+    #[prost(uint64, tag = "11")]
+    pub limit_generation: u64,
+}
+
+impl TriggerLinks {
+    /// Returns whether it waits for a dependency or for children. It joins its key only afterwards.
+    pub fn waits_for_triggers(&self) -> bool {
+        self.dependencies.iter().any(Dependency::is_awaited) || self.waits_for_children()
+    }
+
+    pub fn waits_for_children(&self) -> bool {
+        self.children.is_some() && self.final_counts.is_none()
+    }
+
+    /// Returns the index of the dependency with this id, if it still waits for it.
+    pub fn awaited(&self, id: &str) -> Option<usize> {
+        self.dependencies.iter().position(|dependency| dependency.id == id && dependency.is_awaited())
+    }
+
+    /// Returns its place in the order of its key.
+    pub fn place(&self) -> Position {
+        place(self.key_due, self.first_generation)
+    }
+
+    /// Returns the class of its first attempt.
+    pub fn first_class(&self) -> Result<Class, StoreError> {
+        Class::first_attempt(self.class).ok_or_else(|| corrupt("trigger"))
+    }
+}
+
+/// A dependency, with its result as the dependent has received it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Dependency {
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// The stored number of its [`Outcome`]. 0 while the dependent waits for it.
+    #[prost(uint32, tag = "2")]
+    pub outcome_number: u32,
+    /// Sealed as in the history row of the dependency.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub output: Bytes,
+    /// The output did not fit into the dependent.
+    #[prost(bool, tag = "4")]
+    pub output_omitted: bool,
+}
+
+impl Dependency {
+    pub fn awaited(id: String) -> Self {
+        Dependency { id, ..Dependency::default() }
+    }
+
+    pub fn ended(id: String, outcome: Outcome, output: Bytes) -> Self {
+        Dependency { id, outcome_number: outcome_number(outcome), output, output_omitted: false }
+    }
+
+    pub fn is_awaited(&self) -> bool {
+        self.outcome_number == 0
+    }
+
+    /// Returns its outcome, or `None` while the dependent waits for it.
+    pub fn outcome(&self) -> Option<Outcome> {
+        numbered_outcome(self.outcome_number).filter(|_| !self.is_awaited())
+    }
+}
+
+/// A trigger that depends on another.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Dependent {
+    #[prost(string, tag = "1")]
+    pub id: String,
+    #[prost(uint64, tag = "2")]
+    pub first_generation: u64,
+}
+
+/// The row of a parent that accepts children. It is deleted when the counts become final, or the parent ends.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Parent {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    #[prost(uint64, tag = "3")]
+    pub first_generation: u64,
+    #[prost(bool, tag = "4")]
+    pub wait_for_dead_letters: bool,
+    #[prost(message, required, tag = "5")]
+    pub counts: ChildCounts,
+}
+
+impl Parent {
+    /// Returns whether it counts this trigger. A child of an earlier parent with the same id is older than this one.
+    pub fn has_child(&self, child: &TriggerLinks) -> bool {
+        child.parent == self.id && child.first_generation > self.first_generation
+    }
+}
+
+/// The row of a concurrency key. It is deleted when no trigger holds a slot or waits for one.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Key {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub name: String,
+    #[prost(uint32, tag = "3")]
+    pub limit: u32,
+    /// The generation whose request set the limit.
+    #[prost(uint64, tag = "4")]
+    pub limit_generation: u64,
+    /// In order of their places. After the limit was lowered, they may exceed it, but only if all have fired.
+    #[prost(message, repeated, tag = "5")]
+    pub holders: Vec<Member>,
+    /// The number of its [`Queued`] rows.
+    #[prost(uint64, tag = "6")]
+    pub queued: u64,
+    /// The first of them. Scans start after it, so that they do not pass the rows that were deleted.
+    #[prost(message, optional, tag = "7")]
+    pub head: Option<Member>,
+}
+
+/// A trigger that holds a slot of a key, or waits for one.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Member {
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// As [`TriggerLinks::key_due`].
+    #[prost(uint64, tag = "2")]
+    pub due: u64,
+    #[prost(uint64, tag = "3")]
+    pub first_generation: u64,
+    /// The holder is known to have fired, so it never yields its slot.
+    #[prost(bool, tag = "4")]
+    pub has_fired: bool,
+}
+
+impl Member {
+    pub fn place(&self) -> Position {
+        place(self.due, self.first_generation)
+    }
+}
+
+/// The row of a trigger in the queue of a key.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Queued {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(message, required, tag = "2")]
+    pub member: Member,
+}
+
+/// Moves of other triggers that a command has made necessary.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct FollowUp {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(oneof = "Moves", tags = "2, 3, 4")]
+    pub moves: Option<Moves>,
+}
+
+#[derive(Clone, PartialEq, Eq, prost::Oneof)]
+pub enum Moves {
+    /// Passes the result of a dependency to its dependents.
+    #[prost(message, tag = "2")]
+    Dependents(Box<Ending>),
+    /// Makes the counts of the parent with this id final, if it is closed and has no pending child.
+    #[prost(string, tag = "3")]
+    Parent(String),
+    /// Gives the free slots of this key to its queue.
+    #[prost(string, tag = "4")]
+    Key(String),
+}
+
+/// The result of a dependency, and the triggers that receive it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Ending {
+    #[prost(message, required, tag = "1")]
+    pub dependency: Dependency,
+    /// The dependency is a dead letter, so it may still be requeued.
+    #[prost(bool, tag = "2")]
+    pub may_return: bool,
+    #[prost(message, repeated, tag = "3")]
+    pub dependents: Vec<Dependent>,
+}
+
+fn place(due: u64, first_generation: u64) -> Position {
+    Position { due: Timestamp::from_millis(due), generation: Generation::from_number(first_generation) }
+}
+
+/// Encodes a [`Parent`], [`Key`], [`Queued`] or [`FollowUp`] row.
+pub fn encode(row: &impl Message) -> Vec<u8> {
+    let mut value = Vec::with_capacity(1 + row.encoded_len());
+    value.push(FORMAT);
+    row.encode_raw(&mut value);
+    value
+}
+
+/// Decodes a row that [`encode`] has written.
+pub fn decode<T: Message + Default>(value: &[u8]) -> Result<T, StoreError> {
+    T::decode(strip_format("link", value)?).map_err(|_| corrupt("link"))
+}
+
+/// Reads such a row, if it exists.
+pub fn get<T: Message + Default>(store: &dyn Read, key: &[u8]) -> Result<Option<T>, StoreError> {
+    store.get(key)?.map(|value| decode(&value)).transpose()
+}

@@ -1,0 +1,325 @@
+//! A slow and obvious model of links. It never forgets a trigger, and derives counts, holders and queues by looking at
+//! all of them. It has no lanes, counters or follow-ups.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use scheduler::lane::Generation;
+use scheduler::read::Obstacles;
+use scheduler::reply::ChildCounts;
+
+use super::*;
+
+pub const RETENTION_MS: u64 = 3_000;
+pub const ATTEMPTS_MAX: u32 = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum State {
+    Blocked,
+    Scheduled,
+    Fired,
+    /// With the time of the next attempt, or `None` once that has fired.
+    Retrying(Option<u64>),
+    Dead,
+    Ended(Outcome, u64),
+}
+
+#[derive(Clone, Debug)]
+pub struct Job {
+    pub id: String,
+    pub topic: usize,
+    pub priority: u32,
+    pub generation: Generation,
+    pub state: State,
+    pub links: Links,
+    pub own_due: u64,
+    /// The due time of its first attempt.
+    pub due: u64,
+    pub failed: u32,
+    pub output: Bytes,
+    pub cancelled_by: Option<String>,
+    /// The job that each dependency names, and its result.
+    pub dependencies: Vec<(usize, Dependency)>,
+    parent: Option<usize>,
+    closed: bool,
+    final_counts: Option<ChildCounts>,
+    /// Whether it holds a slot of its key or waits for one.
+    in_key: bool,
+    key_due: u64,
+    /// The request that set its limit.
+    limit_of: Generation,
+    /// It is a strict dead letter that was requeued.
+    keeps_slot: bool,
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct Topic {
+    pub paused: bool,
+    pub limited: bool,
+}
+
+/// A result that the jobs below `known` receive after the commands of the entry.
+#[derive(Clone)]
+struct News {
+    job: usize,
+    known: usize,
+    outcome: Outcome,
+    is_final: bool,
+}
+
+#[derive(Clone, Default)]
+pub struct Model {
+    pub now: u64,
+    /// In order of arrival.
+    pub jobs: Vec<Job>,
+    pub topics: [Topic; 2],
+    /// The limit of each key in use, and the request that set it.
+    limits: BTreeMap<String, (Generation, usize)>,
+    news: VecDeque<News>,
+}
+
+impl Job {
+    pub fn is_unfired(&self) -> bool {
+        matches!(self.state, State::Blocked | State::Scheduled)
+    }
+
+    pub fn has_ended(&self) -> bool {
+        matches!(self.state, State::Ended(..))
+    }
+
+    fn key(&self) -> Option<&Concurrency> {
+        self.links.concurrency.as_ref()
+    }
+
+    fn awaits_children(&self) -> bool {
+        self.links.children.is_some() && self.final_counts.is_none() && !self.has_ended()
+    }
+
+    fn awaits_others(&self) -> bool {
+        self.awaits_children() || self.dependencies.iter().any(|(_, result)| result.is_awaited())
+    }
+}
+
+impl Model {
+    pub fn find(&self, id: &str) -> Option<usize> {
+        let newest = self.jobs.iter().rposition(|job| job.id == id)?;
+        (!matches!(self.jobs[newest].state, State::Ended(_, at) if at + RETENTION_MS <= self.now)).then_some(newest)
+    }
+
+    /// Fires the due jobs of the topics that are not held back, and the first attempts of the `released` lane.
+    pub fn fire(&mut self, released: Option<(usize, u32)>) {
+        for job in &mut self.jobs {
+            let is_free = !self.topics[job.topic].paused && !self.topics[job.topic].limited;
+            let is_released = released == Some((job.topic, job.priority));
+            match job.state {
+                State::Scheduled if job.due <= self.now && (is_free || is_released) => job.state = State::Fired,
+                State::Retrying(Some(due)) if due <= self.now && is_free => job.state = State::Retrying(None),
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns `None` if the command is rejected. The caller must then discard the changes.
+    pub fn schedule(&mut self, command: &Schedule, topic: usize, generation: Generation) -> Option<()> {
+        let links = command.links.as_deref().cloned().unwrap_or_default();
+        let Some(When::At(due)) = command.when else { unreachable!() };
+        match self.find(&command.id).map(|old| (old, self.jobs[old].state, command.if_exists())) {
+            None | Some((_, State::Ended(..), IfExists::Restart)) => {}
+            Some((old, State::Dead, IfExists::Restart)) => self.end(old, Outcome::DeadLettered),
+            Some((old, State::Blocked | State::Scheduled, IfExists::Replace | IfExists::Restart)) => {
+                let without_limit = |mut links: Links| {
+                    links.concurrency.iter_mut().for_each(|key| key.limit = 0);
+                    links
+                };
+                let job = &mut self.jobs[old];
+                (without_limit(links.clone()) == without_limit(job.links.clone())).then_some(())?;
+                (job.links, job.topic, job.priority, job.limit_of) = (links, topic, command.priority, generation);
+                self.move_to(old, due, generation);
+                return Some(());
+            }
+            Some(_) => return None,
+        }
+        let parent = match &links.parent[..] {
+            "" => None,
+            id => Some(self.find(id).filter(|parent| id != command.id && self.jobs[*parent].awaits_children())?),
+        };
+        let mut dependencies = Vec::new();
+        for id in &links.depends_on {
+            let other =
+                self.find(id).filter(|other| *id != command.id && dependencies.iter().all(|(it, _)| it != other))?;
+            let (job, ignores) = (&self.jobs[other], links.ignore_failed_dependencies);
+            let ended = |outcome| Dependency::ended(id.clone(), outcome, job.output.clone());
+            let result = match job.state {
+                State::Ended(outcome, _) => (outcome == Outcome::Completed || ignores).then(|| ended(outcome))?,
+                State::Dead if ignores => ended(Outcome::DeadLettered),
+                _ => (parent.is_none() || job.parent == parent).then(|| Dependency::awaited(id.clone()))?,
+            };
+            dependencies.push((other, result));
+        }
+        self.jobs.push(Job {
+            id: command.id.clone(),
+            topic,
+            priority: command.priority,
+            generation,
+            state: State::Blocked,
+            links,
+            own_due: 0,
+            due: 0,
+            failed: 0,
+            output: Bytes::new(),
+            cancelled_by: None,
+            dependencies,
+            parent,
+            closed: false,
+            final_counts: None,
+            in_key: false,
+            key_due: u64::MAX,
+            limit_of: generation,
+            keeps_slot: false,
+        });
+        self.move_to(self.jobs.len() - 1, due, generation);
+        Some(())
+    }
+
+    /// Gives a job a new due time and generation. It takes a slot at once only if no earlier job waits for one.
+    pub fn move_to(&mut self, at: usize, due: u64, generation: Generation) {
+        self.leave_key(at);
+        let (now, job) = (self.now, &mut self.jobs[at]);
+        job.key_due = if due > now { due } else { job.key_due.min(now) };
+        (job.state, job.generation, job.own_due, job.due) = (State::Blocked, generation, due.max(now), due.max(now));
+        if job.awaits_others() {
+            return;
+        }
+        self.join_key(at);
+        let first_blocked = self.members(at).into_iter().find(|other| self.jobs[*other].state == State::Blocked);
+        if first_blocked.is_none_or(|first| first == at) && self.deserves_slot(at) {
+            self.jobs[at].state = State::Scheduled;
+        }
+    }
+
+    pub fn requeue(&mut self, at: usize, generation: Generation) {
+        let (now, job) = (self.now, &mut self.jobs[at]);
+        job.failed = 0;
+        if job.in_key {
+            (job.state, job.generation, job.own_due, job.due) = (State::Scheduled, generation, now, now);
+            job.keeps_slot = true;
+        } else {
+            job.key_due = u64::MAX;
+            self.move_to(at, now, generation);
+        }
+    }
+
+    pub fn give_up(&mut self, at: usize) {
+        self.jobs[at].state = State::Dead;
+        if !self.jobs[at].key().is_some_and(|key| key.strict) {
+            self.leave_key(at);
+        }
+        self.news.push_back(News { job: at, known: self.jobs.len(), outcome: Outcome::DeadLettered, is_final: false });
+    }
+
+    pub fn end(&mut self, at: usize, outcome: Outcome) {
+        self.jobs[at].state = State::Ended(outcome, self.now);
+        self.leave_key(at);
+        self.news.push_back(News { job: at, known: self.jobs.len(), outcome, is_final: true });
+    }
+
+    /// Returns whether the command is accepted.
+    pub fn close(&mut self, at: usize) -> bool {
+        self.jobs[at].closed = true;
+        self.jobs[at].links.children.is_some() || self.jobs[at].has_ended()
+    }
+
+    /// Moves the other jobs after the commands of an entry.
+    pub fn settle(&mut self) {
+        while let Some(News { job: from, known, outcome, is_final }) = self.news.pop_front() {
+            let (id, output) = (self.jobs[from].id.clone(), self.jobs[from].output.clone());
+            for at in 0..known {
+                let job = &mut self.jobs[at];
+                let awaited = job.dependencies.iter_mut().find(|(other, result)| *other == from && result.is_awaited());
+                let (Some((_, result)), State::Blocked) = (awaited, job.state) else { continue };
+                if outcome == Outcome::Completed || job.links.ignore_failed_dependencies {
+                    let output = if is_final { output.clone() } else { Bytes::new() };
+                    *result = Dependency::ended(id.clone(), outcome, output);
+                } else if is_final {
+                    job.cancelled_by = Some(id.clone());
+                    self.end(at, Outcome::Cancelled);
+                }
+            }
+        }
+        for at in 0..self.jobs.len() {
+            self.jobs[at].final_counts = self.counts(at).filter(|counts| counts.closed && counts.pending == 0);
+            if self.jobs[at].state == State::Blocked && !self.jobs[at].in_key && !self.jobs[at].awaits_others() {
+                self.join_key(at);
+            }
+        }
+        for at in 0..self.jobs.len() {
+            if self.jobs[at].state == State::Blocked && !self.jobs[at].awaits_others() && self.deserves_slot(at) {
+                let job = &mut self.jobs[at];
+                (job.state, job.due) = (State::Scheduled, job.own_due.max(self.now + 1));
+            }
+        }
+    }
+
+    pub fn counts(&self, at: usize) -> Option<ChildCounts> {
+        let parent = &self.jobs[at];
+        let waits = parent.links.children.filter(|_| !parent.has_ended())?.wait_for_dead_letters;
+        let mut counts = ChildCounts { closed: parent.closed, ..ChildCounts::default() };
+        for child in self.jobs.iter().filter(|job| job.parent == Some(at)) {
+            match child.state {
+                State::Ended(Outcome::Completed, _) => counts.completed += 1,
+                State::Ended(Outcome::DeadLettered, _) => counts.failed += 1,
+                State::Ended(..) => counts.cancelled += 1,
+                State::Dead if !waits => counts.failed += 1,
+                _ => counts.pending += 1,
+            }
+        }
+        parent.final_counts.or(Some(counts))
+    }
+
+    pub fn obstacles(&self, at: usize) -> Option<Obstacles> {
+        let job = Some(&self.jobs[at]).filter(|job| job.state == State::Blocked)?;
+        let awaited = job.dependencies.iter().filter(|(_, result)| result.is_awaited());
+        let others = self.members(at).into_iter().map(|other| &self.jobs[other]);
+        let holders = others.filter(|other| job.in_key && other.state != State::Blocked);
+        Some(Obstacles {
+            dependencies: awaited.map(|(_, result)| result.id.clone()).collect(),
+            children: job.awaits_children(),
+            key_holders: holders.map(|holder| holder.id.clone()).collect(),
+        })
+    }
+
+    /// Returns the jobs in the key of this one, in order.
+    fn members(&self, at: usize) -> Vec<usize> {
+        let name = |at: usize| self.jobs[at].key().map(|key| &key.key);
+        let mut members: Vec<_> =
+            (0..self.jobs.len()).filter(|it| self.jobs[*it].in_key && name(*it) == name(at)).collect();
+        members.sort_by_key(|it| (self.jobs[*it].key_due, *it));
+        members
+    }
+
+    /// Returns whether a job that has not fired is among the first that the jobs that have fired leave room for.
+    fn deserves_slot(&self, at: usize) -> bool {
+        let Some(key) = self.jobs[at].key() else { return true };
+        let may_yield = |it: &usize| self.jobs[*it].is_unfired() && !self.jobs[*it].keeps_slot;
+        let (unfired, fired): (Vec<_>, Vec<_>) = self.members(at).into_iter().partition(may_yield);
+        !may_yield(&at) || unfired.iter().take(self.limits[&key.key].1.saturating_sub(fired.len())).any(|it| *it == at)
+    }
+
+    fn join_key(&mut self, at: usize) {
+        let Some(key) = self.jobs[at].key().cloned() else { return };
+        self.jobs[at].in_key = true;
+        let own = (self.jobs[at].limit_of, key.limit as usize);
+        self.limits.entry(key.key).and_modify(|limit| *limit = own.max(*limit)).or_insert(own);
+        for other in self.members(at) {
+            if !self.deserves_slot(other) {
+                (self.jobs[other].state, self.jobs[other].due) = (State::Blocked, self.jobs[other].own_due);
+            }
+        }
+    }
+
+    fn leave_key(&mut self, at: usize) {
+        (self.jobs[at].in_key, self.jobs[at].keeps_slot) = (false, false);
+        if let Some(key) = self.jobs[at].key().filter(|_| self.members(at).is_empty()) {
+            self.limits.remove(&key.key);
+        }
+    }
+}

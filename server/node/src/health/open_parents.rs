@@ -1,0 +1,59 @@
+//! Finds the parents that were not closed. Such a parent never fires, and usually means that its producer has failed.
+
+use std::collections::BTreeMap;
+
+use scheduler::read;
+use scheduler::time::{Delay, Timestamp};
+
+use crate::call::Call;
+use crate::cluster::at::Query;
+use crate::error::Error;
+use crate::node::Node;
+use crate::partition::Replica;
+use crate::wire::status::Reason;
+
+/// A parent is listed when it has been open for this long.
+const LISTED_AFTER: Delay = Delay::from_secs(3_600);
+/// The most parents that are listed.
+pub const LISTED_MAX: usize = 50;
+
+/// Returns the ids of a namespace's oldest parents that have been open for an hour, oldest first.
+pub async fn find(node: &Node, namespace: &str, call: Call) -> Result<Vec<String>, Error> {
+    let (query, now, mut found) = (OpenParentsQuery { namespace: namespace.to_owned() }, node.present(), Vec::new());
+    let asked: Vec<_> = node.partitions().iter().map(|partition| node.at(partition, &query, call)).collect();
+    for part in futures::future::join_all(asked).await {
+        match part {
+            Ok(part) => found.extend(part.created.into_iter().map(|(id, ms)| (Timestamp::from_millis(ms), id))),
+            // Its leader runs a release without parents.
+            Err(error) if Reason::UpgradeUnfinished.is_of(&error) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    found.retain(|(created, _)| now.since(*created) >= LISTED_AFTER);
+    found.sort();
+    Ok(found.into_iter().take(LISTED_MAX).map(|(_, id)| id).collect())
+}
+
+/// Asks for the oldest open parents of a namespace in a partition.
+#[derive(prost::Message)]
+pub struct OpenParentsQuery {
+    #[prost(string, tag = "1")]
+    namespace: String,
+}
+
+#[derive(prost::Message)]
+pub struct OpenParents {
+    /// The creation time of each, in milliseconds.
+    #[prost(btree_map = "string, uint64", tag = "1")]
+    created: BTreeMap<String, u64>,
+}
+
+impl Query for OpenParentsQuery {
+    const NAME: &'static str = "links.open_parents";
+    type Response = OpenParents;
+
+    async fn run(&self, replica: &Replica) -> Result<OpenParents, Error> {
+        let found = replica.read_local(|rows| read::open_parents(rows, &self.namespace, LISTED_MAX))?;
+        Ok(OpenParents { created: found.into_iter().map(|(id, created)| (id, created.as_millis())).collect() })
+    }
+}

@@ -1,0 +1,111 @@
+//! The passes of a bulk change over a partition that has blocked triggers.
+//!
+//! Changing one linked trigger can unblock another, which then fires before the change reaches it. So a first pass
+//! changes the triggers that others would release. Triggers also move between lanes, and so past the cursor, which the
+//! last passes make up for. No trigger is changed twice, because a change gives it a generation after the mark.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use scheduler::lane::Class;
+use scheduler::read::{self, ListQuery, Obstacles, TriggerView};
+use scheduler::record::Topic;
+use scheduler::store::{Read, StoreError};
+
+use super::plan::{Action, Plan, Verdict};
+use super::token::Mark;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub(super) enum Pass {
+    /// The pass over a partition that had no blocked trigger at its start.
+    Only = 0,
+    /// Changes only the blocked triggers. For a shift to earlier times it changes only the others, because a trigger
+    /// that is shifted first would take the slot of an earlier one. A cancellation repeats it, because it leaves the
+    /// triggers that others still wait for.
+    First = 1,
+    Main = 2,
+    /// Looks for triggers that have moved, until it finds none.
+    Repeat = 3,
+}
+
+impl Pass {
+    /// Returns whether it counts the triggers that have fired. Exactly one pass does.
+    pub fn counts_fired(self) -> bool {
+        matches!(self, Pass::Only | Pass::Main)
+    }
+
+    pub fn query(self, plan: &Plan) -> ListQuery {
+        let blocked = plan.query.blocked || self == Pass::First && !plan.shifts_earlier();
+        ListQuery { blocked, ..plan.query.clone() }
+    }
+
+    pub fn includes(self, plan: &Plan, view: &TriggerView) -> bool {
+        self != Pass::First || (view.lane.class() == Class::Blocked) != plan.shifts_earlier()
+    }
+
+    /// Returns the pass that follows this one, given whether it has changed a trigger, and whether any is blocked now.
+    pub fn next(self, plan: &Plan, has_changed: bool, has_blocked: bool) -> Option<Pass> {
+        match self {
+            Pass::First if has_changed && has_blocked && plan.action == Action::Cancel => Some(Pass::First),
+            Pass::First => Some(Pass::Main),
+            Pass::Only => has_blocked.then_some(Pass::Repeat),
+            Pass::Main => Some(Pass::Repeat),
+            Pass::Repeat => has_changed.then_some(Pass::Repeat),
+        }
+    }
+}
+
+/// Removes the triggers of a page that a selected trigger outside it waits for, directly or through others. Cancelling
+/// them would let that trigger fire. Links have no cycles, so a pass always finds some that it can cancel.
+pub(super) fn without_awaited(
+    rows: &dyn Read,
+    plan: &Plan,
+    mark: &Mark,
+    mut views: Vec<TriggerView>,
+) -> Result<Vec<TriggerView>, StoreError> {
+    let is_selected = |view: &TriggerView| {
+        let has_topic = plan.query.topic.as_ref().is_none_or(|topic| *topic == view.topic);
+        has_topic && plan.query.matches(view) && plan.judge(view, mark) == Verdict::Change
+    };
+    // The obstacles of the selected triggers that were read, and for each of them the triggers that it waits for.
+    let mut obstacles: BTreeMap<&str, _> = views.iter().map(|view| (&view.id[..], view.blocked.clone())).collect();
+    let mut awaited: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for view in &views {
+        let Some(links) = view.content.as_ref().and_then(|content| content.links.as_ref()) else { continue };
+        let others = links.dependents.iter().map(|dependent| &dependent.id[..]).chain([&links.parent[..]]);
+        for other in others.filter(|other| !other.is_empty()) {
+            if !obstacles.contains_key(other) {
+                let found = read::get(rows, &view.namespace, other)?;
+                obstacles.insert(other, found.filter(is_selected).and_then(|found| found.blocked));
+            }
+            let waits = |it: &Obstacles| it.dependencies.contains(&view.id) || it.children && other == links.parent;
+            if obstacles[other].as_ref().is_some_and(waits) {
+                awaited.entry(other).or_default().push(&view.id);
+            }
+        }
+    }
+    let mut free: BTreeSet<String> = views.iter().map(|view| view.id.clone()).collect();
+    let mut waiting: Vec<&str> = awaited.keys().copied().filter(|id| !free.contains(*id)).collect();
+    while let Some(id) = waiting.pop() {
+        waiting.extend(awaited.remove(id).into_iter().flatten().filter(|id| free.remove(*id)));
+    }
+    views.retain(|view| free.contains(&view.id));
+    Ok(views)
+}
+
+/// Returns whether a change needs more than one pass. Dead letters do not move, and a skip leaves blocked triggers.
+pub(super) fn needs_passes(rows: &dyn Read, plan: &Plan) -> Result<bool, StoreError> {
+    let ListQuery { namespace, topic: name, .. } = &plan.query;
+    let is_wanted = |topic: &Topic| topic.namespace == *namespace && name.as_ref().is_none_or(|it| *it == topic.name);
+    Ok(matches!(plan.action, Action::Cancel | Action::Shift(_)) && has_blocked(rows, is_wanted)?)
+}
+
+/// Returns whether one of the wanted topics has a blocked trigger.
+pub(crate) fn has_blocked(rows: &dyn Read, is_wanted: impl Fn(&Topic) -> bool) -> Result<bool, StoreError> {
+    for topic in read::topics(rows)?.iter().filter(|topic| is_wanted(topic)) {
+        if read::lane_counts(rows, topic.lane(Class::Blocked))?.0 > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

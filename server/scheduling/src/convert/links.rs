@@ -1,0 +1,111 @@
+//! Validates the links of a Schedule request: its dependencies, its parent, its children and its concurrency key.
+
+use std::mem::take;
+
+use node::replica::routing::tag;
+use node::validate::{ID_CHARS_MAX, LABELS_MAX, Violations, shown};
+use proto::v1;
+use scheduler::command::{Children, Concurrency, Links};
+
+/// The labels that the server adds, so that lists and bulk changes can select linked triggers.
+const PARENT_LABEL: &str = "parent";
+const KEY_LABEL: &str = "concurrency-key";
+
+/// Writes the defaults into a request with links, so that its fingerprint does not depend on whether it has them.
+pub(super) fn fill_defaults(v: &mut Violations, request: &mut v1::ScheduleRequest) {
+    request.when.get_or_insert_default().when.get_or_insert(v1::when::When::After(Default::default()));
+    let Some(concurrency) = &mut request.concurrency else { return };
+    if concurrency.key.is_empty() {
+        let field = match concurrency {
+            v1::Concurrency { limit: 1.., .. } => "concurrency.limit",
+            v1::Concurrency { strict: true, .. } => "concurrency.strict",
+            _ => "concurrency.key",
+        };
+        v.push(field, "expected a concurrency key, got none");
+    }
+    concurrency.limit = concurrency.limit.max(1);
+}
+
+/// Takes the links out of a request that has some, and adds their labels to it.
+pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) -> Box<Links> {
+    let links = Box::new(Links {
+        depends_on: take(&mut request.depends_on),
+        ignore_failed_dependencies: request.ignore_failed_dependencies,
+        parent: take(&mut request.parent),
+        children: request.children.map(|it| Children { wait_for_dead_letters: it.wait_for_dead_letters }),
+        concurrency: request.concurrency.take().map(|it| Concurrency {
+            key: it.key,
+            limit: it.limit,
+            strict: it.strict,
+        }),
+    });
+    let (id, parent) = (&request.id, &links.parent);
+    let key = links.concurrency.as_ref().map_or("", |concurrency| &concurrency.key);
+    v.require(!id.is_empty(), "id", || {
+        let other = links.depends_on.iter().map(String::as_str).chain([parent.as_str(), key]).find(|it| !it.is_empty());
+        format!("expected an id for a trigger with links, such as {}, got none", example(other.unwrap_or_default()))
+    });
+    dependencies(v, id, &links);
+    if !parent.is_empty() {
+        other_trigger(v, "parent", id, parent);
+    }
+    if let Some(Concurrency { limit, .. }) = links.concurrency.as_ref().filter(|_| !key.is_empty()) {
+        same_tag(v, "concurrency.key", id, key);
+        v.require(*limit <= Links::KEY_LIMIT_MAX, "concurrency.limit", || {
+            format!("expected 1 to {}, got {limit}", Links::KEY_LIMIT_MAX)
+        });
+    }
+    let added = [(PARENT_LABEL, parent.as_str()), (KEY_LABEL, key)].into_iter().filter(|(_, value)| !value.is_empty());
+    let (own, own_max) = (request.labels.len(), LABELS_MAX - added.clone().count());
+    v.require(own <= own_max || own > LABELS_MAX, "labels", || {
+        format!("expected at most {own_max} labels, because the server adds those of the links, got {own}")
+    });
+    // An invalid link is reported on its own field.
+    for (name, value) in added.filter(|(_, value)| own <= own_max && value.len() <= ID_CHARS_MAX) {
+        let is_new = request.labels.insert(name.to_owned(), value.to_owned()).is_none();
+        v.require(is_new, "labels", || format!("expected no label {name} beside that link: the server adds it"));
+    }
+    links
+}
+
+fn dependencies(v: &mut Violations, id: &str, links: &Links) {
+    let (ids, max) = (&links.depends_on, Links::DEPENDENCIES_MAX);
+    v.require(ids.len() <= max, "depends_on", || format!("expected at most {max} ids, got {}", ids.len()));
+    for (at, other) in ids.iter().enumerate().take(max) {
+        other_trigger(v, "depends_on", id, other);
+        v.require(!ids[..at].contains(other), "depends_on", || {
+            format!("expected each id once, got {} twice", shown(other))
+        });
+    }
+    v.require(!links.ignore_failed_dependencies || !ids.is_empty(), "ignore_failed_dependencies", || {
+        "expected only together with depends_on".into()
+    });
+}
+
+fn other_trigger(v: &mut Violations, field: &str, id: &str, other: &str) {
+    v.not_reserved(field, other);
+    v.require(other != id || id.is_empty(), field, || {
+        "expected the id of another trigger, got the trigger's own".into()
+    });
+    same_tag(v, field, id, other);
+}
+
+/// Checks that `other` has the form of an id, and the tag of `id`. Only that puts both into one partition.
+fn same_tag(v: &mut Violations, field: &str, id: &str, other: &str) {
+    v.id(field, other);
+    v.require(id.is_empty() || other.is_empty() || tag(id) == tag(other), field, || {
+        let (own, found) = (shown(tag(id)), shown(tag(other)));
+        format!(
+            "expected the tag of the trigger's id, {own}, got the tag {found}; a tag is the part in braces, so give \
+             the trigger an id such as {}",
+            example(other)
+        )
+    });
+}
+
+/// Returns a valid id with the tag of `other`, or a general example if there is none.
+fn example(other: &str) -> String {
+    let id = format!("job-{{{}}}", tag(other));
+    let is_valid = tag(&id) == tag(other) && Violations::check(|v| v.id("id", &id)).is_ok();
+    if is_valid { id } else { "job-{order-1}".into() }
+}

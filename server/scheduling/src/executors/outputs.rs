@@ -1,0 +1,100 @@
+//! Prepares the outputs of successes for the log: checks the feature level, encrypts them, and limits their memory.
+//!
+//! A rejected success never reaches the dispatcher, so its lease continues.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use node::Node;
+use node::admission::Intake;
+use node::error::Error;
+use node::partition::commands::require_level;
+use proto::v1;
+use scheduler::dispatcher::{Done, HeldLease, Outcome};
+use scheduler::upgrade::LEVEL_FOURTH;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::ExecutorHandler;
+use crate::convert;
+
+/// The smallest budget of a partition. The largest output fits.
+const BUDGET_BYTES_MIN: usize = 128 << 10;
+
+/// For each partition, the bytes of further outputs that may wait for the log. Clones share them.
+#[derive(Clone)]
+pub(super) struct Outputs(Arc<[Arc<Semaphore>]>);
+
+impl Outputs {
+    /// Gives each partition half the size of its proposer's queue, so that other commands still fit.
+    pub fn new(node: &Node) -> Outputs {
+        let bytes = (node.config().proposer.queue_bytes_max / 2).max(BUDGET_BYTES_MIN);
+        Outputs(node.partitions().iter().map(|_| Arc::new(Semaphore::new(bytes))).collect())
+    }
+
+    /// Returns a copy of an output that counts against the budget until its last clone is dropped. The original may
+    /// keep its whole request in memory.
+    fn count(&self, partition: u32, output: &[u8]) -> Result<Bytes, Error> {
+        let permit = self.0[partition as usize].clone().try_acquire_many_owned(output.len() as u32).map_err(|_| {
+            node::metrics::count(node::metrics::OVERLOADED);
+            Error::Overloaded { what: "the queue of outputs", retry_after: Duration::from_millis(100) }
+        })?;
+        Ok(Bytes::from_owner(Counted { output: output.to_vec(), _permit: permit }))
+    }
+}
+
+struct Counted {
+    output: Vec<u8>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.output
+    }
+}
+
+impl ExecutorHandler {
+    /// Prepares the outputs of validated outcomes on the leader. Removes the rejected ones, and returns their results.
+    pub(super) async fn admit_outputs(&self, partition: u32, outcomes: &mut Vec<Outcome>) -> Vec<v1::OutcomeResult> {
+        let (mut places, mut results) = (Vec::new(), Vec::new());
+        for (place, Outcome { sequence, lease, result }) in outcomes.iter_mut().enumerate() {
+            if let Done::Success { output, .. } = result
+                && !output.is_empty()
+                && let Err(error) = self.admit_output(partition, lease, output).await
+            {
+                places.push(place);
+                results.push(convert::outcome_failed(*sequence, error));
+            }
+        }
+        if !places.is_empty() {
+            let mut is_rejected = (0..).map(|place| places.binary_search(&place).is_ok());
+            outcomes.retain(|_| is_rejected.next() == Some(false));
+        }
+        results
+    }
+
+    async fn admit_output(&self, partition: u32, lease: &HeldLease, output: &mut Bytes) -> Result<(), Error> {
+        let replica = self.node.partition(partition)?.replica()?;
+        let intake = Intake::of(&self.node, &replica, &lease.namespace).await?;
+        require_level(&replica, LEVEL_FOURTH)?;
+        intake.seal(&lease.id, output)?;
+        *output = self.outputs.count(partition, output)?;
+        Ok(())
+    }
+
+    /// Returns whether a leader may run the previous release, which would ignore a forwarded output.
+    pub(super) fn may_lose_outputs(&self) -> bool {
+        self.node.levels().has_build_below(LEVEL_FOURTH)
+    }
+
+    /// Rejects an outcome whose output [may be lost](Self::may_lose_outputs).
+    pub(super) fn check_upgraded(&self, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
+        match &outcome.outcome {
+            Some(v1::delivery_outcome::Outcome::Success(it)) if !it.output.is_empty() && self.may_lose_outputs() => {
+                Err(Error::UpgradeUnfinished { partition: outcome.partition })
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Warnings about triggers that their links have blocked for a day.
+
+use std::collections::BTreeMap;
+
+use node::cluster::at::Query;
+use node::error::Error;
+use node::health::warnings::BLOCKED;
+use node::partition::Replica;
+use scheduler::lane::Class;
+use scheduler::read;
+use scheduler::store::Read;
+use scheduler::time::Delay;
+
+/// How far past its due time a blocked trigger causes a warning, as in the alert BosingakBlockedTooLong.
+const WARN_AFTER: Delay = Delay::from_days(1);
+/// The most topics that get a warning of their own.
+const NAMED_MAX: usize = 5;
+
+/// Returns one warning for each topic, with the longest wait first.
+pub(super) fn warnings(partitions: impl Iterator<Item = Waits>) -> Vec<String> {
+    let mut longest = BTreeMap::<(String, String), (u64, String)>::new();
+    for Wait { namespace, topic, id, past_due_ms } in partitions.flat_map(|part| part.waits) {
+        let known = longest.entry((namespace, topic)).or_default();
+        *known = std::mem::take(known).max((past_due_ms, id));
+    }
+    let mut longest = Vec::from_iter(longest);
+    longest.sort_by_key(|(_, (past_due_ms, _))| std::cmp::Reverse(*past_due_ms));
+    let more = longest.len().saturating_sub(NAMED_MAX);
+    let named = longest.into_iter().take(NAMED_MAX).map(|((namespace, topic), (past_due_ms, id))| {
+        // The id is quoted for a shell.
+        let (hours, id) = (past_due_ms / 3_600_000, id.replace('\'', r"'\''"));
+        format!(
+            "{BLOCKED}a trigger of topic {namespace}/{topic} is {hours} hours past its due time; see \
+             `bosingak trigger explain -n {namespace} '{id}'`"
+        )
+    });
+    named.chain((more > 0).then(|| format!("{BLOCKED}{more} more topics have such a trigger"))).collect()
+}
+
+/// Asks for the longest wait of each topic in a partition, if it is long enough for a warning.
+#[derive(prost::Message)]
+pub(super) struct WaitsQuery {}
+
+#[derive(prost::Message)]
+pub(super) struct Waits {
+    #[prost(message, repeated, tag = "1")]
+    waits: Vec<Wait>,
+}
+
+#[derive(prost::Message)]
+struct Wait {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    topic: String,
+    #[prost(string, tag = "3")]
+    id: String,
+    #[prost(uint64, tag = "4")]
+    past_due_ms: u64,
+}
+
+impl Query for WaitsQuery {
+    const NAME: &'static str = "topics.blocked";
+    type Response = Waits;
+
+    async fn run(&self, replica: &Replica) -> Result<Waits, Error> {
+        let (topics, mut waits) = (replica.feed().topics(), Vec::new());
+        let counts = |rows: &dyn Read| -> Result<Vec<_>, _> {
+            topics.iter().map(|topic| read::lane_counts(rows, topic.lane(Class::Blocked))).collect()
+        };
+        for (topic, _) in topics.iter().zip(replica.read_local(counts)?).filter(|(_, (blocked, _))| *blocked > 0) {
+            if let Some((past_due, id)) = replica.longest_blocked(topic.id)?.filter(|(by, _)| *by >= WARN_AFTER) {
+                let (namespace, topic) = (topic.namespace.clone(), topic.name.clone());
+                waits.push(Wait { namespace, topic, id, past_due_ms: past_due.as_millis() });
+            }
+        }
+        Ok(Waits { waits })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_topic_is_named_once_with_its_longest_wait() {
+        let wait = |topic: u64, hours: u64| Wait {
+            namespace: "shop".into(),
+            topic: format!("t{topic}"),
+            id: format!("it's-{hours}"),
+            past_due_ms: hours * 3_600_000,
+        };
+        let partitions = [(0..7).map(|topic| wait(topic, 24 + topic)).collect(), vec![wait(0, 100), wait(6, 25)]];
+        let found = warnings(partitions.into_iter().map(|waits| Waits { waits }));
+        assert!(
+            found[0].contains("shop/t0 is 100 hours") && found[0].ends_with(r"-n shop 'it'\''s-100'`"),
+            "{found:?}"
+        );
+        assert!(found[1].contains("shop/t6 is 30 hours"), "{found:?}");
+        assert_eq!(found[NAMED_MAX..], ["blocked work: 2 more topics have such a trigger"]);
+    }
+}

@@ -1,0 +1,91 @@
+//! Wait: returns a trigger as soon as it has ended.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use node::call::Call;
+use node::error::Error;
+use node::partition::Partition;
+use node::validate::Violations;
+use node::wire::{self, Range};
+use proto::v1::{self, TriggerState};
+use rpc::calls::{At, Lead};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::TriggerHandler;
+
+const WAIT_MS_DEFAULT: u64 = 5_000;
+const WAIT_MS_MAX: u64 = 60_000;
+/// The most open waits of a node, including those that it has forwarded. They leave room for other calls on a stream
+/// of forwarded calls, and on its connection.
+const OPEN_MAX: usize = 10_000;
+
+/// The number of further waits that this node accepts. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Waits(Arc<Semaphore>);
+
+impl Default for Waits {
+    fn default() -> Waits {
+        Waits(Arc::new(Semaphore::new(OPEN_MAX)))
+    }
+}
+
+impl Lead<v1::WaitRequest> for TriggerHandler {
+    /// Also limits the open waits, and ends them at a change of leader or a shutdown. The node that forwards a wait
+    /// does this too, because a leader that hangs would not.
+    async fn ask(&self, message: v1::WaitRequest, call: Call) -> Result<v1::WaitResponse, Error> {
+        let namespace = Violations::check(|v| v.namespace("namespace", message.namespace.clone()))?;
+        let full = |_| Error::Overloaded { what: "the list of open waits", retry_after: Duration::from_secs(1) };
+        let _open = self.waits.0.try_acquire().map_err(full)?;
+        let partition = self.node.partition_of(&namespace, &message.id);
+        let answer = async {
+            if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+                return Ok(answer);
+            }
+            partition.catch_up_within(call.left() * 9 / 10).await?;
+            self.lead(At { partition: &partition.replica()?, namespace: &namespace, call }, message).await
+        };
+        tokio::select! {
+            // The term must be read before the call is routed.
+            biased;
+            () = term_ends(partition) => Err(partition.not_leader()),
+            () = self.node.stopping() => Err(Error::ShuttingDown),
+            answer = answer => answer,
+        }
+    }
+
+    async fn lead(&self, at: At<'_>, message: v1::WaitRequest) -> Result<v1::WaitResponse, Error> {
+        let wait = Violations::check(|v| {
+            v.id("id", &message.id);
+            message.wait.map(|wait| wire::delay_of(v, "wait", &wait, Range(0, WAIT_MS_MAX)))
+        })?;
+        let wait = Duration::from_millis(wait.map_or(WAIT_MS_DEFAULT, |wait| wait.as_millis()));
+        // Leave time for the last read, and for the way back through a forwarding node.
+        let until = Instant::now() + wait.min(at.call.left() * 9 / 10);
+        // Register before the first read, so that no change falls between the two.
+        let mut watcher = at.partition.feed().triggers().wait_for(at.namespace, &message.id);
+        loop {
+            let get = v1::GetRequest { id: message.id.clone(), ..Default::default() };
+            let trigger = Lead::<v1::GetRequest>::lead(self, at, get).await?.trigger;
+            let is_pending = |it: &v1::Trigger| matches!(it.state(), TriggerState::Scheduled | TriggerState::Fired);
+            let ended = !trigger.as_ref().is_some_and(is_pending);
+            if ended || Instant::now() >= until {
+                return Ok(v1::WaitResponse { trigger, ended });
+            }
+            // The trigger may be large, and is read again anyway.
+            drop(trigger);
+            let _ = tokio::time::timeout_at(until, watcher.changed()).await;
+        }
+    }
+}
+
+/// Resolves when a later term has begun, or when this node has stopped leading.
+async fn term_ends(partition: &Partition) {
+    let mut leadership = partition.group().leadership();
+    let (term, we_led) = {
+        let first = leadership.borrow();
+        (first.term, first.we_lead)
+    };
+    let _ = leadership.wait_for(|now| now.term != term || (we_led && !now.we_lead)).await;
+}

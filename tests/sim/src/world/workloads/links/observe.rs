@@ -1,0 +1,158 @@
+//! Passes applied entries to the model of links, in the terms of the public protocol.
+
+use bytes::Bytes;
+use checkers::{convert, links};
+use prost::Message as _;
+use proto::v1::{self, TriggerState};
+use scheduler::command::{Change, Entry, Kind, Requeue, Reschedule, RunNow, Schedule, Token, run_codec};
+use scheduler::machine::Applied;
+use scheduler::read;
+use scheduler::record::Trigger;
+use scheduler::reply::{ChildCounts, Outcome, Receipt, Reply};
+use scheduler::store::Read;
+
+use super::{Links, PREFIX};
+use crate::world::wire;
+use crate::world::workloads::caller::NAMESPACE;
+
+impl Links {
+    /// Follows an entry and checks the rows that it has left, unless another node applied it first.
+    pub fn applied(&mut self, payload: &Bytes, applied: &Applied, rows: &dyn Read) {
+        if applied.index <= self.seen {
+            return;
+        }
+        self.seen = applied.index;
+        let now_ms = applied.watermark.as_millis() as i64;
+        let commands = Entry::decode(payload.clone()).unwrap_or_default().commands;
+        for (kind, reply) in commands.into_iter().filter_map(|command| command.kind).zip(&applied.replies) {
+            self.follow(now_ms, kind, reply);
+        }
+        self.model.check(now_ms, |id| get(rows, id));
+    }
+
+    fn follow(&mut self, now_ms: i64, kind: Kind, reply: &Reply) {
+        let numbers = |receipt: &Receipt| (receipt.generation.number(), receipt.due.as_millis() as i64);
+        match (kind, reply) {
+            (Kind::Schedule(command), Reply::Scheduled { receipt, .. } | Reply::Existed { receipt, .. })
+                if command.id.starts_with(PREFIX) =>
+            {
+                let (generation, due_ms) = numbers(receipt);
+                self.model.schedule(now_ms, request(command), generation, due_ms);
+            }
+            (
+                Kind::Reschedule(Reschedule { id, .. })
+                | Kind::RunNow(RunNow { id, .. })
+                | Kind::Requeue(Requeue { id, .. }),
+                Reply::Moved(receipt),
+            ) => {
+                let (generation, due_ms) = numbers(receipt);
+                self.model.reschedule(now_ms, &id, generation, due_ms);
+            }
+            (Kind::Transact(command), Reply::Transacted { replies, .. }) => {
+                for (change, reply) in command.operations.into_iter().filter_map(|one| one.change).zip(replies) {
+                    let kind = match change {
+                        Change::Schedule(command) => Kind::Schedule(command),
+                        Change::Cancel(command) => Kind::Cancel(command),
+                        Change::Reschedule(command) => Kind::Reschedule(command),
+                        Change::RunNow(command) => Kind::RunNow(command),
+                    };
+                    self.follow(now_ms, kind, reply);
+                }
+            }
+            (Kind::CloseChildren(command), Reply::Closed(_)) => self.model.close(&command.id),
+            (Kind::Drop(_), Reply::Ended(receipt)) => self.model.drop_dead(receipt.generation.number()),
+            (Kind::CompleteRun(run), Reply::RunDecided { rejected }) => {
+                let items = run_codec::decode(&run).into_iter().flatten();
+                for item in items.filter(|item| !rejected.contains(&item.position)) {
+                    self.decide(item.position.generation.number(), Outcome::Completed, Some(item.token));
+                }
+            }
+            (_, Reply::Ended(receipt) | Reply::Decided(receipt)) if receipt.outcome != Outcome::Retrying => {
+                self.decide(receipt.generation.number(), receipt.outcome, receipt.token);
+            }
+            _ => {}
+        }
+    }
+
+    /// Records an outcome. The expected output comes from the token, so the check covers its way from the handler.
+    fn decide(&mut self, generation: u64, outcome: Outcome, token: Option<Token>) {
+        let completed = self.model.current(generation).filter(|_| outcome == Outcome::Completed);
+        let output =
+            completed.map(|one| links::output(&one.request.id, convert::token(token.map(wire::token).as_ref())));
+        self.model.decide(generation, state(outcome), output.unwrap_or_default());
+    }
+}
+
+fn request(command: Schedule) -> v1::ScheduleRequest {
+    let links = command.links.unwrap_or_default();
+    v1::ScheduleRequest {
+        namespace: command.namespace,
+        id: command.id,
+        depends_on: links.depends_on,
+        ignore_failed_dependencies: links.ignore_failed_dependencies,
+        parent: links.parent,
+        children: links.children.map(|given| v1::Children { wait_for_dead_letters: given.wait_for_dead_letters }),
+        concurrency: links.concurrency.map(|one| v1::Concurrency {
+            key: one.key,
+            limit: one.limit,
+            strict: one.strict,
+        }),
+        ..Default::default()
+    }
+}
+
+/// Returns the fields of Get that the model checks. A trigger that cannot be read has no state.
+fn get(rows: &dyn Read, id: &str) -> v1::Trigger {
+    let Ok(Some(view)) = read::get(rows, NAMESPACE, id) else { return v1::Trigger::default() };
+    v1::Trigger {
+        id: view.id,
+        state: state(view.state).into(),
+        due: Some(wire::moment(view.due)),
+        output: view.output,
+        blocked: view.blocked.map(|read::Obstacles { dependencies, children, key_holders }| v1::Blocked {
+            dependencies,
+            children,
+            key_holders,
+        }),
+        child_counts: view.child_counts.map(counts),
+        dependencies: view.content.as_ref().map(dependencies).unwrap_or_default(),
+        blocks_others: view.blocks_others,
+        ..Default::default()
+    }
+}
+
+/// Converts the results that a trigger has received from its dependencies.
+#[must_use]
+pub fn dependencies(row: &Trigger) -> Vec<v1::Dependency> {
+    let stored = row.links.iter().flat_map(|links| &links.dependencies);
+    stored
+        .map(|one| v1::Dependency {
+            id: one.id.clone(),
+            state: one.outcome().map_or(TriggerState::Unspecified, state).into(),
+            output: one.output.clone(),
+            output_omitted: one.output_omitted,
+        })
+        .collect()
+}
+
+/// Converts the final counts of a parent.
+#[must_use]
+pub fn child_counts(row: &Trigger) -> Option<v1::ChildCounts> {
+    row.links.as_ref()?.final_counts.map(counts)
+}
+
+fn counts(counts: ChildCounts) -> v1::ChildCounts {
+    let ChildCounts { closed, pending, completed, failed, cancelled } = counts;
+    v1::ChildCounts { closed, total: counts.total(), pending, completed, failed, cancelled }
+}
+
+fn state(outcome: Outcome) -> TriggerState {
+    match outcome {
+        Outcome::Scheduled => TriggerState::Scheduled,
+        Outcome::Fired | Outcome::Retrying => TriggerState::Fired,
+        Outcome::Completed => TriggerState::Completed,
+        Outcome::Cancelled => TriggerState::Cancelled,
+        Outcome::DeadLettered => TriggerState::DeadLettered,
+        Outcome::Aborted => TriggerState::Aborted,
+    }
+}
