@@ -7,12 +7,14 @@ import io.bosingak.error.ConfigurationException;
 import io.bosingak.error.NotFoundException;
 import io.bosingak.error.PayloadException;
 import io.bosingak.error.UnavailableException;
+import io.bosingak.error.WaitTimeoutException;
 import io.bosingak.internal.Access;
 import io.bosingak.internal.Checks;
 import io.bosingak.internal.Request;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
 import io.bosingak.json.Records;
+import io.bosingak.model.ChildCounts;
 import io.bosingak.model.Gift;
 import io.bosingak.model.Order;
 import io.bosingak.model.Receipt;
@@ -67,9 +69,10 @@ public final class Bosingak {
                 context, topic, id, null, command -> send(command, topic).scheduled());
     }
 
-    /** Starts a call that schedules a trigger with a random id. */
+    /** Starts a call that schedules a trigger with a random id, which has the tag of its links. */
     public ScheduleBuilder<Scheduled> schedule(String topic) {
-        return schedule(topic, Context.orRandom(null));
+        return new ScheduleBuilder<>(
+                context, topic, null, command -> send(command, topic).scheduled());
     }
 
     /** Starts a call that changes a trigger's due time. It throws the same exceptions as {@link #cancel(String)}. */
@@ -101,6 +104,28 @@ public final class Bosingak {
         return context.get("get", "triggers/" + Checks.segment("id", id), Trigger.class);
     }
 
+    /**
+     * Waits until a trigger has ended or become a dead letter, and returns it with its output. Check its {@code state}.
+     * The wait outlasts changes of leader and outages.
+     *
+     * @throws WaitTimeoutException after the timeout, or up to three seconds later if the cluster does not respond
+     */
+    public Trigger await(String id, Duration timeout) {
+        Checks.range("timeout", timeout, Duration.ZERO, Duration.ofDays(3653));
+        return context.observe("await", null, () -> Waiting.untilEnded(context, id, timeout));
+    }
+
+    /**
+     * Lets a parent fire as soon as all its children have ended. Closing it again succeeds.
+     *
+     * @return the counts of its children, or null if the parent has ended
+     */
+    public @Nullable ChildCounts closeChildren(String id) {
+        String path = "triggers/" + Checks.segment("id", id) + "/close-children";
+        Object counts = context.change("close_children", "POST", path, Map.of()).get("childCounts");
+        return counts == null ? null : Records.read(ChildCounts.class, counts);
+    }
+
     /** Starts a query for triggers. */
     public TriggerQuery list() {
         return new TriggerQuery(context);
@@ -124,8 +149,9 @@ public final class Bosingak {
     /**
      * Sends any number of commands in as few calls as possible, and returns their results in the same order.
      *
-     * <p>Each command succeeds or fails by itself, and those of one id apply in order. The timeout applies to each
-     * call. Once a command has failed with {@link UnavailableException}, so do all that have not been sent.
+     * <p>Each command succeeds or fails by itself, and those of one id apply in order. So do all those of a tag if one
+     * of them has a link. The timeout applies to each call. Once a command has failed with
+     * {@link UnavailableException}, so do all that have not been sent.
      */
     public List<Command.Result> sendAll(List<Command> commands) {
         return context.observe("batch", null, () -> sender.all(commands, sender::deadline));
@@ -257,6 +283,15 @@ public final class Bosingak {
      */
     public @Nullable PayloadCodec codec() {
         return context.codec();
+    }
+
+    /**
+     * Converts a value as for a payload, for the other packages of this project.
+     *
+     * @hidden
+     */
+    public byte[] encode(Object value) {
+        return context.encode(value);
     }
 
     private Command.Result send(Command command, @Nullable String topic) {

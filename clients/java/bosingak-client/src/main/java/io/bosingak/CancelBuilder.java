@@ -25,7 +25,7 @@ public final class CancelBuilder<R> {
         this.namespace = namespace;
         this.id = Checks.id("id", id);
         if (!id.startsWith("bosingak.series.") && !id.startsWith("bosingak.debounce.")) {
-            ContentBuilder.unreserved("id", id);
+            Checks.unreserved("id", id);
         }
         this.clock = clock;
         this.sink = sink;

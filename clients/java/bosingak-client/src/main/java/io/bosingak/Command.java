@@ -19,11 +19,12 @@ public record Command(Operation operation, String namespace, String id, String r
     public enum Operation {
         SCHEDULE,
         RESCHEDULE,
-        CANCEL
+        CANCEL,
+        CLOSE_CHILDREN
     }
 
     /**
-     * The result of one command of a batch: a receipt, or else an error.
+     * The result of one command of a batch: an error, or else a receipt, which CLOSE_CHILDREN does not have.
      *
      * @param scheduled the result of a successful schedule or reschedule
      */

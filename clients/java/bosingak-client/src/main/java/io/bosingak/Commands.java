@@ -1,6 +1,8 @@
 package io.bosingak;
 
+import io.bosingak.internal.Checks;
 import java.time.Clock;
+import java.util.Map;
 import java.util.function.Consumer;
 import java.util.function.Function;
 
@@ -30,6 +32,11 @@ public final class Commands {
         return new ScheduleBuilder<>(context, topic, id, clock, sink).ifExists(IfExists.RESTART);
     }
 
+    /** Starts a command that schedules a trigger with a random id, which has the tag of its links. */
+    public ScheduleBuilder<Command> schedule(String topic) {
+        return new ScheduleBuilder<>(context, topic, clock, sink);
+    }
+
     /** Starts a command that changes a due time. */
     public RescheduleBuilder<Command> reschedule(String id) {
         return new RescheduleBuilder<>(context.namespace(), id, clock, sink);
@@ -43,5 +50,12 @@ public final class Commands {
     /** Passes a command that cancels a trigger to the sink. */
     public Command cancel(String id) {
         return cancellation(id).send();
+    }
+
+    /** Passes a command that closes a parent to the sink. */
+    public Command closeChildren(String id) {
+        Checks.unreserved("id", Checks.id("id", id));
+        return sink.apply(
+                CancelBuilder.change(Command.Operation.CLOSE_CHILDREN, context.namespace(), id, Map.of(), clock));
     }
 }

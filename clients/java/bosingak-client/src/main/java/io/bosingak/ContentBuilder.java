@@ -6,8 +6,7 @@ import io.bosingak.internal.Checks;
 import io.bosingak.json.Json;
 import io.bosingak.model.Priority;
 import java.time.Duration;
-import java.util.Arrays;
-import java.util.HexFormat;
+import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import org.jspecify.annotations.Nullable;
@@ -18,10 +17,7 @@ import org.jspecify.annotations.Nullable;
  * @param <B> the concrete builder
  */
 public abstract class ContentBuilder<B extends ContentBuilder<B>> {
-    private static final int PAYLOAD_BYTES_MAX = 65_536;
     private static final int LABELS_MAX = 16;
-    // The start of a payload that the server has encrypted.
-    private static final byte[] SEALED = HexFormat.of().parseHex("ff7365616c65643d1e57cb65f1868ee3");
 
     final Context context;
     final Map<String, Object> content;
@@ -31,19 +27,12 @@ public abstract class ContentBuilder<B extends ContentBuilder<B>> {
 
     ContentBuilder(Context context, String topic) {
         this.context = context;
-        content = Json.object("topic", unreserved("topic", Checks.topic(topic)), "labels", labels);
+        content = Json.object("topic", Checks.unreserved("topic", Checks.topic(topic)), "labels", labels);
     }
 
     /** Sets the payload, of at most 64 KiB: bytes, a string as UTF-8, or a value for the {@link PayloadCodec}. */
     public B payload(Object payload) {
-        byte[] bytes = context.encode(payload);
-        Checks.require(bytes.length <= PAYLOAD_BYTES_MAX, "payload", "at most 65536 bytes", bytes.length);
-        Checks.require(
-                !Arrays.equals(bytes, 0, Math.min(bytes.length, SEALED.length), SEALED, 0, SEALED.length),
-                "payload",
-                "a plain payload",
-                "the marker of sealed payloads");
-        return set(content, "payload", bytes);
+        return set(content, "payload", Checks.content("payload", context.encode(payload)));
     }
 
     /** Adds one of at most 16 labels. A key has 1 to 63 characters, and a value at most 255. */
@@ -99,9 +88,13 @@ public abstract class ContentBuilder<B extends ContentBuilder<B>> {
         return setRetry("jitterPercent", Checks.range("retry.jitterPercent", percent, 0, 100));
     }
 
-    static String unreserved(String field, String name) {
-        Checks.require(!name.startsWith("bosingak."), field, "a name without the reserved prefix \"bosingak.\"", name);
-        return name;
+    /** Checks that the server can add these labels. */
+    void checkRoomFor(List<String> added) {
+        for (String key : added) {
+            Checks.require(!labels.containsKey(key), "labels", "no label that the server adds for a link", key);
+        }
+        int count = labels.size() + added.size();
+        Checks.require(count <= LABELS_MAX, "labels", "at most 16 labels, including those of the links", count);
     }
 
     B set(Map<String, Object> object, String field, @Nullable Object value) {

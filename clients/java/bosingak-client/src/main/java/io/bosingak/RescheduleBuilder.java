@@ -27,7 +27,7 @@ public final class RescheduleBuilder<R> {
 
     RescheduleBuilder(String namespace, String id, @Nullable Clock clock, Function<Command, R> sink) {
         this.namespace = namespace;
-        this.id = ContentBuilder.unreserved("id", Checks.id("id", id));
+        this.id = Checks.unreserved("id", Checks.id("id", id));
         this.clock = clock;
         this.sink = sink;
     }

@@ -8,7 +8,9 @@ import io.bosingak.error.InvalidException;
 import io.bosingak.error.Problem;
 import io.bosingak.error.UnavailableException;
 import io.bosingak.internal.Checks;
+import io.bosingak.internal.Links;
 import io.bosingak.internal.Request;
+import io.bosingak.internal.Tags;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
 import io.bosingak.json.Records;
@@ -59,6 +61,10 @@ final class Sender {
         }
 
         void succeed(Map<String, Object> response) {
+            if (command.operation() == Command.Operation.CLOSE_CHILDREN) {
+                result = new Command.Result(command, null, null, null);
+                return;
+            }
             // The server replays the first response, which would hide that the trigger will never fire.
             if ("TRIGGER_STATE_CANCELLED".equals(response.get("state"))
                     && !"restart"
@@ -107,7 +113,8 @@ final class Sender {
         Command command = item.command;
         String path = command.operation() == Command.Operation.SCHEDULE
                 ? "triggers"
-                : "triggers/" + Checks.segment("id", command.id()) + "/" + Json.text(command.operation());
+                : "triggers/" + Checks.segment("id", command.id()) + "/"
+                        + Json.text(command.operation()).replace('_', '-');
         try {
             Request request =
                     Request.of("POST", Request.path(command.namespace(), path), command.body(), command.requestId());
@@ -118,17 +125,33 @@ final class Sender {
         return item.result;
     }
 
-    /** Sends commands so that those of one id apply in order. After an outage, the remaining ones are not sent. */
+    /**
+     * Sends commands so that those of one id apply in order, and those of a tag with links. After an outage, the
+     * remaining ones are not sent.
+     */
     List<Command.Result> all(List<Command> commands, LongSupplier deadlines) {
         List<Item> items = commands.stream().map(Item::new).toList();
         Map<String, Integer> rounds = new HashMap<>();
         Map<Group, List<Item>> groups = new LinkedHashMap<>();
+        // The group of the latest command of each tag that has links. The server keeps their order within a batch.
+        Map<String, Group> latest = new HashMap<>();
+        commands.stream()
+                .filter(command ->
+                        command.operation() == Command.Operation.CLOSE_CHILDREN || Links.areIn(command.body()))
+                .forEach(command -> latest.put(tag(command), new Group(0, "", command.operation())));
         for (Item item : items) {
             Command command = item.command;
-            int round = rounds.merge(command.namespace() + "/" + command.id(), 1, Integer::sum);
-            groups.computeIfAbsent(
-                            new Group(round, command.namespace(), command.operation()), group -> new ArrayList<>())
-                    .add(item);
+            Group before = latest.isEmpty() ? null : latest.get(tag(command));
+            int first = before == null ? 0 : before.round() + (before.operation() == command.operation() ? 0 : 1);
+            int round = rounds.merge(
+                    command.namespace() + "/" + command.id(),
+                    Math.max(first, 1),
+                    (last, min) -> Math.max(last + 1, min));
+            Group group = new Group(round, command.namespace(), command.operation());
+            groups.computeIfAbsent(group, absent -> new ArrayList<>()).add(item);
+            if (before != null) {
+                latest.put(tag(command), group);
+            }
         }
         Iterator<List<Item>> chunks = groups.entrySet().stream()
                 .sorted(Comparator.comparingInt(group -> group.getKey().round()))
@@ -167,7 +190,9 @@ final class Sender {
     /** Makes one batch call for items of one operation and namespace. Returns false if they need single calls. */
     boolean batch(List<Item> items, long deadline) {
         Command first = items.get(0).command;
-        if (items.size() == 1 || first.operation() == Command.Operation.RESCHEDULE || !hasBatches()) {
+        boolean hasBatchCall =
+                first.operation() == Command.Operation.SCHEDULE || first.operation() == Command.Operation.CANCEL;
+        if (items.size() == 1 || !hasBatchCall || !hasBatches()) {
             return false;
         }
         String body =
@@ -233,6 +258,10 @@ final class Sender {
             }
         }
         return true;
+    }
+
+    private static String tag(Command command) {
+        return command.namespace() + "/" + Tags.of(command.id());
     }
 
     private static Duration until(long deadline) {

@@ -36,6 +36,11 @@ public final class TriggerQuery {
         return this;
     }
 
+    /** Selects triggers that wait for a dependency, their children or a slot of their concurrency key. */
+    public TriggerQuery blocked() {
+        return set("blocked", true);
+    }
+
     /** Selects triggers that are due at or after a time. */
     public TriggerQuery dueFrom(Instant from) {
         return set("dueFrom", from);

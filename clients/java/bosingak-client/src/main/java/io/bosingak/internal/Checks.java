@@ -6,6 +6,8 @@ import io.bosingak.error.InvalidException;
 import io.bosingak.json.Json;
 import java.net.URLEncoder;
 import java.time.Duration;
+import java.util.Arrays;
+import java.util.HexFormat;
 import java.util.Objects;
 import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
@@ -15,6 +17,9 @@ public final class Checks {
     private static final Pattern ID = Pattern.compile("[!-~]{1,128}");
     private static final Pattern TOPIC = Pattern.compile("[A-Za-z0-9._-]{1,64}");
     private static final Pattern NAMESPACE = Pattern.compile("[a-z0-9-]{1,64}");
+    private static final int CONTENT_BYTES_MAX = 65_536;
+    // The start of a payload that the server has encrypted.
+    private static final byte[] SEALED = HexFormat.of().parseHex("ff7365616c65643d1e57cb65f1868ee3");
 
     private Checks() {}
 
@@ -37,6 +42,22 @@ public final class Checks {
 
     public static String namespace(String namespace) {
         return matching(NAMESPACE, "namespace", "1 to 64 characters of [a-z0-9-]", namespace);
+    }
+
+    public static String unreserved(String field, String name) {
+        require(!name.startsWith("bosingak."), field, "a name without the reserved prefix \"bosingak.\"", name);
+        return name;
+    }
+
+    /** Checks the bytes of a payload or an output. */
+    public static byte[] content(String field, byte[] bytes) {
+        require(bytes.length <= CONTENT_BYTES_MAX, field, "at most 65536 bytes", bytes.length);
+        require(
+                !Arrays.equals(bytes, 0, Math.min(bytes.length, SEALED.length), SEALED, 0, SEALED.length),
+                field,
+                "a plain payload",
+                "the marker of sealed payloads");
+        return bytes;
     }
 
     public static int range(String field, int value, int min, int max) {

@@ -115,7 +115,8 @@ public final class Json {
                 "expected a map, a list or a scalar, got " + value.getClass().getName());
     }
 
-    private static @Nullable Object read(JsonParser parser) {
+    /** Reads the value at the parser's current token, for a part of a {@link Reader}. */
+    public static @Nullable Object read(JsonParser parser) {
         return switch (parser.currentToken()) {
             case START_OBJECT -> {
                 Map<String, Object> object = new LinkedHashMap<>();

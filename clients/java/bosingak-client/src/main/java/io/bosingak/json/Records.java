@@ -19,7 +19,7 @@ import org.jspecify.annotations.Nullable;
  * Fills records from parsed JSON, by the names of their components.
  *
  * <p>Unknown fields are ignored. A missing field is 0, false or empty, or null if its type has no empty value. An
- * unknown enum value is the constant {@code UNRECOGNIZED}, and a missing one is null if its component is nullable.
+ * unknown enum value is the constant {@code UNRECOGNIZED}, and an unset one is null if its component is nullable.
  */
 public final class Records {
     private record Shape(List<Field> fields, Constructor<?> constructor) {}
@@ -35,7 +35,8 @@ public final class Records {
         @Nullable
         Object read(Map<String, Object> object) {
             Object json = object.get(name);
-            return json == null && isOptionalEnum ? null : value(type, json);
+            boolean isUnset = isOptionalEnum && (json == null || json.toString().endsWith("_UNSPECIFIED"));
+            return isUnset ? null : value(type, json);
         }
     }
 

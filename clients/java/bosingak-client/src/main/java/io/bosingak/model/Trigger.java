@@ -2,9 +2,11 @@ package io.bosingak.model;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.bosingak.error.PayloadException;
 import io.bosingak.json.JsonName;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.List;
 import java.util.Map;
 import org.jspecify.annotations.Nullable;
 
@@ -15,7 +17,15 @@ import org.jspecify.annotations.Nullable;
  * @param unreadable the payload is empty, because it is encrypted with a key that the node lacks
  * @param failures the number of failed attempts, which is 0 before the first failure
  * @param retryAt the time of the next attempt, after a failure or a snooze
- * @param requestedDue the due time of the request, if that was in the past
+ * @param requestedDue the due time of the request, if that was in the past or links have delayed the trigger
+ * @param parent the id of its parent, or an empty string
+ * @param children set if it is a parent
+ * @param output the output of a completed trigger, which is empty if its handler set none
+ * @param progress the latest progress of the running attempt
+ * @param blocked set while its links keep it from firing
+ * @param childCounts set for a parent, until it ends
+ * @param dependencies the results of its dependencies so far, in the order of {@code dependsOn}
+ * @param blocksOthers it is a dead letter for which other triggers wait
  */
 public record Trigger(
         String namespace,
@@ -39,7 +49,18 @@ public record Trigger(
         @Nullable Instant requestedDue,
         @Nullable Local localTime,
         @Nullable RetryPolicy retry,
-        @Nullable LatePolicy late) {
+        @Nullable LatePolicy late,
+        List<String> dependsOn,
+        boolean ignoreFailedDependencies,
+        String parent,
+        @Nullable Children children,
+        @Nullable Concurrency concurrency,
+        byte[] output,
+        @Nullable Progress progress,
+        @Nullable Blocked blocked,
+        @Nullable ChildCounts childCounts,
+        List<Dependency> dependencies,
+        boolean blocksOthers) {
     /** Creates a record with the components of release 0.3.0. */
     public Trigger(
             String namespace,
@@ -82,7 +103,18 @@ public record Trigger(
                 null,
                 null,
                 null,
-                null);
+                null,
+                List.of(),
+                false,
+                "",
+                null,
+                null,
+                new byte[0],
+                null,
+                null,
+                null,
+                List.of(),
+                false);
     }
 
     /** The stages of a trigger. */
@@ -101,6 +133,48 @@ public record Trigger(
 
     /** The greatest lateness of the first delivery. */
     public record LatePolicy(@Nullable Duration skipWhenLaterThan) {}
+
+    /** The settings of a parent. */
+    public record Children(boolean waitForDeadLetters) {}
+
+    /** The concurrency key of a trigger, and its settings. */
+    public record Concurrency(String key, int limit, boolean strict) {}
+
+    /** The progress that a handler has reported. A total of 0 is unknown. */
+    public record Progress(long done, long total, String message) {}
+
+    /**
+     * The obstacles that keep a trigger from firing.
+     *
+     * @param children it waits for {@code closeChildren}, or for its children to end
+     * @param keyHolders the triggers that hold the slots of its concurrency key
+     */
+    public record Blocked(List<String> dependencies, boolean children, List<String> keyHolders) {}
+
+    /**
+     * The result of a dependency.
+     *
+     * @param state null while the dependent waits for it
+     * @param outputOmitted the dependent's payload and outputs would exceed 64 KiB together
+     */
+    public record Dependency(String id, @Nullable State state, byte[] output, boolean outputOmitted) {
+        /** Returns the output, or throws {@link PayloadException} if it is omitted. */
+        @Override
+        public byte[] output() {
+            if (outputOmitted) {
+                throw new PayloadException(
+                        "its output is omitted, because a payload and the outputs of its dependencies have at most"
+                                + " 64 KiB together; get the trigger " + id + " to read it",
+                        null);
+            }
+            return output;
+        }
+    }
+
+    /** Returns the output as UTF-8 text. */
+    public String outputText() {
+        return new String(output, UTF_8);
+    }
 
     /** Returns the payload as UTF-8 text. */
     public String payloadText() {

@@ -3,12 +3,17 @@ package io.bosingak.worker;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.bosingak.Bosingak;
+import io.bosingak.error.InvalidException;
 import io.bosingak.error.PayloadException;
+import io.bosingak.internal.Checks;
 import io.bosingak.internal.Throwables;
+import io.bosingak.model.ChildCounts;
 import io.bosingak.model.FencingToken;
+import io.bosingak.model.Trigger;
 import java.lang.reflect.Type;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
 import org.jspecify.annotations.Nullable;
@@ -40,7 +45,52 @@ public final class Delivery {
             String idempotencyKey,
             boolean runAlone,
             Duration lease,
-            @Nullable Duration maxRunTime) {}
+            @Nullable Duration maxRunTime,
+            @Nullable ChildCounts childCounts,
+            List<Trigger.Dependency> dependencies) {
+        /** Creates a record with the components of release 0.3.0. */
+        public Fields(
+                String namespace,
+                String id,
+                String topic,
+                long generation,
+                int attempt,
+                int partition,
+                FencingToken token,
+                Instant due,
+                Instant fired,
+                @Nullable Instant created,
+                byte[] payload,
+                Map<String, String> labels,
+                String shardKey,
+                String traceparent,
+                String idempotencyKey,
+                boolean runAlone,
+                Duration lease,
+                @Nullable Duration maxRunTime) {
+            this(
+                    namespace,
+                    id,
+                    topic,
+                    generation,
+                    attempt,
+                    partition,
+                    token,
+                    due,
+                    fired,
+                    created,
+                    payload,
+                    labels,
+                    shardKey,
+                    traceparent,
+                    idempotencyKey,
+                    runAlone,
+                    lease,
+                    maxRunTime,
+                    null,
+                    List.of());
+        }
+    }
 
     private static final Logger LOG = LoggerFactory.getLogger(Worker.class);
 
@@ -164,6 +214,58 @@ public final class Delivery {
         } catch (PayloadException e) {
             throw new GiveUpException(e.getMessage(), e);
         }
+    }
+
+    /** Returns the final counts of a parent's children, or null if the trigger is no parent. */
+    public @Nullable ChildCounts childCounts() {
+        return fields.childCounts();
+    }
+
+    /** Returns the results of the trigger's dependencies, in the order of {@code dependsOn}. */
+    public List<Dependency> dependencies() {
+        return fields.dependencies().stream()
+                .map(result -> new Dependency(result, client))
+                .toList();
+    }
+
+    /** Returns the result of one dependency. If the trigger has none with this id, throws a {@link GiveUpException}. */
+    public Dependency dependency(String id) {
+        return dependencies().stream()
+                .filter(dependency -> dependency.id().equals(id))
+                .findFirst()
+                .orElseThrow(() -> new GiveUpException(id() + " does not depend on " + id));
+    }
+
+    /**
+     * Sets the trigger's output: bytes, a string as UTF-8, or a value for the client's codec. The last one is stored if
+     * this attempt succeeds.
+     *
+     * @throws InvalidException if it has more than 64 KiB
+     */
+    public void setOutput(Object output) {
+        Checks.require(output != null, "output", "a value", null);
+        lease.output = Checks.content("output", client.encode(output));
+    }
+
+    /** Returns the bytes of the output that this attempt has set so far. */
+    public byte[] output() {
+        return lease.output.clone();
+    }
+
+    /** Like {@link #progress(long, long, String)}, without a message. */
+    public void progress(long done, long total) {
+        progress(done, total, "");
+    }
+
+    /**
+     * Sets the progress that readers of the trigger see during this attempt. It makes no call and never throws: the
+     * next renewal of the lease carries the newest values.
+     *
+     * @param total 0 or less if it is unknown
+     * @param message a text of which 200 characters are kept
+     */
+    public void progress(long done, long total, @Nullable String message) {
+        lease.progress = new Trigger.Progress(Math.max(done, 0), Math.max(total, 0), message == null ? "" : message);
     }
 
     /**

@@ -252,7 +252,7 @@ final class Jobs {
             try {
                 lease.putMdc();
                 route.handler().handle(new Delivery(lease, client));
-                outcome = Outcome.SUCCESS;
+                outcome = Outcome.success(lease.output);
             } catch (Throwable e) {
                 error = e;
                 // This calls methods of the exception, so the time limit must still apply.

@@ -2,6 +2,7 @@ package io.bosingak.worker;
 
 import io.bosingak.json.Json;
 import io.bosingak.model.FencingToken;
+import io.bosingak.model.Trigger;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Set;
@@ -18,7 +19,7 @@ final class Lease {
     // These wait for the worker's stop, so a handler that calls one cannot end before it.
     private static final Set<String> EXITS = Set.of(
             "java.lang.System.exit", "java.lang.Runtime.exit", "org.springframework.boot.SpringApplication.exit");
-    private static final byte[] NO_PAYLOAD = {};
+    private static final byte[] EMPTY = {};
 
     final Slots pool;
 
@@ -30,6 +31,10 @@ final class Lease {
     volatile boolean waiting;
     /** The server no longer knows the lease, so renewals are useless. */
     volatile boolean revoked;
+    /** The output that the handler has set. */
+    volatile byte[] output = EMPTY;
+    /** The newest progress that the handler has reported. */
+    volatile Trigger.@Nullable Progress progress;
     /** The job has its outcome. The monitor of {@link Leases} guards this. */
     boolean finished;
 
@@ -68,7 +73,7 @@ final class Lease {
                 full.due(),
                 full.fired(),
                 null,
-                NO_PAYLOAD,
+                EMPTY,
                 Map.of(),
                 "",
                 "",

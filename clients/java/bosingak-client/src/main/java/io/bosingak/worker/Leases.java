@@ -1,6 +1,7 @@
 package io.bosingak.worker;
 
 import io.bosingak.error.InvalidException;
+import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
 import io.bosingak.json.Records;
 import io.bosingak.model.FencingToken;
@@ -44,9 +45,11 @@ final class Leases {
     private static final long RENEW_AGE_MIN_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
     private static final Duration RENEW_TIMEOUT = Duration.ofSeconds(3);
     private static final int RENEWALS_MAX = 1000;
+    // Even with the longest ids and messages, this many renewals with progress fit into one request.
+    private static final int PROGRESSES_MAX = 500;
     private static final int REPORTS_MAX = 1000;
-    // Even with the longest errors, this many outcomes with a text fit into one request beside the others.
-    private static final int TEXTS_MAX = 64;
+    // Even with the longest ids, the outcomes' own fields can have this size in one request.
+    private static final int FIELD_BYTES_MAX = Transport.BODY_BYTES_MAX - REPORTS_MAX * 500;
 
     private final WorkCalls calls;
     private final Reporter reporter;
@@ -219,13 +222,19 @@ final class Leases {
     }
 
     private void renewAll(boolean notStarted, List<Lease> leases) {
-        for (int from = 0; from < leases.size(); from += RENEWALS_MAX) {
-            renew(leases.subList(from, Math.min(from + RENEWALS_MAX, leases.size())), notStarted);
+        boolean withProgress = leases.stream().anyMatch(lease -> lease.progress != null);
+        int max = withProgress ? PROGRESSES_MAX : RENEWALS_MAX;
+        for (int from = 0; from < leases.size(); from += max) {
+            renew(leases.subList(from, Math.min(from + max, leases.size())), notStarted, withProgress);
         }
     }
 
     /** Renews the leases once. A failure is only logged, because the next renewal follows soon. */
     void renew(List<Lease> leases, boolean notStarted) {
+        renew(leases, notStarted, false);
+    }
+
+    private void renew(List<Lease> leases, boolean notStarted, boolean withProgress) {
         long now = System.nanoTime();
         Map<String, Object> response;
         try {
@@ -234,13 +243,16 @@ final class Leases {
                     "extend",
                     Json.object(
                             "leases",
-                            leases.stream().map(Wire::lease).toList(),
+                            leases.stream()
+                                    .map(lease -> Wire.lease(lease, withProgress))
+                                    .toList(),
                             "notStarted",
                             notStarted ? true : null),
                     RENEW_TIMEOUT);
         } catch (RuntimeException e) {
-            if (notStarted && e instanceof InvalidException) {
-                renew(leases, false);
+            // Servers before 0.4.0 reject progress, which must not cost the leases.
+            if ((withProgress || notStarted) && e instanceof InvalidException) {
+                renew(leases, withProgress && notStarted, false);
             } else {
                 LOG.debug("Leases were not renewed: {}", e.getMessage());
             }
@@ -281,13 +293,13 @@ final class Leases {
             wait();
         }
         Map<Lease, Outcome> batch = new LinkedHashMap<>();
-        int texts = 0;
+        int bytes = 0;
         for (Map.Entry<Lease, Outcome> entry : outcomes.entrySet()) {
-            batch.put(entry.getKey(), entry.getValue());
-            texts += entry.getValue().fields().isEmpty() ? 0 : 1;
-            if (batch.size() == REPORTS_MAX || texts == TEXTS_MAX) {
+            bytes += entry.getValue().bytesMax();
+            if (batch.size() == REPORTS_MAX || bytes > FIELD_BYTES_MAX) {
                 break;
             }
+            batch.put(entry.getKey(), entry.getValue());
         }
         batch.keySet().forEach(outcomes::remove);
         return batch;

@@ -25,6 +25,10 @@ record Outcome(String kind, Map<String, Object> fields) {
     private static final Duration OUTAGE_PAUSE_MAX = Duration.ofMinutes(5);
     private static final int ERROR_CHARS_MAX = 1024;
 
+    static Outcome success(byte[] output) {
+        return output.length == 0 ? SUCCESS : new Outcome("success", Map.of("output", output));
+    }
+
     /** Returns the outcome for the exception of a handler. The server accepts it, whatever that exception does. */
     static Outcome of(Throwable error) {
         Throwable signal = Throwables.signals(error).stream()
@@ -47,7 +51,11 @@ record Outcome(String kind, Map<String, Object> fields) {
             Boolean atLeast = retry.atLeast ? true : null;
             return new Outcome("retry", Json.object("error", text, "retryAfter", delay(signal), "atLeast", atLeast));
         }
-        return new Outcome("fail", Json.object("error", text));
+        return fail(text);
+    }
+
+    static Outcome fail(String error) {
+        return new Outcome("fail", Json.object("error", shorten(error, ERROR_CHARS_MAX)));
     }
 
     static Outcome retry(Object error, @Nullable Object after) {
@@ -76,6 +84,18 @@ record Outcome(String kind, Map<String, Object> fields) {
     @Nullable
     Object error() {
         return fields.get("error");
+    }
+
+    boolean hasOutput() {
+        return fields.containsKey("output");
+    }
+
+    /** Returns an upper bound for the size of the fields in JSON. */
+    int bytesMax() {
+        if (fields.get("output") instanceof byte[] output) {
+            return output.length * 4 / 3 + 20;
+        }
+        return fields.isEmpty() ? 0 : ERROR_CHARS_MAX * 6 + 200;
     }
 
     /** Returns the reason of a snooze, or null for other outcomes. */

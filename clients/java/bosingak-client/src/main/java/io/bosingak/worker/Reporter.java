@@ -24,6 +24,7 @@ final class Reporter {
 
     private final WorkCalls calls;
     private volatile long omitReceiptsFrom = System.nanoTime();
+    private volatile long warnFrom = System.nanoTime();
 
     Reporter(WorkCalls calls) {
         this.calls = calls;
@@ -75,6 +76,14 @@ final class Reporter {
     private Map<Lease, Outcome> afterRejection(Map<Lease, Outcome> batch, InvalidException error) {
         Set<String> rejected = error.fields().keySet();
         Map<Lease, Outcome> again = new LinkedHashMap<>(batch);
+        if (rejected.stream().anyMatch(field -> field.endsWith("output"))
+                && again.values().removeIf(Outcome::hasOutput)) {
+            warnOfUpgrade(error);
+            Map<Lease, Outcome> remaining = new LinkedHashMap<>(batch);
+            remaining.keySet().removeAll(again.keySet());
+            remaining.putAll(again.isEmpty() ? again : report(again));
+            return remaining;
+        }
         again.replaceAll((lease, outcome) -> outcome.without(rejected));
         if (!again.equals(batch)) {
             return again;
@@ -90,12 +99,19 @@ final class Reporter {
         return remaining;
     }
 
-    private static @Nullable Outcome afterResult(Lease lease, Outcome outcome, Map<String, Object> result) {
+    private @Nullable Outcome afterResult(Lease lease, Outcome outcome, Map<String, Object> result) {
         if (result.get("error") != null) {
             BosingakException error =
                     Records.read(Problem.class, result.get("error")).toException();
             if (error.isTransient()) {
+                if (outcome.hasOutput() && error.reason().equals("UPGRADE_UNFINISHED")) {
+                    warnOfUpgrade(error);
+                }
                 return outcome;
+            } else if (outcome.hasOutput()) {
+                // Every further attempt would repeat the work, and be rejected again.
+                logRejection(lease, error);
+                return Outcome.fail("the output was rejected: " + error.getMessage());
             }
             // A node forwards the outcome to its leader, which may be too old to know its kind.
             Outcome older = outcome.without(Set.of(outcome.kind()));
@@ -107,6 +123,13 @@ final class Reporter {
             LOG.warn("The outcome of {} came too late, and changed nothing", lease.job.id());
         }
         return null;
+    }
+
+    private void warnOfUpgrade(BosingakException error) {
+        if (System.nanoTime() - warnFrom >= 0) {
+            warnFrom = System.nanoTime() + PROBE_EVERY_NANOS;
+            LOG.warn("Jobs with outputs wait until all nodes are upgraded to 0.4.0: {}", error.getMessage());
+        }
     }
 
     private static void logRejection(Lease lease, BosingakException error) {

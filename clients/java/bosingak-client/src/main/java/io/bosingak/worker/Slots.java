@@ -1,5 +1,6 @@
 package io.bosingak.worker;
 
+import io.bosingak.model.Trigger;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
@@ -36,8 +37,9 @@ final class Slots {
     private boolean pollWaits;
     // The moving average of the handlers' run times.
     private long runNanos;
-    // The moving average of the payloads' sizes.
-    private int payloadBytes;
+    // The moving averages of the sizes of the jobs' inputs, and of their outputs.
+    private int inputBytes;
+    private int outputBytes;
     // The jobs that have ended since prefetching was last reset.
     private long ended;
 
@@ -62,7 +64,7 @@ final class Slots {
 
     private int room() {
         long soon = concurrency * (HORIZON_NANOS / Math.max(runNanos, 1));
-        int fitting = PREFETCH_BYTES_MAX / Math.max(payloadBytes, 1);
+        int fitting = PREFETCH_BYTES_MAX / Math.max(inputBytes + outputBytes, 1);
         int prefetch = (int) Math.min(Math.min(soon, ended), Math.min(fitting, prefetchMax));
         int capacity = concurrency + prefetch;
         // Two reports can be in flight. Without prefetching, a job keeps its place until it is reported.
@@ -91,7 +93,11 @@ final class Slots {
     }
 
     synchronized void add(Lease lease) {
-        payloadBytes += (lease.job.payload().length - payloadBytes) / 8;
+        int bytes = lease.job.payload().length;
+        for (Trigger.Dependency dependency : lease.job.dependencies()) {
+            bytes += dependency.outputOmitted() ? 0 : dependency.output().length;
+        }
+        inputBytes += (bytes - inputBytes) / 8;
         queued.add(lease);
     }
 
@@ -138,6 +144,7 @@ final class Slots {
     /** Frees the slot of a job whose handler has run for {@code nanos}. */
     synchronized void end(Lease lease, long nanos) {
         runNanos = ended == 0 ? nanos : runNanos + (nanos - runNanos) / 8;
+        outputBytes += (lease.output.length - outputBytes) / 8;
         ended = lease.canWait() ? ended + 1 : 0;
         free(lease);
     }

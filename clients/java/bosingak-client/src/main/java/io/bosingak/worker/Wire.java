@@ -2,7 +2,9 @@ package io.bosingak.worker;
 
 import io.bosingak.json.Json;
 import io.bosingak.json.Records;
+import io.bosingak.model.ChildCounts;
 import io.bosingak.model.FencingToken;
+import io.bosingak.model.Trigger;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -19,6 +21,8 @@ import tools.jackson.core.JsonToken;
  * most of the time of a fast job. Missing and unknown fields are treated as in {@link Records}.
  */
 final class Wire {
+    private static final int MESSAGE_CHARS_MAX = 200;
+
     private Wire() {}
 
     /** Reads the list at the parser's current token. */
@@ -54,6 +58,8 @@ final class Wire {
         boolean runAlone = false;
         Duration lease = null;
         Duration maxRunTime = null;
+        ChildCounts childCounts = null;
+        List<Trigger.Dependency> dependencies = List.of();
         for (String name = in.nextName(); name != null; name = in.nextName()) {
             JsonToken value = in.nextToken();
             if (value == JsonToken.VALUE_NULL) {
@@ -78,6 +84,8 @@ final class Wire {
                 case "runAlone" -> runAlone = value == JsonToken.VALUE_TRUE;
                 case "lease" -> lease = Records.duration(in.getString());
                 case "maxRunTime" -> maxRunTime = Records.duration(in.getString());
+                case "childCounts" -> childCounts = Records.read(ChildCounts.class, Json.read(in));
+                case "dependencies" -> dependencies = readDependencies(in);
                 default -> in.skipChildren();
             }
         }
@@ -99,7 +107,15 @@ final class Wire {
                 idempotencyKey,
                 runAlone,
                 lease,
-                maxRunTime);
+                maxRunTime,
+                childCounts,
+                dependencies);
+    }
+
+    private static List<Trigger.Dependency> readDependencies(JsonParser in) {
+        return Json.asObjects(Json.read(in)).stream()
+                .map(dependency -> Records.read(Trigger.Dependency.class, dependency))
+                .toList();
     }
 
     private static FencingToken readToken(JsonParser in) {
@@ -127,9 +143,18 @@ final class Wire {
     }
 
     /** Returns the object that names a lease in a renewal. */
-    static Json.Writable lease(Lease lease) {
+    static Json.Writable lease(Lease lease, boolean withProgress) {
         return out -> {
             startLease(out, lease.job);
+            Trigger.Progress progress = lease.progress;
+            if (withProgress && progress != null) {
+                int[] kept =
+                        progress.message().codePoints().limit(MESSAGE_CHARS_MAX).toArray();
+                String message = new String(kept, 0, kept.length);
+                Json.write(
+                        out.writeName("progress"),
+                        Json.object("done", progress.done(), "total", progress.total(), "message", message));
+            }
             out.writeEndObject();
         };
     }

@@ -38,7 +38,9 @@ public final class RecordedCall {
         this.namespace = namespace;
         this.body = body;
         created = clock.instant();
-        due = operation == Operation.CANCEL ? null : resolve(Json.asObject(body.get("when")), clock);
+        // A schedule with a link is due now by default.
+        Instant unset = operation == Operation.SCHEDULE ? created : null;
+        due = body.containsKey("when") ? resolve(Json.asObject(body.get("when")), clock) : unset;
     }
 
     /** Returns the kind of call. */
@@ -56,7 +58,7 @@ public final class RecordedCall {
         return (String) body.get("topic");
     }
 
-    /** Returns the due time, or null for a cancellation. */
+    /** Returns the due time, or null if the call cancels or closes a trigger. */
     public @Nullable Instant due() {
         return due;
     }

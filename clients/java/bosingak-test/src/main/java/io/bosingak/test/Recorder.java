@@ -12,6 +12,7 @@ import io.bosingak.internal.Request;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
 import io.bosingak.worker.Delivery;
+import java.net.URLDecoder;
 import java.time.Clock;
 import java.time.Duration;
 import java.util.List;
@@ -25,15 +26,15 @@ import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Records the calls that schedule, reschedule and cancel triggers, for unit tests without a cluster or a database.
+ * Records the calls that schedule, reschedule, cancel and close triggers, for unit tests without a cluster or a database.
  *
  * <p>Pass {@link #client()}, or the starter's {@code new Outbox(recorder.commands())}, to the code under test. Both
  * check their arguments as in production. A recorder keeps no triggers and knows no transactions, so every valid call
  * succeeds, and nothing fires. Use {@link BosingakTest} to test those. A recorder is thread-safe.
  */
 public final class Recorder {
-    private static final Pattern PATH =
-            Pattern.compile("/v1/namespaces/([^/]+)/(?:triggers(?:/[^/]+/(reschedule|cancel))?|(batch)/\\w+)");
+    private static final Pattern PATH = Pattern.compile(
+            "/v1/namespaces/([^/]+)/(?:triggers(?:/([^/]+)/(reschedule|cancel|close-children))?|(batch)/\\w+)");
 
     private final Clock clock;
     private final Bosingak client;
@@ -57,7 +58,7 @@ public final class Recorder {
                 .build();
     }
 
-    /** Returns a client that records. Calls other than the three kinds throw {@link UnsupportedOperationException}. */
+    /** Returns a client that records. Calls other than the four kinds throw {@link UnsupportedOperationException}. */
     public Bosingak client() {
         return client;
     }
@@ -107,20 +108,22 @@ public final class Recorder {
     private Map<String, Object> respond(Request request) {
         Matcher path = PATH.matcher(request.path());
         boolean known = path.matches() && request.method().equals("POST");
-        if (known && path.group(3) != null) {
+        if (known && path.group(4) != null) {
             // The client then makes single calls, as it does for an old node.
             throw Problem.of(404, "", "a Recorder does not support batch calls; use sendAll")
                     .toException();
         }
         // The requests of Bosingak.call, whose bodies are unchecked, have either a key or no id.
         if (!known || request.key() != null || request.id() == null) {
-            throw new UnsupportedOperationException("a Recorder supports only schedule, reschedule and cancel; use"
-                    + " @BosingakTest for " + request.method() + " " + request.path());
+            throw new UnsupportedOperationException("a Recorder supports only schedule, reschedule, cancel and"
+                    + " closeChildren; use @BosingakTest for " + request.method() + " " + request.path());
         }
-        Operation operation = path.group(2) == null
+        Operation operation = path.group(3) == null
                 ? Operation.SCHEDULE
-                : Operation.valueOf(path.group(2).toUpperCase(Locale.ROOT));
-        RecordedCall call = new RecordedCall(client, clock, operation, path.group(1), parse(request.body()));
+                : Operation.valueOf(path.group(3).toUpperCase(Locale.ROOT).replace('-', '_'));
+        Map<String, Object> body = parse(request.body());
+        body.computeIfAbsent("id", name -> URLDecoder.decode(path.group(2), UTF_8));
+        RecordedCall call = new RecordedCall(client, clock, operation, path.group(1), body);
         calls.add(call);
         String outcome = operation == Operation.CANCEL ? "CANCELLED" : "SCHEDULED";
         return Json.object(

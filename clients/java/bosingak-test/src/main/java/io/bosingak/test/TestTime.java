@@ -1,6 +1,7 @@
 package io.bosingak.test;
 
 import io.bosingak.Bosingak;
+import io.bosingak.error.BosingakException;
 import io.bosingak.internal.Checks;
 import io.bosingak.internal.Request;
 import io.bosingak.internal.Transport;
@@ -16,7 +17,8 @@ import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
 
 /**
- * The virtual clock of a {@link DevCluster}. It stands still until a test advances it.
+ * The virtual clock of a {@link DevCluster}. It stands still until a test advances it, except that it moves by 1 ms
+ * whenever a dependency, a child or a concurrency key has unblocked a trigger.
  *
  * <p>Its zone is that of a Spring application's {@code Clock} bean, or else of {@link BosingakTest#start()}, or UTC.
  */
@@ -45,20 +47,43 @@ public final class TestTime extends Clock {
      */
     public void advance(Duration duration) {
         Checks.require(!duration.isNegative(), "duration", "zero or more", duration);
-        advanceTo(instant().plus(duration));
+        runUntil(instant().plus(duration));
     }
 
     /** Like {@link #advance(Duration)}, up to a timestamp. */
     public void advanceTo(Instant target) {
-        settle();
         Instant now = instant();
         Checks.require(!target.isBefore(now), "target", "the current time " + now + " or later", target);
-        moveTo(target);
-        settle();
+        runUntil(target);
     }
 
-    /** Runs the hooks, and waits until the tracked workers have handled everything that is due now. */
+    /**
+     * Runs the hooks, and waits until the tracked workers have handled everything that is due now, and the triggers that
+     * this work unblocks.
+     */
     public void settle() {
+        awaitWorkers();
+        if (workers.isEmpty()) {
+            return;
+        }
+        try {
+            // The workers may be idle between two linked triggers. With a past target, the node only waits for those.
+            moveTo(Instant.EPOCH);
+        } catch (BosingakException e) {
+            if (!e.reason().equals("CLOCK_NOT_VIRTUAL")) {
+                throw e;
+            }
+        }
+        awaitWorkers();
+    }
+
+    private void runUntil(Instant target) {
+        awaitWorkers();
+        moveTo(target);
+        awaitWorkers();
+    }
+
+    private void awaitWorkers() {
         hooks.forEach(Runnable::run);
         for (Worker worker : workers) {
             if (!worker.awaitIdle(PATIENCE)) {

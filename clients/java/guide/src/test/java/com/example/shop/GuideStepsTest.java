@@ -97,6 +97,14 @@ class GuideStepsTest {
     }
 
     @Test
+    @ExtendWith(OutputCaptureExtension.class)
+    void aCampaignIsAnnouncedAfterItsGrants(CapturedOutput output) throws Exception {
+        run("/campaigns/");
+        assertThat(points("park")).containsExactly(50);
+        assertThat(output.getOut()).containsOnlyOnce("Summary[granted=3, failed=0]");
+    }
+
+    @Test
     void aReminderReachesKafka(TestTime time) throws Exception {
         run("/reminder");
         time.advance(Duration.ofMinutes(1));

@@ -4,8 +4,10 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.bosingak.Bosingak;
 import io.bosingak.CancelBuilder;
+import io.bosingak.Command;
 import io.bosingak.RescheduleBuilder;
 import io.bosingak.ScheduleBuilder;
+import io.bosingak.TriggerQuery;
 import io.bosingak.error.AlreadyEndedException;
 import io.bosingak.error.AlreadyExistsException;
 import io.bosingak.error.AlreadyFiredException;
@@ -15,11 +17,15 @@ import io.bosingak.error.NotFoundException;
 import io.bosingak.error.UnauthenticatedException;
 import io.bosingak.error.UnavailableException;
 import io.bosingak.error.VersionMismatchException;
+import io.bosingak.error.WaitTimeoutException;
 import io.bosingak.json.Json;
+import io.bosingak.json.Records;
+import io.bosingak.model.ChildCounts;
 import io.bosingak.model.Receipt;
 import io.bosingak.model.Scheduled;
 import io.bosingak.model.Trigger;
 import io.bosingak.worker.Delivery;
+import io.bosingak.worker.Dependency;
 import io.bosingak.worker.GiveUpException;
 import io.bosingak.worker.RetryException;
 import io.bosingak.worker.SnoozeException;
@@ -33,10 +39,15 @@ import java.util.Base64;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Queue;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
-import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
+import java.util.stream.IntStream;
 
 /** The conformance driver of the Java client. docs/internals/testing.md describes its commands. */
 public final class ConformanceDriver {
@@ -49,7 +60,11 @@ public final class ConformanceDriver {
             AlreadyEndedException.class, "ALREADY_ENDED",
             VersionMismatchException.class, "VERSION_MISMATCH",
             UnauthenticatedException.class, "UNAUTHENTICATED",
-            UnavailableException.class, "UNAVAILABLE");
+            UnavailableException.class, "UNAVAILABLE",
+            WaitTimeoutException.class, "WAIT_TIMEOUT");
+
+    // A field whose value is null would be left out.
+    private static final Json.Writable NULL = out -> out.writeNull();
 
     private static final ThreadLocal<String> CONTEXT = ThreadLocal.withInitial(() -> "");
 
@@ -62,12 +77,23 @@ public final class ConformanceDriver {
             return optional(name).orElseThrow();
         }
 
+        List<String> texts(String name) {
+            return ((List<?>) fields.get(name)).stream().map(Object::toString).toList();
+        }
+
+        void ifSet(String flag, Runnable action) {
+            if (Boolean.TRUE.equals(fields.get(flag))) {
+                action.run();
+            }
+        }
+
         Duration seconds(String name) {
             return Duration.ofSeconds(Long.parseLong(text(name)));
         }
     }
 
-    private final List<Map<String, Object>> deliveries = new CopyOnWriteArrayList<>();
+    private final Queue<Map<String, Object>> deliveries = new ConcurrentLinkedQueue<>();
+    private final Map<String, Integer> delivered = new ConcurrentHashMap<>();
     private Bosingak client;
     private Worker worker;
     private CountDownLatch released;
@@ -107,7 +133,11 @@ public final class ConformanceDriver {
             case "schedule" -> schedule(command);
             case "reschedule" -> reschedule(command);
             case "cancel" -> cancel(command);
-            case "get" -> get(command);
+            case "get" -> trigger(client.get(command.text("id")));
+            case "schedule_many" -> scheduleMany(command);
+            case "transact" -> transact(command);
+            case "close_children" -> Map.of("child_counts", counts(client.closeChildren(command.text("id"))));
+            case "wait" -> await(command);
             case "list" -> list(command);
             case "deliveries" -> Map.of("deliveries", deliveries);
             default -> throw new IllegalArgumentException("unknown command " + command.text("op"));
@@ -125,15 +155,78 @@ public final class ConformanceDriver {
         client = builder.build();
     }
 
-    private Map<String, Object> schedule(Line command) {
+    private ScheduleBuilder<Scheduled> builder(Line command) {
         String topic = command.text("topic");
         ScheduleBuilder<Scheduled> call =
                 command.optional("id").map(id -> client.schedule(topic, id)).orElseGet(() -> client.schedule(topic));
+        command.optional("after").ifPresent(given -> call.after(command.seconds("after")));
         command.optional("payload").map(Base64.getDecoder()::decode).ifPresent(call::payload);
         command.optional("traceparent").ifPresent(call::traceparent);
         command.optional("max_attempts").map(Integer::valueOf).ifPresent(call::maxAttempts);
-        Scheduled made = call.after(command.seconds("after")).send();
+        command.optional("depends_on").ifPresent(given -> call.dependsOn(command.texts("depends_on")));
+        command.ifSet("ignore_failed_dependencies", call::ignoreFailedDependencies);
+        command.optional("parent").ifPresent(call::parent);
+        command.ifSet("children", call::children);
+        command.ifSet("wait_for_dead_letters", call::waitForDeadLetters);
+        int limit = command.optional("concurrency_limit").map(Integer::valueOf).orElse(1);
+        command.optional("concurrency_key").ifPresent(key -> call.concurrency(key, limit));
+        command.ifSet("strict", call::strict);
+        return call;
+    }
+
+    private Map<String, Object> schedule(Line command) {
+        Scheduled made = builder(command).send();
         return Map.of("id", made.id(), "generation", Long.toString(made.generation()), "replayed", made.replayed());
+    }
+
+    private List<Command> items(Line command) {
+        return Json.asObjects(command.fields().get("items")).stream()
+                .map(item -> builder(new Line(item)).build())
+                .toList();
+    }
+
+    private Map<String, Object> scheduleMany(Line command) {
+        return allScheduled(client.sendAll(items(command)).stream()
+                .map(result -> result.orThrow().scheduled())
+                .toList());
+    }
+
+    /** The client has no typed method for this call. */
+    private Map<String, Object> transact(Line command) {
+        List<?> operations = items(command).stream()
+                .map(item -> Map.of("schedule", Json.parse(item.body().getBytes(UTF_8))))
+                .toList();
+        Map<String, Object> response = client.call(
+                "POST",
+                "transact",
+                Map.of("operations", operations),
+                UUID.randomUUID().toString());
+        return allScheduled(Json.asObjects(response.get("results")).stream()
+                .map(result -> Records.read(Scheduled.class, result.get("schedule")))
+                .toList());
+    }
+
+    private static Map<String, Object> allScheduled(List<Scheduled> made) {
+        return Map.of(
+                "ids", made.stream().map(Scheduled::id).toList(),
+                "generations",
+                        made.stream()
+                                .map(one -> Long.toString(one.generation()))
+                                .toList());
+    }
+
+    private Map<String, Object> await(Line command) {
+        List<CompletableFuture<Trigger>> callers = command.texts("ids").stream()
+                .map(id -> CompletableFuture.supplyAsync(
+                        () -> client.await(id, command.seconds("timeout")), call -> new Thread(call).start()))
+                .toList();
+        try {
+            return Map.of(
+                    "triggers",
+                    callers.stream().map(caller -> trigger(caller.join())).toList());
+        } catch (CompletionException e) {
+            throw (RuntimeException) e.getCause();
+        }
     }
 
     private Map<String, Object> reschedule(Line command) {
@@ -149,39 +242,98 @@ public final class ConformanceDriver {
         return Map.of("receipt", receipt(call.send()));
     }
 
-    private Map<String, Object> get(Line command) {
-        Trigger found = client.get(command.text("id"));
-        return Map.of("id", found.id(), "state", found.state().name(), "payload", found.payload());
+    private static Map<String, Object> trigger(Trigger found) {
+        Trigger.Progress progress = found.progress();
+        Trigger.Blocked blocked = found.blocked();
+        return Json.object(
+                "id", found.id(),
+                "state", found.state().name(),
+                "payload", found.payload(),
+                "output", found.output(),
+                "progress",
+                        progress == null
+                                ? NULL
+                                : Map.of(
+                                        "done",
+                                        progress.done(),
+                                        "total",
+                                        progress.total(),
+                                        "message",
+                                        progress.message()),
+                "blocked",
+                        blocked == null
+                                ? NULL
+                                : Map.of(
+                                        "dependencies",
+                                        blocked.dependencies(),
+                                        "children",
+                                        blocked.children(),
+                                        "key_holders",
+                                        blocked.keyHolders()),
+                "child_counts", counts(found.childCounts()));
+    }
+
+    private static Object counts(ChildCounts counts) {
+        return counts == null
+                ? NULL
+                : Map.of(
+                        "closed", counts.closed(),
+                        "total", counts.total(),
+                        "pending", counts.pending(),
+                        "completed", counts.completed(),
+                        "failed", counts.failed(),
+                        "cancelled", counts.cancelled());
+    }
+
+    private static Map<String, Object> dependency(Dependency result) {
+        Object output;
+        try {
+            output = result.as(byte[].class);
+        } catch (GiveUpException e) {
+            output = NULL;
+        }
+        return Map.of("id", result.id(), "state", result.state().name(), "output", output);
     }
 
     private Map<String, Object> list(Line command) {
-        List<String> ids = client.list().topic(command.text("topic")).stream()
-                .map(Trigger::id)
-                .toList();
-        return Map.of("ids", ids);
+        TriggerQuery query = client.list().topic(command.text("topic"));
+        command.ifSet("blocked", query::blocked);
+        return Map.of("ids", query.stream().map(Trigger::id).toList());
     }
 
     private void work(Line command) {
         deliveries.clear();
+        delivered.clear();
         CountDownLatch gate = released = new CountDownLatch(1);
-        Worker.Builder builder = Worker.builder(client)
-                .concurrency(Integer.parseInt(command.text("concurrency")))
-                .handler(command.text("topic"), job -> handle(begin(command, job), gate));
+        Worker.Builder builder = Worker.builder(client).concurrency(Integer.parseInt(command.text("concurrency")));
+        for (String topic : command.text("topic").split(",")) {
+            builder.handler(topic, job -> {
+                try {
+                    handle(job, begin(command, job), gate);
+                } finally {
+                    System.err.println("a delivery of " + job.id() + " ends");
+                }
+            });
+        }
         command.optional("drain_timeout").ifPresent(given -> builder.drainTimeout(command.seconds("drain_timeout")));
         worker = builder.build().start();
     }
 
     /** Records a delivery, and returns the words of its behaviour. */
     private synchronized List<String> begin(Line work, Delivery job) {
-        int earlier = (int) deliveries.stream()
-                .filter(one -> one.get("id").equals(job.id()))
-                .count();
+        int earlier = delivered.merge(job.id(), 1, Integer::sum) - 1;
         System.err.println("delivery " + (earlier + 1) + " of " + job.id() + " starts");
         deliveries.add(Json.object(
                 "id", job.id(),
                 "attempt", job.attempt(),
                 "payload", job.payload(),
                 "traceparent", job.traceparent(),
+                "generation", Long.toString(job.generation()),
+                "child_counts", counts(job.childCounts()),
+                "dependencies",
+                        job.dependencies().stream()
+                                .map(one -> dependency(job.dependency(one.id())))
+                                .toList(),
                 "context", Thread.currentThread().isInterrupted() ? "interrupted" : CONTEXT.get()));
         Map<?, ?> scripts = (Map<?, ?>) work.fields().get("scripts");
         String behaviour = scripts.get(job.id()) instanceof List<?> script && earlier < script.size()
@@ -190,14 +342,16 @@ public final class ConformanceDriver {
         return List.of(behaviour.split(" "));
     }
 
-    private static void handle(List<String> words, CountDownLatch gate) throws Exception {
-        switch (words.get(0)) {
+    private static void handle(Delivery job, List<String> words, CountDownLatch gate) throws Exception {
+        switch (words.isEmpty() ? "succeed" : words.get(0)) {
             case "succeed" -> {}
             case "hold" -> {
                 gate.await();
-                if (words.size() > 1) {
-                    handle(words.subList(1, words.size()), gate);
-                }
+                handle(job, words.subList(1, words.size()), gate);
+            }
+            case "output", "output_bytes", "progress", "sleep" -> {
+                act(job, words.get(0), words.get(1));
+                handle(job, words.subList(2, words.size()), gate);
             }
             case "hang" -> {
                 while (gate.getCount() > 0) {
@@ -218,6 +372,22 @@ public final class ConformanceDriver {
             }
             case "exit" -> throw new StackOverflowError("broken");
             default -> throw exception(words);
+        }
+    }
+
+    private static void act(Delivery job, String verb, String argument) throws InterruptedException {
+        switch (verb) {
+            case "output" -> job.setOutput(argument);
+            case "output_bytes" -> {
+                byte[] output = new byte[Integer.parseInt(argument)];
+                IntStream.range(0, output.length).forEach(i -> output[i] = (byte) i);
+                job.setOutput(output);
+            }
+            case "progress" -> {
+                int total = Integer.parseInt(argument);
+                IntStream.rangeClosed(1, total).forEach(done -> job.progress(done, total, "copying"));
+            }
+            default -> Thread.sleep(Long.parseLong(argument));
         }
     }
 
@@ -299,7 +469,7 @@ public final class ConformanceDriver {
     private static Map<String, Object> describe(BosingakException error) {
         Receipt receipt = error.receipt();
         return Json.object(
-                "error", ERRORS.getOrDefault(error.getClass(), error.getClass().getName()),
+                "error", ERRORS.getOrDefault(error.getClass(), error.reason()),
                 "message", error.getMessage(),
                 "fields", error.fields().keySet(),
                 "receipt", receipt == null ? null : receipt(receipt),

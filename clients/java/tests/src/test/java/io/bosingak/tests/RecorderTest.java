@@ -111,6 +111,21 @@ class RecorderTest {
     }
 
     @Test
+    void linksAreRecordedAndAHandlersOutputCanBeRead() {
+        client.schedule("report", "r/{c9}").children().send();
+        client.closeChildren("r/{c9}");
+        recorder.commands().closeChildren("other");
+        assertEquals(
+                "[SCHEDULE r/{c9} in report at 2024-01-01T00:00:00Z, CLOSE_CHILDREN r/{c9}, CLOSE_CHILDREN other]",
+                recorder.calls().toString());
+
+        var delivery = recorder.scheduled().get(0).delivery(1);
+        delivery.progress(1, 2);
+        delivery.setOutput("B");
+        assertEquals('B', delivery.output()[0]);
+    }
+
+    @Test
     void otherCallsAreUnsupported() {
         for (Executable call : List.<Executable>of(
                 () -> client.get("cancel"),

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import io.bosingak.Bosingak;
 import io.bosingak.Command;
+import io.bosingak.IfExists;
 import io.bosingak.test.BosingakTest;
 import io.bosingak.test.DevCluster;
 import io.bosingak.test.TestTime;
@@ -21,6 +22,7 @@ import java.time.ZoneId;
 import java.time.ZonedDateTime;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.stream.IntStream;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Test;
 
@@ -56,6 +58,35 @@ class VirtualTimeTest {
                 start.plus(Duration.ofDays(1)),
                 clock.withZone(ZoneId.of("Asia/Seoul")).instant());
         assertInvalid("target", () -> time.advanceTo(start));
+    }
+
+    @Test
+    void linkedTriggersRunToTheirEndWithoutAFurtherAdvance(Bosingak client, TestTime time) {
+        List<String> runs = new CopyOnWriteArrayList<>();
+        Worker worker = time.start(Worker.builder(client).handler("linked", delivery -> runs.add(delivery.id())));
+        List<String> ids = IntStream.range(0, 30).mapToObj(n -> n + "-{v}").toList();
+        client.schedule("linked", ids.get(0)).after(HOUR).send();
+        for (int n = 1; n < ids.size(); n++) {
+            client.schedule("linked", ids.get(n)).dependsOn(ids.get(n - 1)).send();
+        }
+        time.advance(HOUR.minusMillis(1));
+        assertEquals(List.of(), runs);
+        time.advance(Duration.ofMillis(1));
+        assertEquals(ids, runs);
+
+        for (Runnable wait : List.<Runnable>of(time::settle, () -> time.advance(Duration.ZERO))) {
+            runs.clear();
+            client.sendAll(ids.stream()
+                            .map(id -> client.schedule("linked", id)
+                                    .concurrency("v")
+                                    .ifExists(IfExists.RESTART)
+                                    .build())
+                            .toList())
+                    .forEach(Command.Result::orThrow);
+            wait.run();
+            assertEquals(ids, runs);
+        }
+        worker.close();
     }
 
     @Test

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import io.bosingak.json.Json;
 import io.bosingak.json.Records;
+import io.bosingak.model.Trigger;
 import java.lang.reflect.RecordComponent;
 import java.util.List;
 import java.util.Map;
@@ -23,12 +24,25 @@ class WireTest {
              "token": {"epoch": "4", "later": {"term": "0"}, "term": "5", "counter": 6},
              "due": "2030-01-01T00:00:01Z", "fired": "2030-01-01T00:00:02.500Z", "created": "2030-01-01T00:00:03Z",
              "payload": "+/8=", "payloadText": "other", "labels": {"id": "a", "b": ""}, "shardKey": "s",
-             "traceparent": "p", "idempotencyKey": "k", "runAlone": true, "lease": "30s", "maxRunTime": "1.5s"}""";
+             "traceparent": "p", "idempotencyKey": "k", "runAlone": true, "lease": "30s", "maxRunTime": "1.5s",
+             "childCounts": {"closed": true, "total": 3, "completed": 2, "failed": 1},
+             "dependencies": [{"id": "a", "state": "TRIGGER_STATE_COMPLETED", "output": "Qg==", "outputText": "B"},
+                              {"id": "b", "state": "TRIGGER_STATE_COMPLETED", "outputOmitted": true}]}""";
     private static final String NULLS = "{\"payload\": \"\", \"labels\": null, \"created\": null, \"id\": null}";
 
     private static List<?> read(String response) {
         return (List<?>) Json.parse(response.getBytes(UTF_8), Map.of("deliveries", Wire::readDeliveries))
                 .get("deliveries");
+    }
+
+    /** A record compares its arrays by identity. */
+    private static Object comparable(Object value) {
+        if (value instanceof Trigger.Dependency one) {
+            return List.of(one.id(), one.state(), one.outputOmitted() ? "omitted" : new String(one.output(), UTF_8));
+        }
+        return value instanceof List<?> list
+                ? list.stream().map(WireTest::comparable).toList()
+                : value;
     }
 
     @Test
@@ -42,8 +56,8 @@ class WireTest {
             for (int i = 0; i < texts.size(); i++) {
                 Object general = Records.read(
                         Delivery.Fields.class, Json.parse(texts.get(i).getBytes(UTF_8)));
-                expected[i] = field.getAccessor().invoke(general);
-                found[i] = field.getAccessor().invoke(jobs.get(i));
+                expected[i] = comparable(field.getAccessor().invoke(general));
+                found[i] = comparable(field.getAccessor().invoke(jobs.get(i)));
             }
             assertFalse(Objects.deepEquals(expected[0], expected[1]), "the sample lacks " + field.getName());
             assertArrayEquals(expected, found, field.getName());

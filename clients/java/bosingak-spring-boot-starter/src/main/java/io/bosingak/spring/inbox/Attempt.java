@@ -95,6 +95,10 @@ final class Attempt {
         }
         key = Key.UNKNOWN;
         snooze = null;
+        if (hasEnteredHandler) {
+            // Advice repeats the call. An output of the earlier try counts only if it was committed with the key.
+            delivery.setOutput(new byte[0]);
+        }
         Runnable release = prepare(connections::acquire);
         try {
             TransactionStatus transaction = prepare(settings::begin);

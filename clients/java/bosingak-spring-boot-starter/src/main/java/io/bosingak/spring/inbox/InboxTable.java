@@ -12,6 +12,7 @@ import java.time.Instant;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
@@ -21,7 +22,9 @@ import java.util.stream.Stream;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.core.NestedExceptionUtils;
+import org.springframework.jdbc.BadSqlGrammarException;
 import org.springframework.jdbc.UncategorizedSQLException;
+import org.springframework.jdbc.core.ColumnMapRowMapper;
 import org.springframework.jdbc.core.PreparedStatementSetter;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.scheduling.concurrent.CustomizableThreadFactory;
@@ -52,12 +55,24 @@ final class InboxTable implements AutoCloseable {
         purger = Executors.newSingleThreadScheduledExecutor(threads);
     }
 
-    /** Returns whether the key is new. If another transaction has inserted it, waits for that to end. */
+    /**
+     * Returns whether the key is new. If another transaction has inserted it, waits for that to end. A duplicate gets
+     * the output that was committed with the key.
+     */
     boolean insert(Delivery delivery) {
-        return database.join("the inbox", session -> insert(session, delivery));
+        return database.join("the inbox", session -> {
+            boolean isNew = insert(session, delivery);
+            if (!isNew) {
+                restoreOutput(session, delivery);
+            }
+            return isNew;
+        });
     }
 
-    /** Makes the commit fail if the key is gone. Call it after the handler, so that it follows all its callbacks. */
+    /**
+     * Makes the commit store the output, or fail if the key is gone. Call it after the handler, so that it follows all
+     * its callbacks.
+     */
     void checkKeyAtCommit(Delivery delivery) {
         Connection connection = database.join(
                 "the inbox",
@@ -68,6 +83,7 @@ final class InboxTable implements AutoCloseable {
             @Override
             public void beforeCommit(boolean readOnly) {
                 checkKey(delivery);
+                storeOutput(delivery);
                 hasPassed = true;
             }
 
@@ -98,6 +114,42 @@ final class InboxTable implements AutoCloseable {
             }
         } catch (UncategorizedSQLException e) {
             throw new UnexpectedRollbackException(lost, e);
+        }
+    }
+
+    private void storeOutput(Delivery delivery) {
+        byte[] output = delivery.output();
+        if (output.length == 0) {
+            return;
+        }
+        database.join("the inbox", session -> {
+            // Neither statement searches the table, as in isMissing.
+            boolean isMySql = session.dialect() == Dialect.MYSQL;
+            String sql = "INSERT INTO bosingak_inbox (idempotency_key, created, handled) VALUES (?, ?, 0) "
+                    + (isMySql ? "ON DUPLICATE KEY UPDATE" : "ON CONFLICT (idempotency_key, created) DO UPDATE SET")
+                    + " output = ?";
+            try {
+                return session.jdbc().update(sql, statement -> {
+                    key(delivery).setValues(statement);
+                    statement.setBytes(3, output);
+                });
+            } catch (BadSqlGrammarException e) {
+                throw new IllegalStateException(
+                        "a deduplicated handler that sets an output needs a further column: ALTER TABLE bosingak_inbox"
+                                + " ADD COLUMN output " + (isMySql ? "MEDIUMBLOB" : "bytea"),
+                        e);
+            }
+        });
+    }
+
+    private static void restoreOutput(Database.Session session, Delivery delivery) {
+        // A table of release 0.3.0 lacks the column. On MySQL, only a locking read sees beyond the snapshot.
+        String sql = "SELECT * FROM bosingak_inbox WHERE idempotency_key = ? AND created = ?"
+                + (session.dialect() == Dialect.MYSQL ? " LOCK IN SHARE MODE" : "");
+        for (Map<String, Object> row : session.jdbc().query(sql, key(delivery), new ColumnMapRowMapper())) {
+            if (row.get("output") instanceof byte[] output) {
+                delivery.setOutput(output);
+            }
         }
     }
 

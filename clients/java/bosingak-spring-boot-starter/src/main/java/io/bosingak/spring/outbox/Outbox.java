@@ -14,8 +14,8 @@ import org.springframework.transaction.IllegalTransactionStateException;
  *
  * <p>Each call inserts one row into {@code bosingak_outbox}, and does not contact the cluster. After the commit, one
  * instance of the application sends the row. Calls for one id apply in order within a transaction, and whenever one
- * transaction committed before the next call was made. If the cluster rejects a call, that instance publishes an
- * {@link OutboxRefusedEvent}.
+ * transaction committed before the next call was made. A call with a link follows all earlier calls of its tag. If the
+ * cluster rejects a call, that instance publishes an {@link OutboxRefusedEvent}.
  *
  * <p>An invalid argument throws {@link InvalidException}. Without a transaction that can still commit, {@code send}
  * and {@link #cancel} throw {@link IllegalTransactionStateException}. So does a call that is routed to a shard or
@@ -40,6 +40,11 @@ public final class Outbox {
         return commands.schedule(topic, id);
     }
 
+    /** Starts a call that schedules a trigger with a random id, which has the tag of its links. */
+    public ScheduleBuilder<Command> schedule(String topic) {
+        return commands.schedule(topic);
+    }
+
     /** Starts a call that changes the due time of a trigger that has not fired. */
     public RescheduleBuilder<Command> reschedule(String id) {
         return commands.reschedule(id);
@@ -53,5 +58,10 @@ public final class Outbox {
     /** Starts a cancellation that has options. */
     public CancelBuilder<Command> cancellation(String id) {
         return commands.cancellation(id);
+    }
+
+    /** Closes a parent after its children have been sent. If the row of a child is parked, so is this call. */
+    public void closeChildren(String id) {
+        commands.closeChildren(id);
     }
 }

@@ -37,8 +37,13 @@ public final class OutboxAutoConfiguration {
     }
 
     @Bean
-    Writer bosingakOutboxWriter(Database database, Relays relays, RelayThreads threads) {
-        return new Writer(database, new Coverage(relays, threads));
+    Writer bosingakOutboxWriter(Database database, Relays relays, RelayThreads threads, Siblings siblings) {
+        return new Writer(database, new Coverage(relays, threads), siblings);
+    }
+
+    @Bean
+    Siblings bosingakOutboxSiblings() {
+        return new Siblings();
     }
 
     @Bean

@@ -3,6 +3,8 @@ package io.bosingak.spring.outbox;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.bosingak.Command;
+import io.bosingak.internal.Links;
+import io.bosingak.internal.Tags;
 import io.bosingak.spring.jdbc.Database;
 import io.bosingak.spring.jdbc.Dialect;
 import java.sql.ResultSet;
@@ -12,8 +14,26 @@ import java.util.List;
 
 /** The statements on {@code bosingak_outbox}. */
 final class OutboxTable {
-    /** A row without its body. {@code trigger} is the namespace and the id. */
-    record Key(long seq, String trigger, int bytes) {}
+    /**
+     * A row with only the start of its body.
+     *
+     * @param trigger the namespace and the id
+     * @param tag the namespace and the id's tag
+     * @param replaces the row has a request id of its own, as a schedule with REPLACE or RESTART does
+     */
+    record Key(long seq, String trigger, String tag, int bytes, String operation, boolean replaces, String start) {
+        boolean isSchedule() {
+            return operation.equals("SCHEDULE");
+        }
+
+        boolean hasLinks() {
+            return operation.equals("CLOSE_CHILDREN") || Links.areIn(start);
+        }
+
+        boolean isMereChild() {
+            return Links.isOnlyParentIn(start);
+        }
+    }
 
     /** A whole row. It may have been edited by hand, so its values are not checked yet. */
     record Row(long seq, String operation, String namespace, String id, String requestId, String body) {
@@ -28,6 +48,13 @@ final class OutboxTable {
     static final int PAGE_ROWS = 500;
 
     private static final int ERROR_CHARS_MAX = 500;
+    // The same rule as in Tags.of.
+    private static final String TAG =
+            "CASE WHEN %1$s > 0 AND %3$s > 1 THEN SUBSTRING(%2$s FROM 1 FOR %3$s - 1) ELSE trigger_id END"
+                    .formatted(
+                            "POSITION('{' IN trigger_id)",
+                            "SUBSTRING(trigger_id FROM POSITION('{' IN trigger_id) + 1)",
+                            "POSITION('}' IN SUBSTRING(trigger_id FROM POSITION('{' IN trigger_id) + 1))");
 
     private final Database database;
 
@@ -51,10 +78,51 @@ final class OutboxTable {
     List<Key> page(long after) {
         String skipping = " AND seq > %1$s AND NOT EXISTS (SELECT 1 FROM bosingak_outbox e WHERE e.seq <= %1$s"
                 + " AND e.trigger_id = o.trigger_id AND e.namespace = o.namespace AND e.error IS NULL)";
-        String sql = "SELECT seq, namespace, trigger_id, OCTET_LENGTH(body) FROM bosingak_outbox o WHERE error IS NULL"
+        String sql = "SELECT seq, namespace, trigger_id, OCTET_LENGTH(body), operation, request_id <> trigger_id,"
+                + " SUBSTRING(body FROM 1 FOR " + Links.PREFIX_CHARS + ") FROM bosingak_outbox o WHERE error IS NULL"
                 + (after == 0 ? "" : skipping.formatted(after)) + " ORDER BY seq LIMIT " + PAGE_ROWS;
+        return database.transaction(session -> session.jdbc().query(sql, (row, n) -> key(row)));
+    }
+
+    /** Returns those of the tags that have a waiting row up to {@code seq}, in the form of {@link Key#tag}. */
+    List<String> waitingTags(List<String> tags, long seq) {
+        String sql = "SELECT DISTINCT namespace, " + TAG + " FROM bosingak_outbox WHERE error IS NULL AND seq <= " + seq
+                + " AND " + TAG + " IN " + placeholders(tags);
+        Object[] names = tags.stream()
+                .map(tag -> tag.substring(tag.indexOf('/') + 1).getBytes(UTF_8))
+                .toArray();
+        return database.transaction(
+                session -> session.jdbc().query(sql, (row, n) -> text(row, 1) + "/" + text(row, 2), names));
+    }
+
+    /** Returns whether the command's trigger has a waiting row. */
+    boolean hasWaitingRow(Command command) {
+        String sql = "SELECT 1 FROM bosingak_outbox WHERE trigger_id = ? AND namespace = ? AND error IS NULL LIMIT 1";
+        return !database.transaction(session -> session.jdbc()
+                        .queryForList(
+                                sql,
+                                command.id().getBytes(UTF_8),
+                                command.namespace().getBytes(UTF_8)))
+                .isEmpty();
+    }
+
+    /** Returns the lowest key of a parked row that precedes a close and schedules a child of its trigger, or 0. */
+    long parkedChild(Row close) {
+        String sql = "SELECT COALESCE(MIN(seq), 0) FROM bosingak_outbox WHERE error IS NOT NULL AND seq < ?"
+                + " AND namespace = ? AND POSITION(? IN body) > 0";
+        byte[] field = Links.parentField(close.id()).getBytes(UTF_8);
         return database.transaction(session -> session.jdbc()
-                .query(sql, (row, n) -> new Key(row.getLong(1), text(row, 2) + "/" + text(row, 3), row.getInt(4))));
+                .queryForObject(sql, Long.class, close.seq(), close.namespace().getBytes(UTF_8), field));
+    }
+
+    /** Lets the closes wait again that a relay of release 0.3.0 has parked, because it does not know the operation. */
+    void unparkCloses() {
+        String sql = "SELECT seq FROM bosingak_outbox WHERE operation = 'CLOSE_CHILDREN'"
+                + " AND error LIKE 'DAMAGED: No enum constant%' LIMIT " + PAGE_ROWS;
+        for (long seq : database.transaction(session -> session.jdbc().queryForList(sql, Long.class))) {
+            database.write(
+                    session -> session.jdbc().update("UPDATE bosingak_outbox SET error = NULL WHERE seq = ?", seq));
+        }
     }
 
     /** Returns those of the rows that still wait. */
@@ -102,6 +170,19 @@ final class OutboxTable {
         });
     }
 
+    private static Key key(ResultSet row) throws SQLException {
+        String namespace = text(row, 2) + "/";
+        String id = text(row, 3);
+        return new Key(
+                row.getLong(1),
+                namespace + id,
+                namespace + Tags.of(id),
+                row.getInt(4),
+                row.getString(5),
+                row.getBoolean(6),
+                text(row, 7));
+    }
+
     private static Row row(ResultSet row) throws SQLException {
         return new Row(row.getLong(1), row.getString(2), text(row, 3), text(row, 4), text(row, 5), text(row, 6));
     }
@@ -110,7 +191,7 @@ final class OutboxTable {
         return new String(row.getBytes(column), UTF_8);
     }
 
-    private static String placeholders(List<Long> seqs) {
-        return "(" + String.join(", ", Collections.nCopies(seqs.size(), "?")) + ")";
+    private static String placeholders(List<?> values) {
+        return "(" + String.join(", ", Collections.nCopies(values.size(), "?")) + ")";
     }
 }

@@ -3,10 +3,15 @@ package io.bosingak.spring.outbox;
 import io.bosingak.Bosingak;
 import io.bosingak.Command;
 import io.bosingak.error.InvalidException;
+import io.bosingak.error.NotFoundException;
+import io.bosingak.error.Problem;
+import io.bosingak.internal.Checks;
+import io.bosingak.internal.Request;
 import io.bosingak.spring.outbox.OutboxTable.Key;
 import io.bosingak.spring.outbox.OutboxTable.Row;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.EnumSet;
 import java.util.HashSet;
 import java.util.Iterator;
@@ -18,7 +23,9 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
+import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -34,9 +41,9 @@ final class PageSender {
     enum End {
         /** Every row was deleted or parked. */
         SETTLED,
-        /** Some rows stay, but only until their triggers have ended. */
+        /** Some rows stay, but only until their triggers have ended, or behind rows of earlier pages. */
         TRIGGERS_RUN,
-        /** Some rows stay, and with them the later rows of their triggers. */
+        /** Some rows stay, and with them the rows that must follow them. */
         ROWS_STAY,
         /** The cluster answered no call of a round. */
         UNAVAILABLE,
@@ -46,9 +53,12 @@ final class PageSender {
 
     private static final Logger LOG = LoggerFactory.getLogger(PageSender.class);
 
-    // Bounds the memory. The rows of a round also fit into one batch call.
-    private static final int ROUND_BYTES_MAX = 1_000_000;
     private static final int CALLS_MAX = 32;
+    // A page that needs more rounds has a long run of one tag, for which concurrent reads are faster than single
+    // writes.
+    private static final int ROUNDS_BEFORE_LOOKUP = 8;
+    private static final Set<String> ENDED =
+            Set.of("TRIGGER_STATE_COMPLETED", "TRIGGER_STATE_CANCELLED", "TRIGGER_STATE_ABORTED");
     private static final long OVERRUN_NANOS = TimeUnit.SECONDS.toNanos(1);
 
     private final Supplier<Bosingak> client;
@@ -58,6 +68,7 @@ final class PageSender {
     private final ApplicationEventPublisher events;
     private final CustomizableThreadFactory threads = new CustomizableThreadFactory("bosingak-outbox-call-");
     private volatile String lastFailure = "";
+    private Set<String> lastHeldTags = Set.of();
 
     PageSender(
             Supplier<Bosingak> client,
@@ -78,27 +89,36 @@ final class PageSender {
         return lastFailure;
     }
 
-    End send(List<Key> page) throws InterruptedException {
-        List<Key> open = new ArrayList<>(page);
+    /** Sends the page that follows the key {@code after}. */
+    End send(List<Key> page, long after) throws InterruptedException {
+        lastHeldTags = heldTags(page, after);
+        OpenRows open = new OpenRows(page, lastHeldTags);
         Set<Verdict> verdicts = EnumSet.noneOf(Verdict.class);
-        while (!open.isEmpty()) {
+        if (open.holdBehind(List.of())) {
+            verdicts.add(Verdict.TOO_EARLY);
+        }
+        for (int rounds = 0; !open.isEmpty(); rounds++) {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
             } else if (!lease.hold()) {
                 return End.NO_LEASE;
             }
-            List<Key> round = nextRound(open);
+            if (rounds == ROUNDS_BEFORE_LOOKUP) {
+                open.setIdle(findIdle(open.uncertain()));
+                continue;
+            }
+            List<Key> round = open.takeRound();
             Map<Long, Command> commands = read(round);
             Map<Long, Command.Result> results = callAll(commands);
             List<Long> finished = new ArrayList<>();
-            Set<String> staying = new HashSet<>();
+            List<Key> staying = new ArrayList<>();
             int unanswered = 0;
             for (Key key : round) {
                 if (commands.containsKey(key.seq())) {
                     Verdict verdict = settle(key.seq(), results.get(key.seq()));
                     switch (verdict) {
                         case DONE, TOO_LATE -> finished.add(key.seq());
-                        case TOO_EARLY, OVER_QUOTA, UNAVAILABLE -> staying.add(key.trigger());
+                        case TOO_EARLY, OVER_QUOTA, UNAVAILABLE -> staying.add(key);
                         case PARK -> {}
                     }
                     verdicts.add(verdict);
@@ -109,8 +129,7 @@ final class PageSender {
             if (unanswered == round.size()) {
                 return End.UNAVAILABLE;
             }
-            open.removeAll(new HashSet<>(round));
-            open.removeIf(key -> staying.contains(key.trigger()));
+            open.holdBehind(staying);
         }
         if (verdicts.contains(Verdict.OVER_QUOTA) || verdicts.contains(Verdict.UNAVAILABLE)) {
             return End.ROWS_STAY;
@@ -118,28 +137,36 @@ final class PageSender {
         return verdicts.contains(Verdict.TOO_EARLY) ? End.TRIGGERS_RUN : End.SETTLED;
     }
 
-    /** Returns the first row of each trigger, up to the limit in bytes. */
-    private static List<Key> nextRound(List<Key> open) {
-        Map<String, Key> round = new LinkedHashMap<>();
-        long bytes = 0;
-        for (Key key : open) {
-            if (!round.containsKey(key.trigger())) {
-                bytes += key.bytes();
-                if (bytes > ROUND_BYTES_MAX && !round.isEmpty()) {
-                    break;
-                }
-                round.put(key.trigger(), key);
-            }
+    /** Returns the tags of the page's rows with links that have waiting rows up to {@code after}. */
+    private Set<String> heldTags(List<Key> page, long after) {
+        if (after == 0) {
+            return Set.of();
         }
-        return List.copyOf(round.values());
+        Set<String> tags = page.stream().filter(Key::hasLinks).map(Key::tag).collect(Collectors.toSet());
+        // The rows up to the cursor stay until it returns to 0, so the many pages of one tag need only one query.
+        Set<String> held = new HashSet<>(lastHeldTags);
+        held.retainAll(tags);
+        tags.removeAll(held);
+        if (!tags.isEmpty()) {
+            held.addAll(table.waitingTags(List.copyOf(tags), after));
+        }
+        return held;
     }
 
-    /** Returns the commands of the rows that still wait, and parks the rows that are damaged. */
+    /** Returns the commands of the rows that still wait, and parks the rows that must not be sent. */
     private Map<Long, Command> read(List<Key> round) {
         Map<Long, Command> commands = new LinkedHashMap<>();
         for (Row row : table.read(round.stream().map(Key::seq).toList())) {
             try {
-                commands.put(row.seq(), row.command());
+                Command command = row.command();
+                long child = command.operation() == Command.Operation.CLOSE_CHILDREN ? table.parkedChild(row) : 0;
+                if (child == 0) {
+                    commands.put(row.seq(), command);
+                } else {
+                    String detail = "row " + child + " is a child of " + row.id() + "; send or delete that row first";
+                    Problem problem = Problem.of(409, "CHILD_PARKED", detail);
+                    settle(row.seq(), new Command.Result(command, null, null, problem.toException()));
+                }
             } catch (IllegalArgumentException | InvalidException e) {
                 LOG.error(
                         "Row {} of bosingak_outbox is damaged, and is parked: {} (target {})",
@@ -156,20 +183,51 @@ final class PageSender {
     private Map<Long, Command.Result> callAll(Map<Long, Command> commands) throws InterruptedException {
         Map<String, Map<Long, Command>> calls = new LinkedHashMap<>();
         commands.forEach((seq, command) -> {
-            // The API has no batch call for reschedules.
-            boolean isSingle = command.operation() == Command.Operation.RESCHEDULE;
+            // The API has no batch call for these.
+            boolean isSingle = command.operation() == Command.Operation.RESCHEDULE
+                    || command.operation() == Command.Operation.CLOSE_CHILDREN;
             String call = isSingle ? seq.toString() : command.operation() + " " + command.namespace();
             calls.computeIfAbsent(call, key -> new LinkedHashMap<>()).put(seq, command);
         });
         Map<Long, Command.Result> results = new ConcurrentHashMap<>();
         long deadline = lease.deadlineNanos();
+        forEachUntil(deadline, calls.values(), call -> results.putAll(call(call, deadline)));
+        return Map.copyOf(results);
+    }
+
+    /** Returns the rows whose triggers are absent or have ended. Any row for which that is unknown is left out. */
+    private Set<Key> findIdle(List<Key> rows) throws InterruptedException {
+        Set<Key> idle = ConcurrentHashMap.newKeySet();
+        long deadline = lease.deadlineNanos();
+        forEachUntil(deadline, rows, key -> {
+            String[] name = key.trigger().split("/", 2);
+            try {
+                // The transport bypasses the interceptors, which would count each absent trigger as an error.
+                String path = Request.path(Checks.namespace(name[0]), "triggers/" + Checks.segment("id", name[1]));
+                Object state = client.get()
+                        .transport()
+                        .send(Request.of("GET", path, null, null))
+                        .body()
+                        .get("state");
+                if (ENDED.contains(String.valueOf(state))) {
+                    idle.add(key);
+                }
+            } catch (NotFoundException e) {
+                idle.add(key);
+            } catch (RuntimeException e) {
+                LOG.debug("Row {} of bosingak_outbox is sent by itself", key.seq(), e);
+            }
+        });
+        return Set.copyOf(idle);
+    }
+
+    private <T> void forEachUntil(long deadline, Collection<T> items, Consumer<T> action) throws InterruptedException {
         ExecutorService pool = Executors.newFixedThreadPool(CALLS_MAX, threads);
         try {
-            calls.values().forEach(call -> pool.execute(() -> results.putAll(call(call, deadline))));
+            items.forEach(item -> pool.execute(() -> action.accept(item)));
             pool.shutdown();
             // The client keeps the deadline, but an interceptor of the application may not.
             pool.awaitTermination(deadline - System.nanoTime() + OVERRUN_NANOS, TimeUnit.NANOSECONDS);
-            return Map.copyOf(results);
         } finally {
             pool.shutdownNow();
         }

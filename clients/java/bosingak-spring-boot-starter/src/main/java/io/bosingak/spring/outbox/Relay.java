@@ -51,6 +51,7 @@ final class Relay {
     // Only the relay's thread uses these.
     private long after;
     private int failures;
+    private boolean checksParked;
     private long retryNanos;
     private long measureNanos = System.nanoTime();
     private long warnNanos = System.nanoTime();
@@ -173,7 +174,9 @@ final class Relay {
         status.setProgress(System.nanoTime());
         try {
             if (isDue(measureNanos)) {
-                status.setBacklog(table.backlog(), System.nanoTime());
+                OutboxTable.Backlog backlog = table.backlog();
+                status.setBacklog(backlog, System.nanoTime());
+                checksParked = backlog.parked() > 0;
                 measureNanos = System.nanoTime() + properties.lease().toNanos() / 2;
             }
             return step();
@@ -195,11 +198,15 @@ final class Relay {
             after = 0;
             return standby;
         }
+        if (checksParked) {
+            table.unparkCloses();
+            checksParked = false;
+        }
         after = retriesNow.getAndSet(false) ? 0 : after;
         long start = System.nanoTime();
         List<Key> page = table.page(after);
         boolean isFull = page.size() == OutboxTable.PAGE_ROWS;
-        PageSender.End end = sender.send(page);
+        PageSender.End end = sender.send(page, after);
         if (end == PageSender.End.NO_LEASE) {
             return standby;
         } else if (end != PageSender.End.SETTLED) {

@@ -19,11 +19,13 @@ final class Writer {
     private final Database database;
     private final NestedCalls nested;
     private final Coverage coverage;
+    private final Siblings siblings;
 
-    Writer(Database database, Coverage coverage) {
+    Writer(Database database, Coverage coverage, Siblings siblings) {
         this.database = database;
         nested = new NestedCalls(database);
         this.coverage = coverage;
+        this.siblings = siblings;
     }
 
     void insert(Command command) {
@@ -33,6 +35,7 @@ final class Writer {
         }
         database.join("the outbox", session -> {
             Relay relay = coverage.relayOf(session);
+            siblings.record(command, relay == null ? database : relay.target());
             nested.insert(session, command);
             return relay != null && progress().relays.add(relay);
         });

@@ -24,6 +24,7 @@ CREATE TABLE IF NOT EXISTS bosingak_inbox (
     idempotency_key VARBINARY(255) NOT NULL,
     created         BIGINT         NOT NULL,
     handled         BIGINT         NOT NULL,
+    output          MEDIUMBLOB,
     PRIMARY KEY (idempotency_key, created),
     KEY bosingak_inbox_handled (handled)
 ) ENGINE = InnoDB;

@@ -24,6 +24,7 @@ CREATE TABLE IF NOT EXISTS bosingak_inbox (
     idempotency_key bytea  NOT NULL,
     created         bigint NOT NULL,
     handled         bigint NOT NULL,
+    output          bytea,
     PRIMARY KEY (idempotency_key, created)
 );
 CREATE INDEX IF NOT EXISTS bosingak_inbox_handled ON bosingak_inbox (handled);

@@ -47,7 +47,7 @@ class InboxRoutingTest {
             Handlers handlers = instance.bean(Handlers.class);
             JdbcTemplate one = deployment.jdbc;
             JdbcTemplate two = new JdbcTemplate(instance.context.getBean("two", DataSource.class));
-            List.of(one, two).forEach(shard -> shard.update("INSERT INTO bosingak_inbox VALUES ('old', 0, 0)"));
+            List.of(one, two).forEach(shard -> shard.update("INSERT INTO bosingak_inbox VALUES ('old', 0, 0, NULL)"));
 
             // The pool of the first shard allows one handler, and that of the second two.
             List<String> ids = List.of("one-a", "one-b", "two-a", "two-b", "two-c");

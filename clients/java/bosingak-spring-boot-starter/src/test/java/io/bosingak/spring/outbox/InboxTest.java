@@ -5,11 +5,14 @@ import static io.bosingak.spring.outbox.Deployment.await;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.bosingak.model.Trigger;
 import io.bosingak.model.Trigger.State;
 import io.bosingak.spring.BosingakWorker;
 import io.bosingak.spring.Deduplicator;
 import io.bosingak.spring.TriggerHandler;
 import io.bosingak.worker.Delivery;
+import io.bosingak.worker.HandlerInterceptor;
+import io.bosingak.worker.RetryException;
 import java.io.IOException;
 import java.sql.Connection;
 import java.sql.DriverManager;
@@ -17,16 +20,19 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import java.util.Map;
+import java.util.Random;
 import java.util.TimeZone;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Function;
 import java.util.stream.IntStream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -81,6 +87,57 @@ class InboxTest {
                     Deployment.Forked.kill();
                 }
             });
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void aDuplicateHasTheCommittedOutputAndOnlyOutputsNeedTheirColumn(DatabaseServer server) throws Exception {
+        try (Deployment deployment = withWallet(server)) {
+            deployment.start(Outputs.class);
+            Function<String, Trigger> run = id -> {
+                deployment.client.schedule("reward", id).at(NOW).maxAttempts(2).send();
+                return deployment.client.await(id, Duration.ofMinutes(3));
+            };
+            Trigger duplicate = run.apply("output-1");
+            assertThat(duplicate.receipt().attempt()).isEqualTo(2);
+            assertThat(duplicate.output()).isEqualTo(Outputs.output());
+            assertThat(balance(deployment)).isEqualTo(1000);
+
+            deployment.jdbc.execute("ALTER TABLE bosingak_inbox DROP COLUMN output");
+            assertThat(run.apply("plain").state()).isEqualTo(State.COMPLETED);
+            assertThat(run.apply("output-2").lastError()).contains("ALTER TABLE bosingak_inbox ADD COLUMN output");
+            assertThat(balance(deployment)).isEqualTo(2000);
+        }
+    }
+
+    /** Each first attempt fails after its commit. */
+    static class Outputs extends Rewards {
+        Outputs(JdbcTemplate jdbc) {
+            super(jdbc);
+        }
+
+        static byte[] output() {
+            byte[] output = new byte[65_536];
+            new Random(1).nextBytes(output);
+            return output;
+        }
+
+        @Override
+        void after(Delivery delivery) {
+            if (delivery.id().startsWith("output")) {
+                delivery.setOutput(output());
+            }
+        }
+
+        @Bean
+        static HandlerInterceptor failure() {
+            return (delivery, next) -> {
+                next.handle(delivery);
+                if (delivery.attempt() == 1) {
+                    throw new RetryException("expected by the test", Duration.ofMillis(1));
+                }
+            };
         }
     }
 
@@ -334,12 +391,12 @@ class InboxTest {
                                 - Duration.ofDays(n == 0 ? 29 : 31).toMillis()
                     })
                     .toList();
-            deployment.jdbc.batchUpdate("INSERT INTO bosingak_inbox VALUES ('old', ?, ?)", rows);
+            deployment.jdbc.batchUpdate("INSERT INTO bosingak_inbox VALUES ('old', ?, ?, NULL)", rows);
             // An uncommitted key directly follows the expired ones.
             running.setAutoCommit(false);
             long recent = System.currentTimeMillis()
                     - Duration.ofDays(29).plusHours(12).toMillis();
-            running.createStatement().execute("INSERT INTO bosingak_inbox VALUES ('running', 0, " + recent + ")");
+            running.createStatement().execute("INSERT INTO bosingak_inbox VALUES ('running', 0, " + recent + ", NULL)");
 
             deployment.client.schedule("reward", "r").at(NOW).send();
 
