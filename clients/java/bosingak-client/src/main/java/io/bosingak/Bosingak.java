@@ -297,7 +297,8 @@ public final class Bosingak {
     private Command.Result send(Command command, @Nullable String topic) {
         boolean coalesces = command.operation() == Command.Operation.SCHEDULE
                 && command.namespace().equals(namespace());
-        return context.observe(Json.text(command.operation()), topic, () -> (coalesces
+        String name = command.closesChildren() ? "close_children" : Json.text(command.operation());
+        return context.observe(name, topic, () -> (coalesces
                         ? coalescer.send(command)
                         : sender.single(new Sender.Item(command), sender.deadline()))
                 .orThrow());

@@ -2,6 +2,7 @@ package io.bosingak;
 
 import io.bosingak.error.BosingakException;
 import io.bosingak.internal.Checks;
+import io.bosingak.internal.Closes;
 import io.bosingak.model.Receipt;
 import io.bosingak.model.Scheduled;
 import org.jspecify.annotations.Nullable;
@@ -12,19 +13,20 @@ import org.jspecify.annotations.Nullable;
  *
  * @param id the trigger's id
  * @param requestId the id that makes a resend harmless; for a schedule with SAME or KEEP, the trigger's id
- * @param body the complete JSON body of the HTTP call, which contains both ids
+ * @param body the complete JSON body of the HTTP call, which contains both ids; for a close, it also has a marker
+ *     that is not sent
  */
 public record Command(Operation operation, String namespace, String id, String requestId, String body) {
     /** The kinds of command. Their names are stable. */
     public enum Operation {
         SCHEDULE,
+        /** A change of when a trigger fires: a new due time, or a {@linkplain Command#closesChildren() close}. */
         RESCHEDULE,
-        CANCEL,
-        CLOSE_CHILDREN
+        CANCEL
     }
 
     /**
-     * The result of one command of a batch: an error, or else a receipt, which CLOSE_CHILDREN does not have.
+     * The result of one command of a batch: an error, or else a receipt, which a close does not have.
      *
      * @param scheduled the result of a successful schedule or reschedule
      */
@@ -49,9 +51,20 @@ public record Command(Operation operation, String namespace, String id, String r
         Checks.id("requestId", requestId);
     }
 
+    /**
+     * Returns whether this command closes a parent, as one from {@link Commands#closeChildren} does.
+     *
+     * <p>The operation of a close is RESCHEDULE, and its body has {@code "closeChildren": true} instead of a due time.
+     * So a command that is rebuilt from the five components is still a close. A client of release 0.3.0 cannot send
+     * it: the cluster rejects the call as invalid, and changes nothing.
+     */
+    public boolean closesChildren() {
+        return operation == Operation.RESCHEDULE && Closes.isMarked(body);
+    }
+
     /** Omits the body, whose payload may be confidential. */
     @Override
     public String toString() {
-        return operation + " " + namespace + "/" + id;
+        return Closes.callName(this) + " " + namespace + "/" + id;
     }
 }

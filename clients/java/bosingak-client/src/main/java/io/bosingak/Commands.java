@@ -1,8 +1,9 @@
 package io.bosingak;
 
 import io.bosingak.internal.Checks;
+import io.bosingak.internal.Closes;
+import io.bosingak.json.Json;
 import java.time.Clock;
-import java.util.Map;
 import java.util.function.Consumer;
 import java.util.function.Function;
 
@@ -52,10 +53,11 @@ public final class Commands {
         return cancellation(id).send();
     }
 
-    /** Passes a command that closes a parent to the sink. */
+    /** Passes a command that closes a parent to the sink. See {@link Command#closesChildren()}. */
     public Command closeChildren(String id) {
         Checks.unreserved("id", Checks.id("id", id));
-        return sink.apply(
-                CancelBuilder.change(Command.Operation.CLOSE_CHILDREN, context.namespace(), id, Map.of(), clock));
+        String requestId = RequestIds.of(null, clock);
+        String body = Json.write(Json.object("id", id, "requestId", requestId));
+        return sink.apply(Closes.command(context.namespace(), id, requestId, body));
     }
 }

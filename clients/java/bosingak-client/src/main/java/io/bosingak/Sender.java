@@ -8,6 +8,7 @@ import io.bosingak.error.InvalidException;
 import io.bosingak.error.Problem;
 import io.bosingak.error.UnavailableException;
 import io.bosingak.internal.Checks;
+import io.bosingak.internal.Closes;
 import io.bosingak.internal.Links;
 import io.bosingak.internal.Request;
 import io.bosingak.internal.Tags;
@@ -36,7 +37,7 @@ final class Sender {
     // Nodes that have no batch calls are asked again after this time, because they may have been upgraded.
     private static final long PROBE_EVERY_NANOS = TimeUnit.MINUTES.toNanos(1);
 
-    private record Group(int round, String namespace, Command.Operation operation) {}
+    private record Group(int round, String namespace, String call) {}
 
     /** A command on its way, with the result of its last attempt. */
     static final class Item {
@@ -61,7 +62,7 @@ final class Sender {
         }
 
         void succeed(Map<String, Object> response) {
-            if (command.operation() == Command.Operation.CLOSE_CHILDREN) {
+            if (command.closesChildren()) {
                 result = new Command.Result(command, null, null, null);
                 return;
             }
@@ -114,10 +115,10 @@ final class Sender {
         String path = command.operation() == Command.Operation.SCHEDULE
                 ? "triggers"
                 : "triggers/" + Checks.segment("id", command.id()) + "/"
-                        + Json.text(command.operation()).replace('_', '-');
+                        + (command.closesChildren() ? "close-children" : Json.text(command.operation()));
         try {
-            Request request =
-                    Request.of("POST", Request.path(command.namespace(), path), command.body(), command.requestId());
+            Request request = Request.of(
+                    "POST", Request.path(command.namespace(), path), Closes.httpBody(command), command.requestId());
             item.succeed(transport.send(request, until(deadline), item.unknown).body());
         } catch (BosingakException e) {
             item.reject(e);
@@ -136,18 +137,18 @@ final class Sender {
         // The group of the latest command of each tag that has links. The server keeps their order within a batch.
         Map<String, Group> latest = new HashMap<>();
         commands.stream()
-                .filter(command ->
-                        command.operation() == Command.Operation.CLOSE_CHILDREN || Links.areIn(command.body()))
-                .forEach(command -> latest.put(tag(command), new Group(0, "", command.operation())));
+                .filter(command -> command.closesChildren() || Links.areIn(command.body()))
+                .forEach(command -> latest.put(tag(command), new Group(0, "", Closes.callName(command))));
         for (Item item : items) {
             Command command = item.command;
+            String call = Closes.callName(command);
             Group before = latest.isEmpty() ? null : latest.get(tag(command));
-            int first = before == null ? 0 : before.round() + (before.operation() == command.operation() ? 0 : 1);
+            int first = before == null ? 0 : before.round() + (before.call().equals(call) ? 0 : 1);
             int round = rounds.merge(
                     command.namespace() + "/" + command.id(),
                     Math.max(first, 1),
                     (last, min) -> Math.max(last + 1, min));
-            Group group = new Group(round, command.namespace(), command.operation());
+            Group group = new Group(round, command.namespace(), call);
             groups.computeIfAbsent(group, absent -> new ArrayList<>()).add(item);
             if (before != null) {
                 latest.put(tag(command), group);

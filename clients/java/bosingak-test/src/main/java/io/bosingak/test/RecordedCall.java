@@ -5,6 +5,7 @@ import io.bosingak.Command;
 import io.bosingak.Command.Operation;
 import io.bosingak.RescheduleBuilder;
 import io.bosingak.internal.Checks;
+import io.bosingak.internal.Closes;
 import io.bosingak.json.Json;
 import io.bosingak.json.Records;
 import io.bosingak.model.ClockChange;
@@ -26,15 +27,23 @@ import org.jspecify.annotations.Nullable;
 public final class RecordedCall {
     private final Bosingak client;
     private final Operation operation;
+    private final boolean closesChildren;
     private final String namespace;
     private final Map<String, Object> body;
     private final @Nullable Instant due;
     private final Instant created;
     private final String idempotencyKey = UUID.randomUUID().toString();
 
-    RecordedCall(Bosingak client, Clock clock, Operation operation, String namespace, Map<String, Object> body) {
+    RecordedCall(
+            Bosingak client,
+            Clock clock,
+            Operation operation,
+            boolean closesChildren,
+            String namespace,
+            Map<String, Object> body) {
         this.client = client;
         this.operation = operation;
+        this.closesChildren = closesChildren;
         this.namespace = namespace;
         this.body = body;
         created = clock.instant();
@@ -43,9 +52,14 @@ public final class RecordedCall {
         due = body.containsKey("when") ? resolve(Json.asObject(body.get("when")), clock) : unset;
     }
 
-    /** Returns the kind of call. */
+    /** Returns the kind of call. That of a {@linkplain #closesChildren() close} is RESCHEDULE. */
     public Operation operation() {
         return operation;
+    }
+
+    /** Returns whether the call closes a parent, like {@link Command#closesChildren()}. */
+    public boolean closesChildren() {
+        return closesChildren;
     }
 
     /** Returns the trigger's id. */
@@ -97,7 +111,8 @@ public final class RecordedCall {
 
     @Override
     public String toString() {
-        return operation + " " + id() + (topic() == null ? "" : " in " + topic()) + (due == null ? "" : " at " + due);
+        String name = closesChildren ? Closes.NAME : operation.name();
+        return name + " " + id() + (topic() == null ? "" : " in " + topic()) + (due == null ? "" : " at " + due);
     }
 
     /** The client leaves some checks of a due time to the server, but makes them for a command that is sent later. */

@@ -8,6 +8,7 @@ import io.bosingak.Command.Operation;
 import io.bosingak.Commands;
 import io.bosingak.PayloadCodec;
 import io.bosingak.error.Problem;
+import io.bosingak.internal.Closes;
 import io.bosingak.internal.Request;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
@@ -16,7 +17,6 @@ import java.net.URLDecoder;
 import java.time.Clock;
 import java.time.Duration;
 import java.util.List;
-import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.ServiceLoader;
@@ -78,7 +78,7 @@ public final class Recorder {
         return calls(Operation.SCHEDULE);
     }
 
-    /** Returns the calls that changed a due time. */
+    /** Returns the calls that changed a due time. Only {@link #calls()} lists closes. */
     public List<RecordedCall> rescheduled() {
         return calls(Operation.RESCHEDULE);
     }
@@ -98,11 +98,15 @@ public final class Recorder {
     }
 
     private List<RecordedCall> calls(Operation operation) {
-        return calls.stream().filter(call -> call.operation() == operation).toList();
+        return calls.stream()
+                .filter(call -> call.operation() == operation && !call.closesChildren())
+                .toList();
     }
 
     private RecordedCall read(Command command) {
-        return new RecordedCall(client, clock, command.operation(), command.namespace(), parse(command.body()));
+        Map<String, Object> body = parse(Closes.httpBody(command));
+        return new RecordedCall(
+                client, clock, command.operation(), command.closesChildren(), command.namespace(), body);
     }
 
     private Map<String, Object> respond(Request request) {
@@ -118,12 +122,13 @@ public final class Recorder {
             throw new UnsupportedOperationException("a Recorder supports only schedule, reschedule, cancel and"
                     + " closeChildren; use @BosingakTest for " + request.method() + " " + request.path());
         }
+        boolean closes = "close-children".equals(path.group(3));
         Operation operation = path.group(3) == null
                 ? Operation.SCHEDULE
-                : Operation.valueOf(path.group(3).toUpperCase(Locale.ROOT).replace('-', '_'));
+                : path.group(3).equals("cancel") ? Operation.CANCEL : Operation.RESCHEDULE;
         Map<String, Object> body = parse(request.body());
         body.computeIfAbsent("id", name -> URLDecoder.decode(path.group(2), UTF_8));
-        RecordedCall call = new RecordedCall(client, clock, operation, path.group(1), body);
+        RecordedCall call = new RecordedCall(client, clock, operation, closes, path.group(1), body);
         calls.add(call);
         String outcome = operation == Operation.CANCEL ? "CANCELLED" : "SCHEDULED";
         return Json.object(

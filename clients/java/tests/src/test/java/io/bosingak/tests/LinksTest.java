@@ -5,8 +5,10 @@ import static io.bosingak.tests.Support.PATIENCE;
 import static io.bosingak.tests.Support.assertContains;
 import static io.bosingak.tests.Support.assertInvalid;
 import static io.bosingak.tests.Support.until;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -16,6 +18,7 @@ import io.bosingak.Bosingak;
 import io.bosingak.Command;
 import io.bosingak.IfExists;
 import io.bosingak.ScheduleBuilder;
+import io.bosingak.error.InvalidException;
 import io.bosingak.error.NotFoundException;
 import io.bosingak.error.UnavailableException;
 import io.bosingak.error.WaitTimeoutException;
@@ -30,6 +33,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.TreeMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -172,6 +176,28 @@ class LinksTest {
         client.sendAll(commands).forEach(Command.Result::orThrow);
         assertEquals(List.of("a-{x}"), client.get("b-{x}").blocked().dependencies());
         assertEquals(new ChildCounts(true, 1, 1, 0, 0, 0), client.get("p-{x}").childCounts());
+    }
+
+    @Test
+    void aStoredCloseIsNeverSentAsAReschedule() {
+        client.schedule("t", "p").children().after(HOUR).send();
+        Trigger before = client.get("p");
+        Command close = client.commands(Clock.systemUTC(), command -> {}).closeChildren("p");
+        assertEquals("CLOSE_CHILDREN " + client.namespace() + "/p", close.toString());
+        assertFalse(client.reschedule("closeChildren").after(HOUR).build().closesChildren());
+
+        // A client of release 0.3.0 makes this call.
+        Map<String, Object> fields = Json.parse(close.body().getBytes(UTF_8));
+        String path = "/v1/namespaces/" + client.namespace() + "/triggers/p/reschedule";
+        assertThrows(InvalidException.class, () -> client.call("POST", path, fields));
+
+        // A JSON column may reorder and reformat the body.
+        String body = Json.write(new TreeMap<>(fields)).replace("\":", "\": ");
+        Command rebuilt = new Command(close.operation(), close.namespace(), close.id(), close.requestId(), body);
+        assertTrue(rebuilt.closesChildren());
+        client.send(rebuilt);
+        assertTrue(client.get("p").childCounts().closed());
+        assertEquals(before.due(), client.get("p").due());
     }
 
     @Test

@@ -118,6 +118,11 @@ class RecorderTest {
         assertEquals(
                 "[SCHEDULE r/{c9} in report at 2024-01-01T00:00:00Z, CLOSE_CHILDREN r/{c9}, CLOSE_CHILDREN other]",
                 recorder.calls().toString());
+        assertEquals(
+                List.of(false, true, true),
+                recorder.calls().stream().map(RecordedCall::closesChildren).toList());
+        assertEquals(List.of(), recorder.rescheduled());
+        assertEquals(List.of(), recorder.cancelled());
 
         var delivery = recorder.scheduled().get(0).delivery(1);
         delivery.progress(1, 2);

@@ -3,6 +3,7 @@ package io.bosingak.spring.outbox;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.bosingak.Command;
+import io.bosingak.internal.Closes;
 import io.bosingak.internal.Links;
 import io.bosingak.internal.Tags;
 import io.bosingak.spring.jdbc.Database;
@@ -27,7 +28,7 @@ final class OutboxTable {
         }
 
         boolean hasLinks() {
-            return operation.equals("CLOSE_CHILDREN") || Links.areIn(start);
+            return operation.equals(Closes.NAME) || Links.areIn(start);
         }
 
         boolean isMereChild() {
@@ -38,7 +39,14 @@ final class OutboxTable {
     /** A whole row. It may have been edited by hand, so its values are not checked yet. */
     record Row(long seq, String operation, String namespace, String id, String requestId, String body) {
         Command command() {
-            return new Command(Command.Operation.valueOf(operation), namespace, id, requestId, body);
+            if (operation.equals(Closes.NAME)) {
+                return Closes.command(namespace, id, requestId, body);
+            }
+            Command command = new Command(Command.Operation.valueOf(operation), namespace, id, requestId, body);
+            if (command.closesChildren()) {
+                throw new IllegalArgumentException("a close needs the operation " + Closes.NAME);
+            }
+            return command;
         }
     }
 
@@ -68,9 +76,9 @@ final class OutboxTable {
         session.jdbc().update(sql, statement -> {
             statement.setBytes(1, command.namespace().getBytes(UTF_8));
             statement.setBytes(2, command.id().getBytes(UTF_8));
-            statement.setString(3, command.operation().name());
+            statement.setString(3, Closes.callName(command));
             statement.setBytes(4, command.requestId().getBytes(UTF_8));
-            statement.setBytes(5, command.body().getBytes(UTF_8));
+            statement.setBytes(5, Closes.httpBody(command).getBytes(UTF_8));
         });
     }
 

@@ -159,7 +159,7 @@ final class PageSender {
         for (Row row : table.read(round.stream().map(Key::seq).toList())) {
             try {
                 Command command = row.command();
-                long child = command.operation() == Command.Operation.CLOSE_CHILDREN ? table.parkedChild(row) : 0;
+                long child = command.closesChildren() ? table.parkedChild(row) : 0;
                 if (child == 0) {
                     commands.put(row.seq(), command);
                 } else {
@@ -183,9 +183,8 @@ final class PageSender {
     private Map<Long, Command.Result> callAll(Map<Long, Command> commands) throws InterruptedException {
         Map<String, Map<Long, Command>> calls = new LinkedHashMap<>();
         commands.forEach((seq, command) -> {
-            // The API has no batch call for these.
-            boolean isSingle = command.operation() == Command.Operation.RESCHEDULE
-                    || command.operation() == Command.Operation.CLOSE_CHILDREN;
+            // The API has no batch call for a reschedule or a close, which has the same operation.
+            boolean isSingle = command.operation() == Command.Operation.RESCHEDULE;
             String call = isSingle ? seq.toString() : command.operation() + " " + command.namespace();
             calls.computeIfAbsent(call, key -> new LinkedHashMap<>()).put(seq, command);
         });

@@ -164,6 +164,11 @@ class LinksTest {
             assertThat(instance.events)
                     .extracting(event -> event.seq() + " " + event.error().reason() + " " + event.parked())
                     .containsExactly("3 ALREADY_EXISTS true", "5 CHILD_PARKED true");
+            assertThat(instance.events)
+                    .extracting(event -> event.command().closesChildren())
+                    .containsExactly(false, true);
+            assertThat(deployment.jdbc.queryForList("SELECT operation FROM bosingak_outbox ORDER BY seq", String.class))
+                    .containsExactly("SCHEDULE", "CLOSE_CHILDREN");
             assertThat(deployment.client.get("\"p-{c}").childCounts()).isEqualTo(new ChildCounts(false, 1, 1, 0, 0, 0));
 
             deployment.jdbc.update("DELETE FROM bosingak_outbox WHERE seq = 3");
