@@ -19,9 +19,11 @@ from ._errors import (
     UnauthenticatedError,
     UnavailableError,
     VersionMismatchError,
+    WaitTimeoutError,
 )
+from ._links import Blocked, ChildCounts, Dependency, Progress
 from ._models import Debounced, Event, FencingToken, LocalTime, Receipt, RetryPolicy, Scheduled, State, Trigger
-from ._requests import BulkFilter, Content, Filter, IfExists
+from ._requests import BulkFilter, Content, Filter, IfExists, LinkedContent
 from ._series import Occurrence, Rule, Series, SeriesRun
 from ._transaction import Transacted, Transaction
 from ._work import Delivery, GiveUp, LeaseLost, Retry, Snooze
@@ -32,16 +34,19 @@ __all__ = [
     "AlreadyExistsError",
     "AlreadyFiredError",
     "AsyncClient",
+    "Blocked",
     "BosingakError",
     "BulkFilter",
     "BulkPreview",
     "Calendar",
+    "ChildCounts",
     "Client",
     "ConfigurationError",
     "ConflictError",
     "Content",
     "Debounced",
     "Delivery",
+    "Dependency",
     "Event",
     "FencingToken",
     "Filter",
@@ -49,10 +54,12 @@ __all__ = [
     "IfExists",
     "InvalidError",
     "LeaseLost",
+    "LinkedContent",
     "LocalTime",
     "NotFoundError",
     "Occurrence",
     "PermissionDeniedError",
+    "Progress",
     "QuotaExceededError",
     "Receipt",
     "Retry",
@@ -70,5 +77,6 @@ __all__ = [
     "UnauthenticatedError",
     "UnavailableError",
     "VersionMismatchError",
+    "WaitTimeoutError",
     "Worker",
 ]

@@ -16,28 +16,31 @@ from ._client import Client
 from ._dead_letters import DeadLetterCalls
 from ._errors import BosingakError
 from ._executor import DaemonExecutor
-from ._models import Event, Scheduled
+from ._models import Duration, Event, Scheduled, Trigger
 from ._requests import Filter
 from ._series import SeriesCalls
 from ._threads import spawn
+from ._waiter import Waiter
 
 Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")
 
 # The number of idle connections that the transport keeps for a node.
 _CALLS_MAX = 64
+_WAITS_MAX = 1000
 
 
 class _CallThreads:
     """The threads of one client. The loop's default executor is small, and calls would fill it during an outage."""
 
-    def __init__(self) -> None:
+    def __init__(self, limit: int, name: str) -> None:
+        self._limit, self._name = limit, name
         self._executors: dict[int, Executor] = {}
 
     async def run(self, call: Callable[[], Result]) -> Result:
         # A forked child has none of its parent's threads.
         if (executor := self._executors.get(os.getpid())) is None:
-            executor = self._executors.setdefault(os.getpid(), DaemonExecutor(_CALLS_MAX, "call"))
+            executor = self._executors.setdefault(os.getpid(), DaemonExecutor(self._limit, self._name))
         return await asyncio.wrap_future(executor.submit(contextvars.copy_context().run, call))
 
     def close(self) -> None:
@@ -126,7 +129,8 @@ class AsyncClient(_AsyncCalls):
         timeout: float = 10,
     ) -> None:
         self._client = Client(addresses, access=access, namespace=namespace, api_key=api_key, tls=tls, timeout=timeout)
-        super().__init__(self._client, _CallThreads())
+        super().__init__(self._client, _CallThreads(_CALLS_MAX, "call"))
+        self._waits = _CallThreads(_WAITS_MAX, "wait")
         self._transport = self._client._transport
         self.namespace = self._client.namespace
         self.series = AsyncSeriesCalls(self._client.series, self._threads)
@@ -143,10 +147,18 @@ class AsyncClient(_AsyncCalls):
         """Closes idle connections and threads. A later call opens new ones."""
         self._client.close()
         self._threads.close()
+        self._waits.close()
 
     async def schedule_many(self, items: Iterable[Schedule]) -> list[Scheduled | BosingakError]:
         """Like `Client.schedule_many`. It reads the items in the caller's thread, to which a cursor may be bound."""
         return await self._threads.run(functools.partial(self._client.schedule_many, list(items)))
+
+    async def wait(self, id: str, *, timeout: Duration | None = None) -> Trigger:
+        """Like `Client.wait`. Waits delay no other calls. Up to 1,000 have a thread each, and more take turns."""
+        waiter = Waiter(self._transport, id, timeout)
+        while (trigger := await self._waits.run(waiter.step)) is None:
+            pass
+        return trigger
 
     schedule = _awaitable(Client.schedule)
     debounce = _awaitable(Client.debounce)
@@ -157,6 +169,7 @@ class AsyncClient(_AsyncCalls):
     run_now = _awaitable(Client.run_now)
     abort = _awaitable(Client.abort)
     retry_now = _awaitable(Client.retry_now)
+    close_children = _awaitable(Client.close_children)
     transact = _awaitable(Client.transact)
 
     async def watch(

@@ -2,6 +2,7 @@
 
 import collections
 import copy
+import itertools
 import json
 import time
 from collections.abc import Iterable, Iterator
@@ -13,7 +14,7 @@ from . import _requests
 from ._errors import BosingakError, InvalidError, PermissionDeniedError, UnavailableError, of_problem
 from ._log import log
 from ._models import Duration, LocalTime, Scheduled
-from ._requests import Content, IfExists
+from ._requests import IfExists, LinkedContent
 from ._transport import BODY_BYTES_MAX, Transport, backoffs
 
 _ITEMS_MAX = 1000
@@ -26,7 +27,7 @@ class Schedule:
     It keeps its random ids, so sending the same object again is a retry, and creates no second trigger.
     """
 
-    __slots__ = ("_body", "_id", "_request_id", "_topic")
+    __slots__ = ("_body", "_id", "_is_linked", "_request_id", "_topic")
 
     def __init__(
         self,
@@ -37,12 +38,13 @@ class Schedule:
         after: Duration | None = None,
         if_exists: IfExists = "same",
         request_id: str | None = None,
-        **content: Unpack[Content],
+        **content: Unpack[LinkedContent],
     ) -> None:
         body = _requests.retryable_schedule(topic, id, at, after, if_exists, request_id, content)
         self._topic, self._body = str(topic), json.dumps(body).encode()
         self._id: str = body["id"]
         self._request_id: str = body.get("requestId") or self._id
+        self._is_linked = _requests.is_linked(body)
 
     @property
     def id(self) -> str:
@@ -97,9 +99,17 @@ def schedule_many(transport: Transport, requests: Iterable[Schedule]) -> list[Sc
 def _batches(items: list[_Item]) -> Iterator[list[_Item]]:
     """Splits items by the limits of a call. Those of one id go into successive calls, so retries keep their order."""
     seen: dict[str, int] = {}
+    # The last round of each tag, if that is not the first. An item with links must not pass earlier ones of its tag.
+    last: dict[str, int] = {}
     rounds = collections.defaultdict(list)
     for item in items:
-        seen[item.request._id] = number = seen.get(item.request._id, 0) + 1
+        id = item.request._id
+        number = seen.get(id, 0) + 1
+        if number > 1 or (last and item.request._is_linked):
+            tag = _requests.tag(id)
+            last[tag] = latest = max(number, last.get(tag, 1))
+            number = latest if item.request._is_linked else number
+        seen[id] = number
         rounds[number].append(item)
     for distinct in rounds.values():
         batch: list[_Item] = []
@@ -159,6 +169,9 @@ def _send(transport: Transport, batch: list[_Item]) -> None:
 def _split(batch: list[_Item], error: BosingakError) -> list[list[_Item]]:
     """Returns the parts in which to send a rejected batch, so that one item does not fail the others."""
     if isinstance(error, PermissionDeniedError):
+        if any(item.request._is_linked for item in batch):
+            # Links need the order of the items.
+            return [list(run) for _, run in itertools.groupby(batch, lambda item: item.request._topic)]
         by_topic = collections.defaultdict(list)
         for item in batch:
             by_topic[item.request._topic].append(item)

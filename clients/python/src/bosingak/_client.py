@@ -14,11 +14,13 @@ from ._batch import Schedule
 from ._calendars import CalendarCalls
 from ._dead_letters import DeadLetterCalls
 from ._errors import BosingakError, ConfigurationError, UnavailableError, of_problem
+from ._links import ChildCounts
 from ._models import Debounced, Duration, Event, Json, LocalTime, Receipt, Scheduled, Trigger
-from ._requests import Content, Filter, IfExists, or_random, segment
+from ._requests import Content, Filter, IfExists, LinkedContent, or_random, segment
 from ._series import SeriesCalls
 from ._transaction import Transacted, Transaction
 from ._transport import Transport
+from ._waiter import Waiter
 
 _REWATCH_PAUSE_S = 0.1
 
@@ -76,9 +78,11 @@ class Client:
         after: Duration | None = None,
         if_exists: IfExists = "same",
         request_id: str | None = None,
-        **content: Unpack[Content],
+        **content: Unpack[LinkedContent],
     ) -> Scheduled:
         """Schedules a trigger `at` a time or `after` a delay. A random id is generated if none is given.
+
+        With a link (see `LinkedContent`), the time defaults to now, and a random id has the link's tag.
 
         `if_exists` decides what happens when a trigger already has the id:
 
@@ -132,6 +136,16 @@ class Client:
         """Returns the current state of a trigger. Raises `NotFoundError` if there is none, or its retention is over."""
         return Trigger._read(self._transport.call("GET", f"triggers/{segment('id', id)}"))
 
+    def wait(self, id: str, *, timeout: Duration | None = None) -> Trigger:
+        """Returns a trigger as soon as it has ended or become a dead letter, so check its `state`.
+
+        The wait outlasts any outage of the cluster. Raises `WaitTimeoutError` after `timeout`; None is unlimited.
+        """
+        waiter = Waiter(self._transport, id, timeout)
+        while (trigger := waiter.step()) is None:
+            pass
+        return trigger
+
     def list(self, *, page_size: int = 100, **filter: Unpack[Filter]) -> Iterator[Trigger]:
         """Iterates over matching triggers by partition, topic, priority and due time. Pages are read as needed."""
         query = {"pageSize": page_size, **_requests.query(filter)}
@@ -171,6 +185,13 @@ class Client:
         Raises `ConflictError` with the reason NOT_RETRYING if it has neither failed nor been snoozed.
         """
         return Receipt._read(self._change(id, "retry-now", {}, expected_generation, request_id)["receipt"])
+
+    def close_children(
+        self, id: str, *, expected_generation: int | None = None, request_id: str | None = None
+    ) -> ChildCounts | None:
+        """Lets a parent fire once all its children have ended. Returns their counts, or None if it has ended."""
+        answer = self._change(id, "close-children", {}, expected_generation, request_id)
+        return ChildCounts._read(answer.get("childCounts"))
 
     def transact(
         self, transaction: Transaction, *, request_id: str | None = None, traceparent: str | None = None

@@ -1,6 +1,6 @@
 """The exceptions that calls raise."""
 
-from ._models import Json, Receipt, seconds
+from ._models import Json, Receipt, Trigger, seconds
 
 
 class BosingakError(Exception):
@@ -81,6 +81,16 @@ class UnavailableError(BosingakError):
 
     outcome_unknown: bool = False
     request_id: str | None = None
+
+
+class WaitTimeoutError(BosingakError, TimeoutError):
+    """The timeout of `wait` has passed. The trigger is not affected.
+
+    Attributes:
+        trigger: Its last known state. None if no node has answered.
+    """
+
+    trigger: Trigger | None = None
 
 
 _BY_REASON: dict[str, type[BosingakError]] = {

@@ -1,5 +1,6 @@
 """The lease of one delivery."""
 
+import os
 import threading
 import time
 from collections.abc import Callable
@@ -9,6 +10,8 @@ from ._models import FencingToken, Json
 
 # A shorter wait for a handler is negligible beside a maximum run time, which is at least a second.
 _LATE_S = 0.01
+# The protocol's limits for the numbers of a progress, and for the characters of its message.
+_PROGRESS_MAX, _MESSAGE_MAX = 2**64 - 1, 200
 
 
 class Lease:
@@ -33,13 +36,29 @@ class Lease:
         self.is_interrupted = False
         # The server has rejected a report that contained the outcome.
         self.was_rejected = False
+        # The cluster accepts no outputs yet, so the outcome is reported again at this time. Otherwise 0.
+        self.report_at = 0.0
         # The handler receives the signal, so a return after it may leave the work unfinished.
         self.is_watched = False
         self.on_lost: Callable[[], None] | None = None
+        # The handler's output, and its latest progress: done, total and message.
+        self.output = b""
+        self.progress: tuple[int, int, str] | None = None
+        # The worker's process, or 0 in a copy of the lease.
+        self.pid = os.getpid()
 
-    def __reduce__(self) -> tuple[type[Self], tuple[Json, int, float, float]]:
+    def __reduce__(self) -> tuple[type[Self], tuple[Json, int, float, float], Json]:
         # Handlers pass deliveries to process pools, and an Event cannot be pickled.
-        return type(self), (self.name, self.partition, self.length, self.renewed)
+        return type(self), (self.name, self.partition, self.length, self.renewed), {"pid": 0}
+
+    def with_progress(self) -> Json:
+        """Returns the name of the lease with its progress, made valid so that no value can cost the renewal."""
+        if self.progress is None:
+            return self.name
+        done, total, message = self.progress
+        done, total = (min(max(number, 0), _PROGRESS_MAX) for number in (done, total))
+        message = message[:_MESSAGE_MAX].encode(errors="replace").decode()
+        return {**self.name, "progress": {"done": done, "total": total, "message": message}}
 
     def start(self, max_run_time: float | None) -> None:
         now = time.monotonic()

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import TypeVar
 
 from . import _outcomes
-from ._errors import InvalidError, is_transient, of_problem
+from ._errors import BosingakError, InvalidError, is_transient, of_problem
 from ._lease import Lease, key_of
 from ._log import log
 from ._models import Json
@@ -28,6 +28,12 @@ _RENEW_AGE_S = 0.1
 _ITEMS_MAX = 1000
 # An outcome with an error text counts as this many, so that a report stays within the 1 MiB limit of a request.
 _TEXT_WEIGHT = 16
+# For the same reason, an output counts once more for each of these bytes, and fewer leases with progress share a call.
+_BYTES_PER_WEIGHT = 1024
+_PROGRESS_ITEMS_MAX = 250
+# A server that rejected progress is tried again after this time, because it may have been upgraded.
+_PROBE_EVERY_S = 60.0
+_POSTPONE_S = 1.0
 
 
 class Leases:
@@ -47,6 +53,7 @@ class Leases:
         self._abandoned: set[Lease] = set()
         # Servers before 0.3.0 reject this.
         self._report_options: Json = {"omitReceipts": True}
+        self._send_progress_from = 0.0
         # The reason why all handlers are interrupted, and when those that still run are abandoned.
         self._interruption, self._abandon_at = "", math.inf
 
@@ -130,18 +137,25 @@ class Leases:
 
     def renew(self, leases: list[Lease], *, not_started: bool) -> None:
         """Renews the leases once. A failure is only logged, because the next renewal follows soon."""
-        for first in range(0, len(leases), _ITEMS_MAX):
-            self._renew(leases[first : first + _ITEMS_MAX], not_started)
+        has_progress = time.monotonic() >= self._send_progress_from and any(lease.progress for lease in leases)
+        count = _PROGRESS_ITEMS_MAX if has_progress else _ITEMS_MAX
+        for first in range(0, len(leases), count):
+            self._renew(leases[first : first + count], not_started, has_progress)
 
-    def _renew(self, leases: list[Lease], not_started: bool) -> None:
+    def _renew(self, leases: list[Lease], not_started: bool, has_progress: bool) -> None:
         now, by_key = time.monotonic(), {lease.key: lease for lease in leases}
+        names = [lease.with_progress() if has_progress else lease.name for lease in leases]
         # Servers before 0.3.0 reject the field, even if it is false.
-        body = {"leases": [lease.name for lease in leases], **({"notStarted": True} if not_started else {})}
+        body = {"leases": names, **({"notStarted": True} if not_started else {})}
         try:
             answer = self._call("extend", body, _RENEW_TIMEOUT_S)
             extended, lost = ([by_key[key_of(name)] for name in answer[part]] for part in ("extended", "lost"))
         except Exception as error:
-            if not_started and isinstance(error, InvalidError):
+            if has_progress and isinstance(error, InvalidError):
+                # Servers before 0.4.0 reject it.
+                self._send_progress_from = now + _PROBE_EVERY_S
+                self._renew(leases, not_started, has_progress=False)
+            elif not_started and isinstance(error, InvalidError):
                 self.renew(leases, not_started=False)
             else:
                 log.debug("leases were not renewed: %s", error)
@@ -199,7 +213,7 @@ class Leases:
                 oldest = list(_fitting(self._outcomes))
             # After a rejected report its outcomes are sent one by one, so that a bad one affects no others.
             batch = dict(oldest[:1] if any(lease.was_rejected for lease, _ in oldest) else oldest)
-            again = self._report(batch)
+            again = self._report(batch) if batch else {}
             if again != batch:
                 reported = time.monotonic()
             with self.changed:
@@ -231,6 +245,12 @@ class Leases:
                 if error.fields.keys() & self._report_options.keys():
                     self._report_options = {}
                     return batch
+                # Servers before 0.4.0 reject the whole report. Its other outcomes are sent again at once.
+                with_output = [lease for lease, outcome in batch.items() if _outcomes.output(outcome)]
+                if with_output and any(field.endswith("output") for field in error.fields):
+                    for lease in with_output:
+                        _postpone(lease)
+                    return batch
                 # All at once, because a stop leaves no time to send each outcome twice by itself.
                 older = {lease: _outcomes.without(outcome, error.fields) for lease, outcome in batch.items()}
                 if older != batch:
@@ -244,8 +264,15 @@ class Leases:
         for (lease, outcome), failure in zip(batch.items(), failures, strict=True):
             if failure is None:
                 continue
+            # The reason matters only for a success with an output, which is never reported without it.
+            reason = failure.reason if isinstance(failure, BosingakError) and _outcomes.output(outcome) else None
+            if reason == "UPGRADE_UNFINISHED":
+                _postpone(lease)
             if is_transient(failure):
                 again[lease] = outcome
+            elif reason == "NOT_CONFIGURED" or (reason is not None and isinstance(failure, InvalidError)):
+                log.error("the output of %s was rejected, which makes it a dead letter: %s", lease.id, failure)
+                again[lease] = {"fail": {"error": f"the output was rejected: {failure}"}}
             elif isinstance(failure, InvalidError) and (retry := _outcomes.for_old_server(outcome)):
                 again[lease] = retry
             else:
@@ -258,12 +285,23 @@ class Leases:
 
 def _fitting(outcomes: dict[Lease, Json]) -> Iterator[tuple[Lease, Json]]:
     """Yields the oldest outcomes, as many as fit into one report."""
-    room = _ITEMS_MAX
+    room, now = _ITEMS_MAX, time.monotonic()
     for lease, outcome in outcomes.items():
-        room -= _TEXT_WEIGHT if any(outcome.values()) else 1
+        if lease.report_at > now:
+            continue
+        if output := _outcomes.output(outcome):
+            room -= 2 + len(output) // _BYTES_PER_WEIGHT
+        else:
+            room -= _TEXT_WEIGHT if any(outcome.values()) else 1
         if room < 0:
             return
         yield lease, outcome
+
+
+def _postpone(lease: Lease) -> None:
+    if not lease.report_at:
+        log.warning("the output of %s waits until all nodes run 0.4.0 or later", lease.id)
+    lease.report_at = time.monotonic() + _POSTPONE_S
 
 
 def _log_unreported(leases: Collection[Lease]) -> None:

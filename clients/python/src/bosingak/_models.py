@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Literal, NamedTuple, Self
 
+from ._links import Blocked, ChildCounts, Dependency, Progress
+
 Json = dict[str, Any]
 State = Literal["scheduled", "fired", "completed", "dead_lettered", "cancelled", "aborted"]
 Priority = Literal["high", "normal", "low"]
@@ -171,7 +173,10 @@ class Debounced:
 
 @dataclass(frozen=True, kw_only=True)
 class Work:
-    """The fields that a trigger and its deliveries share."""
+    """The fields that a trigger and its deliveries share.
+
+    `dependencies` is in the order of `depends_on`. `child_counts` is set for a parent, until it ends.
+    """
 
     id: str
     topic: str
@@ -181,6 +186,8 @@ class Work:
     labels: dict[str, str]
     shard_key: str
     traceparent: str = ""
+    dependencies: tuple[Dependency, ...] = ()
+    child_counts: ChildCounts | None = None
 
     @property
     def text(self) -> str:
@@ -190,6 +197,13 @@ class Work:
     def json(self) -> Any:
         """The payload, read as JSON."""
         return json.loads(self.payload)
+
+    def dependency(self, id: str) -> Dependency:
+        """Returns the result of one of `depends_on`. Raises `LookupError` for any other id."""
+        for dependency in self.dependencies:
+            if dependency.id == id:
+                return dependency
+        raise LookupError(f"{self.id} has no dependency {id}")
 
     @staticmethod
     def _fields(answer: Json) -> Json:
@@ -202,6 +216,8 @@ class Work:
             "labels": answer["labels"],
             "shard_key": answer["shardKey"],
             "traceparent": answer.get("traceparent", ""),
+            "dependencies": tuple(map(Dependency._read, answer.get("dependencies", ()))),
+            "child_counts": ChildCounts._read(answer.get("childCounts")),
         }
 
 
@@ -211,8 +227,12 @@ class Trigger(Work):
 
     `failures` counts the failed attempts. `delivered` is true while a worker holds it; watches do not report this.
     `unreadable` is true if the payload is encrypted with a key that the node lacks. `payload` is then empty.
-    `requested_due` is the due time of the request, if that was in the past. `retry` has durations in seconds, and
-    shows a `jitter_percent` of 0 as None.
+    `requested_due` is the due time of the request, if that was in the past or links have delayed the trigger. `retry`
+    has durations in seconds, and shows a `jitter_percent` of 0 as None.
+
+    `output` is set when the trigger completes, `progress` while an attempt runs, and `blocked` while its links keep it
+    from firing. `blocks_others` marks a dead letter that other triggers wait for. The links have the names of the
+    arguments of `Client.schedule`.
     """
 
     state: State
@@ -227,9 +247,31 @@ class Trigger(Work):
     local_time: LocalTime | None = None
     retry: RetryPolicy | None = None
     skip_when_later_than: float | None = None
+    output: bytes = b""
+    progress: Progress | None = None
+    blocked: Blocked | None = None
+    blocks_others: bool = False
+    depends_on: tuple[str, ...] = ()
+    ignore_failed_dependencies: bool = False
+    parent: str | None = None
+    children: bool = False
+    wait_for_dead_letters: bool = False
+    concurrency_key: str | None = None
+    concurrency_limit: int | None = None
+    strict: bool = False
+
+    @property
+    def output_text(self) -> str:
+        """The output, read as UTF-8."""
+        return self.output.decode()
+
+    def output_json(self) -> Any:
+        """The output, read as JSON."""
+        return json.loads(self.output)
 
     @classmethod
     def _read(cls, answer: Json) -> Self:
+        children, concurrency = answer.get("children") or {}, answer.get("concurrency") or {}
         return cls(
             **cls._fields(answer),
             state=short(answer["state"], "TRIGGER_STATE_"),
@@ -244,6 +286,18 @@ class Trigger(Work):
             local_time=LocalTime._read(answer["localTime"]) if answer.get("localTime") else None,
             retry=RetryPolicy._read(answer["retry"]) if answer.get("retry") else None,
             skip_when_later_than=seconds(answer.get("late", {}).get("skipWhenLaterThan", "0s")) or None,
+            output=base64.b64decode(answer.get("output", "")),
+            progress=Progress._read(answer.get("progress")),
+            blocked=Blocked._read(answer.get("blocked")),
+            blocks_others=answer.get("blocksOthers", False),
+            depends_on=tuple(answer.get("dependsOn", ())),
+            ignore_failed_dependencies=answer.get("ignoreFailedDependencies", False),
+            parent=answer.get("parent") or None,
+            children=bool(children),
+            wait_for_dead_letters=children.get("waitForDeadLetters", False),
+            concurrency_key=concurrency.get("key"),
+            concurrency_limit=concurrency.get("limit"),
+            strict=concurrency.get("strict", False),
         )
 
 

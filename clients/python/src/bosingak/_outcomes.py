@@ -1,5 +1,6 @@
 """The outcomes that a worker reports, in their JSON form."""
 
+import base64
 import contextlib
 import logging
 import traceback
@@ -26,7 +27,13 @@ def of_return(lease: Lease) -> Json:
             return of_loss(lease)
         # The server may have counted a failed attempt already.
         _log(logging.WARNING, lease, "finished late", lease.lost_reason)
-    return {"success": {}}
+    # Servers before 0.4.0 reject the field, even if it is empty.
+    return {"success": {"output": base64.b64encode(lease.output).decode()} if lease.output else {}}
+
+
+def output(outcome: Json) -> str:
+    """Returns the output of a success in base64, or else an empty text."""
+    return outcome["success"].get("output", "") if "success" in outcome else ""
 
 
 def of_loss(lease: Lease) -> Json:

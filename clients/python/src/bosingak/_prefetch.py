@@ -2,7 +2,7 @@
 
 from ._work import Delivery
 
-# A worker prefetches the work of this much time, and at most about this many bytes of payloads and labels.
+# A worker prefetches the work of this much time, and at most about this many bytes of payloads, outputs and labels.
 _HORIZON_S = 0.1
 _BYTES_MAX = 512 << 10
 
@@ -42,4 +42,5 @@ class Prefetch:
 
 
 def _size(delivery: Delivery) -> int:
-    return len(delivery.id) + len(delivery.payload) + sum(map(len, delivery.labels.values()))
+    outputs = sum(len(dependency._output) for dependency in delivery.dependencies)
+    return len(delivery.id) + len(delivery.payload) + outputs + sum(map(len, delivery.labels.values()))

@@ -5,7 +5,7 @@ import json
 import math
 import re
 import uuid
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from datetime import datetime, timedelta
 from typing import Any, Literal, TypedDict
 from urllib.parse import quote
@@ -17,6 +17,8 @@ IfExists = Literal["same", "keep", "replace", "restart"]
 
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 _PART = r"([0-9]+(?:\.[0-9]+)?)(ms|[smhdw])"
+# With its braces, a hyphen and a UUID, it must fit into the 128 characters of an id.
+_GENERATED_TAG = r"[!-|~]{1,89}"
 
 
 class Template(TypedDict, total=False):
@@ -37,6 +39,30 @@ class Content(Template, total=False):
     traceparent: str | None
 
 
+class LinkedContent(Content, total=False):
+    """A trigger's content, and its links. All linked ids and the key must have the tag of the trigger's id.
+
+    Attributes:
+        depends_on: One id, or up to 32, of triggers that must complete first.
+        ignore_failed_dependencies: It also runs if a dependency is cancelled, is aborted or becomes a dead letter.
+        parent: The id of a trigger with `children`, which then waits for this one.
+        children: It fires after `Client.close_children`, when all its children have ended.
+        wait_for_dead_letters: A child that is a dead letter stays pending until it is requeued or dropped.
+        concurrency_key: At most `concurrency_limit` triggers with this key run at once, in order.
+        concurrency_limit: 1 to 100; by default 1.
+        strict: As a dead letter, it keeps its slot of the key until it is dropped.
+    """
+
+    depends_on: str | Sequence[str] | None
+    ignore_failed_dependencies: bool
+    parent: str | None
+    children: bool
+    wait_for_dead_letters: bool
+    concurrency_key: str | None
+    concurrency_limit: int | None
+    strict: bool
+
+
 class BulkFilter(TypedDict, total=False):
     """Keyword arguments that select the triggers of a bulk change. All must match. `due_to` is exclusive."""
 
@@ -47,14 +73,27 @@ class BulkFilter(TypedDict, total=False):
 
 
 class Filter(BulkFilter, total=False):
-    """Keyword arguments that select triggers. All must match. `due_to` is exclusive."""
+    """Keyword arguments that select triggers. All must match. `due_to` is exclusive.
+
+    `blocked=True` selects those that their links keep from firing. False is no condition.
+    """
 
     state: State | Collection[State]
+    blocked: bool
+
+
+_LINKS = LinkedContent.__annotations__.keys() - Content.__annotations__.keys()
 
 
 def or_random(id: str | None) -> str:
     # A version 4 UUID contains no timestamp, so this machine's clock does not matter.
     return str(uuid.uuid4()) if id is None else id
+
+
+def tag(id: str) -> str:
+    """Returns the part of an id or a key in braces, or else all of it. Ids with one tag share a partition."""
+    inside, closing, _ = id.partition("{")[2].partition("}")
+    return inside if inside and closing else id
 
 
 def segment(field: str, name: str) -> str:
@@ -99,11 +138,78 @@ def when(at: datetime | LocalTime | None, after: Duration | None) -> Json:
 
 
 def schedule(
-    topic: str, id: str, at: datetime | LocalTime | None, after: Duration | None, if_exists: IfExists, given: Content
+    topic: str,
+    id: str | None,
+    at: datetime | LocalTime | None,
+    after: Duration | None,
+    if_exists: IfExists,
+    given: LinkedContent,
 ) -> Json:
+    body = content(given, LinkedContent.__annotations__)
+    if not _LINKS.isdisjoint(given):
+        body |= _links(given)
+        # An empty list of dependencies counts too, since callers compute that list.
+        if at is None and after is None and (is_linked(body) or given.get("depends_on") is not None):
+            after = 0
+    if id is None:
+        id = _random_id(body)
     # The server would replace an empty id with a new random one in each attempt.
     segment("id", id)
-    return {"id": id, "topic": topic, "when": when(at, after), "ifExists": if_exists, **content(given)}
+    return {"id": id, "topic": topic, "when": when(at, after), "ifExists": if_exists, **body}
+
+
+def is_linked(body: Json) -> bool:
+    return not body.keys().isdisjoint(("dependsOn", "parent", "children", "concurrency"))
+
+
+def _random_id(body: Json) -> str:
+    if "parent" in body:
+        field, linked = "parent", body["parent"]
+    elif "dependsOn" in body:
+        field, linked = "depends_on", body["dependsOn"][0]
+    elif "concurrency" in body:
+        field, linked = "concurrency_key", body["concurrency"]["key"]
+    else:
+        return or_random(None)
+    if not re.fullmatch(_GENERATED_TAG, name := tag(linked)):
+        expected = 'a tag of up to 89 printable ASCII characters without spaces or "}", from which to generate an id'
+        raise invalid(field, f"expected {expected}, got {name!r}")
+    return f"{{{name}}}-{or_random(None)}"
+
+
+def _links(given: LinkedContent) -> Json:
+    """Returns only the fields that are used, because servers before 0.4.0 reject them."""
+    body: Json = {}
+    if (depends_on := given.get("depends_on")) is not None and (ids := _dependencies(depends_on)):
+        body["dependsOn"] = ids
+    # The server rejects the flag without dependencies, but a computed list may be empty.
+    if given.get("ignore_failed_dependencies") and (depends_on is None or "dependsOn" in body):
+        body["ignoreFailedDependencies"] = True
+    if (parent := given.get("parent")) is not None:
+        segment("parent", parent)
+        body["parent"] = parent
+    if given.get("children"):
+        body["children"] = {"waitForDeadLetters": given.get("wait_for_dead_letters", False)}
+    elif given.get("wait_for_dead_letters"):
+        raise invalid("wait_for_dead_letters", "expected it only with children=True")
+    key, limit, strict = given.get("concurrency_key"), given.get("concurrency_limit"), given.get("strict", False)
+    if key is not None:
+        segment("concurrency_key", key)
+        # The server would read 0 as its default.
+        if limit == 0:
+            raise invalid("concurrency_limit", "expected 1 to 100, got 0")
+        body["concurrency"] = {"key": key, "limit": limit, "strict": strict}
+    elif limit is not None or strict:
+        raise invalid("strict" if strict else "concurrency_limit", "expected it only with concurrency_key")
+    return body
+
+
+def _dependencies(given: Any) -> list[str]:
+    ids: list[Any] = list(given) if isinstance(given, Iterable) and not isinstance(given, str | bytes) else [given]
+    for id in ids:
+        segment("depends_on", id)
+    # The order of a set differs between processes, and the server recognizes a duplicate request by its content.
+    return sorted(ids) if isinstance(given, Set) else ids
 
 
 def retryable_schedule(
@@ -113,7 +219,7 @@ def retryable_schedule(
     after: Duration | None,
     if_exists: IfExists,
     request_id: str | None,
-    given: Content,
+    given: LinkedContent,
 ) -> Json:
     """Returns a schedule with the ids by which the server recognizes its retries."""
     if if_exists in ("replace", "restart"):
@@ -122,13 +228,13 @@ def retryable_schedule(
         return {**schedule(topic, id, at, after, if_exists, given), "requestId": or_random(request_id)}
     if request_id is not None:
         raise invalid("request_id", 'expected it only with if_exists "replace" or "restart"; pass it as id')
-    return schedule(topic, or_random(id), at, after, if_exists, given)
+    return schedule(topic, id, at, after, if_exists, given)
 
 
 def content(given: Mapping[str, Any], known: Collection[str] = Content.__annotations__) -> Json:
     refuse_unknown(given, known)
     body: Json = {
-        "payload": base64.b64encode(_payload(given)).decode(),
+        "payload": base64.b64encode(as_bytes("payload", given)).decode(),
         "labels": dict(given.get("labels") or {}),
         "shardKey": given.get("shard_key"),
         "priority": given.get("priority"),
@@ -157,6 +263,7 @@ def query(given: Filter) -> Json:
         "label": [f"{key}={value}" for key, value in (given.get("labels") or {}).items()],
         "dueFrom": start and moment("due_from", start),
         "dueTo": end and moment("due_to", end),
+        "blocked": "true" if given.get("blocked") else None,
     }
 
 
@@ -171,19 +278,20 @@ def bulk_filter(given: BulkFilter) -> Json:
     }
 
 
-def _payload(given: Mapping[str, Any]) -> bytes:
+def as_bytes(field: str, given: Mapping[str, Any]) -> bytes:
+    """Returns the bytes of the argument `field`, or else of the argument `json`."""
     if "json" in given:
-        if "payload" in given:
-            raise invalid("payload", "expected one of payload and json, got both")
+        if field in given:
+            raise invalid(field, f"expected one of {field} and json, got both")
         try:
             # With sorted keys, equal values have equal bytes. The server recognizes a duplicate request by them.
             text = json.dumps(given["json"], ensure_ascii=False, allow_nan=False, separators=(",", ":"), sort_keys=True)
             return text.encode()
         except (TypeError, ValueError) as error:
             raise invalid("json", f"expected a value that JSON can hold: {error}") from None
-    payload = given.get("payload", b"")
+    payload = given.get(field, b"")
     if not isinstance(payload, str | bytes | bytearray | memoryview):
-        raise invalid("payload", f"expected bytes or text, got {type(payload).__name__}; json= takes other values")
+        raise invalid(field, f"expected bytes or text, got {type(payload).__name__}; json= takes other values")
     return payload.encode() if isinstance(payload, str) else bytes(payload)
 
 

@@ -7,7 +7,7 @@ from typing import Self, Unpack
 
 from . import _requests
 from ._models import Duration, Json, LocalTime, Receipt, Scheduled
-from ._requests import Content, IfExists
+from ._requests import IfExists, LinkedContent
 
 
 class Transaction:
@@ -28,8 +28,9 @@ class Transaction:
         at: datetime | LocalTime | None = None,
         after: Duration | None = None,
         if_exists: IfExists = "same",
-        **content: Unpack[Content],
+        **content: Unpack[LinkedContent],
     ) -> Self:
+        _requests.segment("id", id)
         return self._add("schedule", _requests.schedule(topic, id, at, after, if_exists, content))
 
     def cancel(self, id: str, *, expected_generation: int | None = None) -> Self:

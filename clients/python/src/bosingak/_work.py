@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import os
 import reprlib
 import threading
 import time
@@ -9,13 +10,16 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Self
 
+from ._errors import invalid
 from ._lease import Lease
 from ._log import log
 from ._models import Duration, FencingToken, Json, Work, moment, seconds
-from ._requests import in_seconds
+from ._requests import as_bytes, in_seconds
 
 _DELAY_MIN_S, _DELAY_MAX_S = 0.001, 86_400.0
 _SNOOZE_DEFAULT_S = 1.0
+_OUTPUT_BYTES_MAX = 64 << 10
+_UNSET: Any = object()
 
 
 class Retry(Exception):
@@ -106,6 +110,26 @@ class Delivery(Work):
             lease.is_watched = True
             raise LeaseLost(lease.describe_loss())
 
+    def progress(self, done: int, total: int | None = None, message: str | None = None) -> None:
+        """Sets the progress that `Client.get` shows. It only stores the values; each lease renewal sends the newest.
+
+        The message is cut to 200 characters. In another process than the worker's, the call has no effect.
+        """
+        self._lease.progress = _whole(done), _whole(total or 0), "" if message is None else str(message)
+
+    def set_output(self, output: bytes | str = _UNSET, *, json: Any = _UNSET) -> None:
+        """Sets the output that is stored if the handler returns: bytes, text, or `json`. The last call counts.
+
+        Raises `InvalidError` above 64 KiB.
+        """
+        if self._lease.pid != os.getpid():
+            raise RuntimeError("set_output was called in another process or on a copy; call it in the handler")
+        given = {"output": output, "json": json}
+        data = as_bytes("output", {name: value for name, value in given.items() if value is not _UNSET})
+        if len(data) > _OUTPUT_BYTES_MAX:
+            raise invalid("output", f"expected at most {_OUTPUT_BYTES_MAX} bytes, got {len(data)}")
+        self._lease.output = data
+
     @classmethod
     def _read(cls, answer: Json) -> Self:
         name = {part: answer[part] for part in ("id", "generation", "attempt", "token")}
@@ -122,6 +146,14 @@ class Delivery(Work):
             # The key and the outcome "release" were both added in 0.3.0.
             _can_release=bool(answer.get("idempotencyKey")),
         )
+
+
+def _whole(number: float) -> int:
+    """Returns 0 for NaN and infinity, because a progress must not fail its job."""
+    try:
+        return int(number)
+    except (ValueError, OverflowError):
+        return 0
 
 
 def retry_delay(given: object) -> float | None:
