@@ -5,16 +5,19 @@ in this process: `--http` directly, and `--exec` with curl. The command then run
 Python client makes the calls.
 """
 
+import base64
 import contextlib
 import os
+import shlex
 import subprocess
 import sys
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from python import Calls, serve
-from script import Script
+from script import Script, pattern
 
 CURL = "curl --disable --silent --noproxy '*'"
 COMMAND = f"""eval "$({CURL} --data-binary @- -H Expect: -H "Bosingak-Id: $BOSINGAK_ID" \
@@ -36,13 +39,15 @@ class Driver(Calls):
         super().connect(**settings)
         self._connection = [f"--access={settings['access']}", f"--namespace={settings['namespace']}"]
 
-    def work(self, handler: str, scripts: dict[str, list[str]], **options: object) -> None:
+    def work(self, topic: str, handler: str, scripts: dict[str, list[str]], **options: object) -> None:
         """Starts an executor. Each of `options` is one of its flags."""
         self.close()
         self._receiver = self._cleanup.enter_context(Receiver(self._kind, Script(handler, scripts)))
         self._cleanup.callback(self._receiver.shutdown)
         url = f"http://127.0.0.1:{self._receiver.server_port}"
-        flags = [f"--{name.replace('_', '-')}={value}" for name, value in options.items()]
+        flags = [f"--topic={one}" for one in topic.split(",")]
+        for name, value in options.items():
+            flags.append(f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}"))
         flags.append(f"--exec={COMMAND}" if self._kind == "shell" else f"--http={url}")
         self._executor = subprocess.Popen(
             [self._program, *self._connection, *flags],
@@ -108,6 +113,10 @@ class Request(BaseHTTPRequestHandler):
         if words[0] == "hold" or (words[0] == "hang" and receiver.kind == "webhook"):
             receiver.released.wait()
             del words[0]
+        if words[:1] == ["sleep"]:
+            time.sleep(int(words[1]) / 1000)
+            del words[:2]
+        receiver.script.end(id)
         self._respond(*((200, {}, shell_script(words).encode()) if receiver.kind == "shell" else response(words)))
 
     def log_message(self, *_: object) -> None:
@@ -125,6 +134,10 @@ def shell_script(words: list[str]) -> str:
     match words:
         case [] | ["succeed"]:
             return "true"
+        case ["output", text, *rest]:
+            return f"printf %s {shlex.quote(text)}; {shell_script(rest)}"
+        case ["output_bytes", length]:
+            return f"echo {base64.b64encode(pattern(int(length))).decode()} | base64 --decode"
         case ["hang"]:
             return f'trap "" TERM; {CURL} "$RECEIVER"'
         case ["leave_program"]:
@@ -144,6 +157,11 @@ def response(words: list[str]) -> Response:
     match words:
         case [] | ["succeed"]:
             return 200, {}, b""
+        case ["output", text, *rest]:
+            status, headers, _ = response(rest)
+            return status, headers, text.encode()
+        case ["output_bytes", length]:
+            return 200, {}, pattern(int(length))
         case ["leave_context", *rest]:
             status, headers, body = response(rest)
             return status, headers | {"Set-Cookie": "context=left"}, body

@@ -6,14 +6,18 @@ Its argument is `plain` or `async`: the kind of handlers.
 import asyncio
 import base64
 import contextlib
+import dataclasses
 import json
 import sys
 import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import bosingak
 from behaviours import CONTEXT, act
-from script import Script
+from script import Script, pattern
 
 # Errors are named by their class, so that the scenarios also check the classes.
 ERRORS = {
@@ -25,6 +29,7 @@ ERRORS = {
     bosingak.VersionMismatchError: "VERSION_MISMATCH",
     bosingak.UnauthenticatedError: "UNAUTHENTICATED",
     bosingak.UnavailableError: "UNAVAILABLE",
+    bosingak.WaitTimeoutError: "WAIT_TIMEOUT",
 }
 
 # The interval at which a waiting handler looks for its release, in seconds.
@@ -37,11 +42,21 @@ class Calls:
     def connect(self, **settings: Any) -> None:
         self.client = bosingak.Client(**settings)
 
-    def schedule(self, topic, payload="", max_attempts=None, **options):
-        if max_attempts:
-            options["retry"] = bosingak.RetryPolicy(max_attempts=max_attempts)
-        made = self.client.schedule(topic, payload=base64.b64decode(payload), **options)
+    def schedule(self, **fields):
+        made = self.client.schedule(**arguments(**fields))
         return {"id": made.id, "generation": str(made.generation), "replayed": made.replayed}
+
+    def schedule_many(self, items):
+        return all_scheduled(self.client.schedule_many(bosingak.Schedule(**arguments(**item)) for item in items))
+
+    def transact(self, items):
+        transaction = bosingak.Transaction()
+        for item in items:
+            transaction.schedule(**arguments(**item))
+        return all_scheduled(self.client.transact(transaction).results)
+
+    def close_children(self, id):
+        return {"child_counts": as_dict(self.client.close_children(id))}
 
     def reschedule(self, id, after, generation=None):
         moved = self.client.reschedule(id, after=after, expected_generation=generation and int(generation))
@@ -51,11 +66,14 @@ class Calls:
         return {"receipt": receipt(self.client.cancel(id, expected_generation=generation and int(generation)))}
 
     def get(self, id):
-        found = self.client.get(id)
-        return {"id": found.id, "state": found.state.upper(), "payload": base64.b64encode(found.payload).decode()}
+        return trigger(self.client.get(id))
 
-    def list(self, topic):
-        return {"ids": [trigger.id for trigger in self.client.list(topic=topic)]}
+    def wait(self, ids, timeout):
+        with ThreadPoolExecutor(len(ids)) as callers:
+            return {"triggers": [*callers.map(lambda id: trigger(self.client.wait(id, timeout=timeout)), ids)]}
+
+    def list(self, **filter):
+        return {"ids": [found.id for found in self.client.list(**filter)]}
 
 
 class Driver(Calls):
@@ -67,7 +85,8 @@ class Driver(Calls):
     def work(self, topic, handler, scripts, concurrency, **options):
         self.script, self.released = Script(handler, scripts), threading.Event()
         self.worker = bosingak.Worker(self.client, concurrency=concurrency, **options)
-        self.worker.handler(topic)(self._handle)
+        for one in topic.split(","):
+            self.worker.handler(one)(self._handle)
         self.worker.start()
 
     def deliveries(self):
@@ -82,26 +101,100 @@ class Driver(Calls):
     def join(self):
         self.worker.join()
 
-    def _begin(self, job: bosingak.Delivery) -> list[str]:
-        return self.script.begin(job.id, job.attempt, job.payload, job.traceparent, context=CONTEXT.get())
+    @contextlib.contextmanager
+    def _running(self, job: bosingak.Delivery) -> Iterator[list[str]]:
+        """Records the start and the end of a delivery, and yields the words of its behaviour."""
+        script = self.script
+        more = {
+            "context": CONTEXT.get(),
+            "generation": str(job.generation),
+            "child_counts": as_dict(job.child_counts),
+            "dependencies": [dependency(job.dependency(one.id)) for one in job.dependencies],
+        }
+        try:
+            yield script.begin(job.id, job.attempt, job.payload, job.traceparent, **more)
+        finally:
+            script.end(job.id)
 
     def _handle_plain(self, job: bosingak.Delivery) -> None:
-        words, released = self._begin(job), self.released
-        if words[0] in ("hold", "hang"):
-            may_stop = words.pop(0) == "hold"
-            while not released.wait(PAUSE):
-                if may_stop:
-                    job.check_lease()
-        act(words)
+        released = self.released
+        with self._running(job) as words:
+            while (wait := next_wait(job, words)) is not None:
+                if isinstance(wait, float):
+                    time.sleep(wait)
+                    continue
+                while not released.wait(PAUSE):
+                    if wait == "hold":
+                        job.check_lease()
+            act(words)
 
     async def _handle_async(self, job: bosingak.Delivery) -> None:
-        words, released = self._begin(job), self.released
-        if words[0] in ("hold", "hang"):
-            ignored = [asyncio.CancelledError] if words.pop(0) == "hang" else []
-            while not released.is_set():
-                with contextlib.suppress(*ignored):
-                    await asyncio.sleep(PAUSE)
-        act(words)
+        released = self.released
+        with self._running(job) as words:
+            while (wait := next_wait(job, words)) is not None:
+                if isinstance(wait, float):
+                    await asyncio.sleep(wait)
+                    continue
+                while not released.is_set():
+                    with contextlib.suppress(*([asyncio.CancelledError] if wait == "hang" else [])):
+                        await asyncio.sleep(PAUSE)
+            act(words)
+
+
+def next_wait(job: bosingak.Delivery, words: list[str]) -> str | float | None:
+    """Carries out and removes the first words, until they ask for a wait: `hold`, `hang`, or a number of seconds."""
+    while True:
+        match words:
+            case ["hold" | "hang", *_]:
+                return words.pop(0)
+            case ["sleep", milliseconds, *_]:
+                del words[:2]
+                return int(milliseconds) / 1000
+            case ["output", text, *_]:
+                job.set_output(text)
+            case ["output_bytes", length, *_]:
+                job.set_output(pattern(int(length)))
+            case ["progress", total, *_]:
+                for done in range(1, int(total) + 1):
+                    job.progress(done, int(total), "copying")
+            case _:
+                return None
+        del words[:2]
+
+
+def arguments(payload="", max_attempts=None, **options):
+    if max_attempts:
+        options["retry"] = bosingak.RetryPolicy(max_attempts=max_attempts)
+    return {"payload": base64.b64decode(payload), **options}
+
+
+def all_scheduled(results):
+    for result in results:
+        if isinstance(result, bosingak.BosingakError):
+            raise result
+    return {"ids": [made.id for made in results], "generations": [str(made.generation) for made in results]}
+
+
+def trigger(found):
+    return {
+        "id": found.id,
+        "state": found.state.upper(),
+        "payload": base64.b64encode(found.payload).decode(),
+        "output": base64.b64encode(found.output).decode(),
+        **{name: as_dict(getattr(found, name)) for name in ("progress", "blocked", "child_counts")},
+    }
+
+
+def dependency(result):
+    try:
+        output = base64.b64encode(result.output).decode()
+    except LookupError:
+        output = None
+    return {"id": result.id, "state": result.state.upper(), "output": output}
+
+
+def as_dict(value):
+    return value and dataclasses.asdict(value)
 
 
 def receipt(decision):
@@ -110,7 +203,7 @@ def receipt(decision):
 
 def describe(error):
     return {
-        "error": ERRORS.get(type(error), type(error).__name__),
+        "error": ERRORS.get(type(error), error.reason),
         "message": str(error),
         "fields": list(error.fields),
         "receipt": receipt(error.receipt),

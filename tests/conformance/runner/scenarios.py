@@ -88,11 +88,15 @@ def _add_difference(scenario, reason, drivers=(), all_but=(), step=None, change=
 
 
 def resolve(value, results):
-    """Replaces "$STEP.FIELD" by a result of a named step, and { bytes = N } by a binary payload in base64."""
+    """Replaces "$STEP.FIELD" by a result of a named step, and the tables that stand for bytes by base64."""
     match value:
         case str() if value.startswith("$"):
-            step, field = value[1:].split(".")
-            return results[step][field]
+            step, field, *index = value[1:].split(".")
+            return results[step][field][int(index[0])] if index else results[step][field]
+        case {"utf8": str(text)}:
+            return base64.b64encode(text.encode()).decode()
+        case {"output_bytes": int(length)}:
+            return base64.b64encode(bytes(place % 256 for place in range(length))).decode()
         case {"bytes": int(length)}:
             return base64.b64encode(random.Random(length).randbytes(length)).decode()
         case dict():
@@ -104,7 +108,9 @@ def resolve(value, results):
 
 def compare(actual, expected, path="result"):
     """Raises `Failure` unless `actual` matches. Fields that `expected` does not mention are ignored."""
-    if isinstance(expected, dict) and expected and expected.keys() <= CONDITIONS.keys():
+    if expected == {"absent": True}:
+        matches = actual is None
+    elif isinstance(expected, dict) and expected and expected.keys() <= CONDITIONS.keys():
         matches = actual is not None and all(CONDITIONS[name](actual, value) for name, value in expected.items())
     elif isinstance(expected, dict) and isinstance(actual, dict):
         for key, value in expected.items():

@@ -55,6 +55,15 @@ class Server:
     async def retry_now(self, id):
         await self._call("POST", f"triggers/{quote(id, safe='')}/retry-now", {"requestId": uuid.uuid4().hex})
 
+    async def cancel(self, id):
+        await self._call("POST", f"triggers/{quote(id, safe='')}/cancel", {"requestId": uuid.uuid4().hex})
+
+    async def requeue(self, id):
+        await self._call("POST", f"dead-letters/{quote(id, safe='')}/requeue", {"requestId": uuid.uuid4().hex})
+
+    async def drop(self, id):
+        await self._call("POST", f"dead-letters/{quote(id, safe='')}/drop", {"requestId": uuid.uuid4().hex})
+
     async def get(self, id):
         return summarize(await self._call("GET", f"triggers/{quote(id, safe='')}"))
 
@@ -84,6 +93,8 @@ def summarize(trigger):
         "state": trigger["state"].removeprefix("TRIGGER_STATE_"),
         "generation": trigger["generation"],
         "payload": trigger["payload"],
+        "output": trigger["output"],
+        "progress": trigger.get("progress"),
         "attempt": (trigger.get("receipt") or {}).get("attempt", 0),
         "failures": trigger["attempt"],
         "last_error": trigger["lastError"],

@@ -1,6 +1,8 @@
 """Executes the steps of one scenario for one driver."""
 
+import re
 import time
+from collections import Counter, defaultdict
 
 from failure import Failure, until
 from proxy import Proxy
@@ -10,10 +12,11 @@ from server import TOPIC, Server
 # The fields of commands that a step may omit. The timeout is long, because the machine may be overloaded.
 DEFAULTS = {
     "connect": {"timeout": 30},
-    "schedule": {"topic": TOPIC, "after": 3600},
+    "wait": {"timeout": 50},
     "list": {"topic": TOPIC},
     "work": {"topic": TOPIC, "concurrency": 8, "handler": "succeed", "scripts": {}},
 }
+LINKS = {"depends_on", "parent", "children", "concurrency_key"}
 
 
 class Run:
@@ -65,6 +68,10 @@ class Run:
         """Sends a command and returns the reply. With `background`, a later step `client.result` gets the reply."""
         if op == "connect":
             arguments = self._connection(**arguments)
+        if op == "schedule":
+            arguments = schedule(**arguments)
+        if op in ("schedule_many", "transact"):
+            arguments = {"items": [schedule(**fields) for item in arguments["items"] for fields in repeated(**item)]}
         if op in ("work", "join"):
             self._has_worker = op == "work"
         if op != "result":
@@ -82,12 +89,36 @@ class Run:
             places.setdefault(delivery["id"], place)
         return {"places": places}
 
+    async def _worker_keys(self):
+        """Returns for each tag the most handlers that ran at once, and the ids in the order of their starts."""
+        running, peaks, starts = Counter(), Counter(), defaultdict(list)
+        for line in self.driver.log_lines():
+            if found := re.search(r"delivery (?:\d+ )?of (\S*\{(\S+)\}\S*) (starts|ends)$", line):
+                id, tag, event = found.groups()
+                running[tag] += 1 if event == "starts" else -1
+                peaks[tag] = max(peaks[tag], running[tag])
+                if event == "starts":
+                    starts[tag].append(id)
+        return {"peaks": dict(peaks), "starts": dict(starts)}
+
     def _connection(self, proxy=False, **settings):
         if proxy:
             access = {"addresses": self._proxy_addresses, "api_key": self._cluster.api_key}
         else:
             access = {"access": str(self._cluster.access)}
         return {"namespace": self._namespace} | access | settings
+
+
+def schedule(**fields):
+    """Adds the defaults of a schedule. One with a link has no time, and is therefore due now."""
+    return {"topic": TOPIC} | ({} if LINKS & fields.keys() else {"after": 3600}) | fields
+
+
+def repeated(count=None, **fields):
+    """Returns `count` schedules. Their numbers, from 0, are appended to the id if there is one."""
+    if count is None:
+        return [fields]
+    return [fields | ({"id": f"{fields['id']}{number}"} if "id" in fields else {}) for number in range(count)]
 
 
 def check(result, expected):
