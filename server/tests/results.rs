@@ -180,25 +180,34 @@ fn the_trigger_of_a_gift_keeps_no_output() {
 /// The trigger is on the second node, so every wait is forwarded.
 #[tokio::test(flavor = "multi_thread")]
 async fn open_waits_are_limited_and_leave_room_for_other_calls() {
-    let one = One::start_with(|config| config.call_timeout = Duration::from_secs(100)).await;
+    let one = One::start_with(|config| {
+        assert_eq!(config.waits_max, 10_000);
+        (config.waits_max, config.call_timeout) = (100, Duration::from_secs(100));
+    });
+    let one = one.await;
     let ids = ["a", "b", "c", "d", "e", "f", "g", "h"];
     let mut forwarded = ids.into_iter().filter(|id| one.partition_of(id).number() == 1);
     let (id, other) = (forwarded.next().unwrap(), forwarded.next().unwrap());
     schedule_all(&one.channel, vec![after(id, "t", HOUR), after(other, "t", HOUR)]).await;
     assert_eq!(reason(wait(&one.channel, "unknown", 60).await).1, "NOT_FOUND");
     assert_eq!(reason(wait(&one.channel, id, 61).await).1, "INVALID_FIELD");
-    let mut hasty = tonic::Request::new(v1::WaitRequest { id: id.into(), ..Default::default() });
-    hasty.set_timeout(Duration::from_secs(2));
-    let hasty = one.scheduler().wait(hasty).await.unwrap().into_inner();
+    let hasty = until(async || {
+        let mut request = tonic::Request::new(v1::WaitRequest { id: id.into(), ..Default::default() });
+        request.set_timeout(Duration::from_millis(300));
+        one.scheduler().wait(request).await.ok()
+    });
+    let hasty = hasty.await.into_inner();
     assert_eq!((hasty.ended, hasty.trigger.unwrap().state()), (false, TriggerState::Scheduled));
+    let probe = replica(one.partition_of(id)).feed().triggers().wait_for("default", id);
+    until(async || (probe.others() == 0).then_some(())).await;
 
-    let mut waits: FuturesUnordered<_> = (0..10_001).map(|_| wait(&one.channel, id, 60)).collect();
+    let mut waits: FuturesUnordered<_> = (0..101).map(|_| wait(&one.channel, id, 60)).collect();
     assert_eq!(reason(within(waits.next()).await.unwrap()).1, "OVERLOADED");
     let cancel = v1::CancelRequest { id: id.into(), ..Default::default() };
     let mut client = one.scheduler();
     let (cancelled, answers) = within(async { tokio::join!(client.cancel(cancel), waits.collect::<Vec<_>>()) }).await;
     cancelled.unwrap();
-    assert_eq!(answers.into_iter().filter(|answer| answer.as_ref().unwrap().ended).count(), 10_000);
+    assert_eq!(answers.into_iter().filter(|answer| answer.as_ref().unwrap().ended).count(), 100);
 
     for server in [&one.server, one.host(1)] {
         let waiting = open_wait(&channel(&server.addresses().client.to_string()), one.host(1), other).await;

@@ -72,7 +72,8 @@ impl Scheduling {
         series::serve(node);
         topics::serve(node);
         triggers::serve(node);
-        let triggers = TriggerHandler { node: node.clone(), waits: Default::default() };
+        let waits = Arc::new(tokio::sync::Semaphore::new(node.config().waits_max));
+        let triggers = TriggerHandler { node: node.clone(), waits };
         Scheduling {
             executors: ExecutorHandler::new(node.clone(), triggers.clone()),
             topics: TopicHandler { node: node.clone(), topic_change: Arc::default() },

@@ -94,7 +94,8 @@ pub(super) fn writes(input: &[u8]) -> bool {
             return message::<v1::HeldLease>(bytes).is_some_and(|lease| {
                 let Some(held) = checked(convert::held_of(lease, "held[0]")) else { return false };
                 let again = convert::held_of(convert::lease(held.clone()), "").expect("what was accepted");
-                assert_eq!(again, held);
+                // Responses have no progress.
+                assert_eq!(again, scheduler::dispatcher::HeldLease { progress: None, ..held });
                 true
             });
         }

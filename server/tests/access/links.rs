@@ -12,8 +12,10 @@ async fn links_do_not_lead_a_marketer_out_of_its_topics() {
     let nodes = Guarded::start(1, &[]).await;
     nodes.ok("app.s", "POST triggers", json!({ "id": "a", "topic": "t", "when": { "after": "0s" } })).await;
     let poll = json!({ "executor": "e", "topics": ["t"], "max": 1, "wait": "5s" });
-    let poll = async || nodes.ok("worker.s", "POST work/poll", poll.clone()).await["deliveries"].get(0).map(lease);
-    let mut outcome = until(poll).await;
+    let poll = async || nodes.ok("worker.s", "POST work/poll", poll.clone()).await["deliveries"].get(0).cloned();
+    let delivery = until(poll).await;
+    let mut outcome = lease(&delivery);
+    outcome["partition"] = delivery["partition"].clone();
     outcome["success"] = json!({ "outputText": "secret" });
     let report = json!({ "executor": "e", "outcomes": [outcome] });
     until(async || {

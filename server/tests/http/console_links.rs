@@ -22,10 +22,12 @@ impl Scene {
         Scene { world, http }
     }
 
+    /// Makes a call that must succeed. It skips the check against the OpenAPI document, which is slow.
     async fn post(&self, path: &str, body: Value) -> Value {
-        let answer = self.http.post(&format!("{API}/{path}"), body).await;
-        assert!(answer.status < 300, "{answer:?}");
-        answer.json
+        let response = within(self.http.posting(&format!("{API}/{path}"), body).send()).await.unwrap();
+        let (status, text) = (response.status(), within(response.text()).await.unwrap());
+        assert!(status.is_success(), "{status} {text}");
+        serde_json::from_str(&text).unwrap()
     }
 
     /// Schedules a trigger with these further fields. It is due now, unless they have a time.

@@ -180,10 +180,11 @@ fn adapt(value: &mut Value) {
             for (_, won) in object.iter_mut().filter(|(name, _)| name.ends_with("Won")) {
                 *won = won.as_str().expect("text").parse::<i64>().expect("a number").into();
             }
-            if let Some(text) = object.get("payload").and_then(Value::as_str) {
+            for name in ["payload", "output"] {
+                let Some(text) = object.get(name).and_then(Value::as_str) else { continue };
                 let bytes = base64::prelude::BASE64_STANDARD.decode(text).expect("base64");
                 if let Ok(text) = String::from_utf8(bytes) {
-                    object.insert("payloadText".into(), text.into());
+                    object.insert(format!("{name}Text"), text.into());
                 }
             }
         }

@@ -24,7 +24,7 @@ await check('the pages of links are accessible, and lead to the dead letter that
   const progress = { done: 40, total: 100, message: 'copying' };
   await api('POST', 'work/extend', { executor: 'test', leases: [{ id, generation, attempt, token, progress }] });
 
-  const screens = [...items.map((item) => screenOf(item.id)), 'triggers?blocked=yes', 'attention'];
+  const screens = [...items.map((item) => screenOf(item.id)), 'triggers?blocked=yes', 'attention', 'tonight'];
   for (const [locale, options] of [['en', {}], ['ko', { ...PHONE, colorScheme: 'dark' }]]) {
     const page = await signIn('operator', 'header', { locale, ...options });
     for (const screen of screens) {

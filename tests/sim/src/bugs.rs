@@ -89,7 +89,7 @@ pub const INJECTED: [InjectedBug; 56] = [
     ideal(Bug::FinishesParentEarly, "finishes-parent-early", &[links::WAITS], 28),
     ideal(Bug::FreesSlotOnRetry, "frees-slot-on-retry", &[links::LIMIT], 28),
     ideal(Bug::KeepsLaterHolder, "keeps-later-holder", &[links::LIMIT], 28),
-    ideal(Bug::ForgetsSuccessor, "forgets-successor", &[links::GOES_ON], 28),
+    ideal(Bug::ForgetsSuccessor, "forgets-successor", &[links::GOES_ON], 86),
     openraft(Bug::LeaderRestore, "leader-restore", &[CORE, LOST, REPLICAS], 1),
     openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 2),
     openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 13),

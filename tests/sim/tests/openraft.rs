@@ -7,7 +7,8 @@ use sim::sweep::Sweep;
 /// Fails if a promise or a safety property of Raft is broken, or if the sweep covers too little.
 #[test]
 fn a_sweep_breaks_nothing_and_is_not_vacuous() {
-    let sweep = Sweep::run(Agreement::Openraft, 1, 300, |_| ());
+    // A broken snapshot transfer is rare. Seed 416 has one.
+    let sweep = Sweep::run(Agreement::Openraft, 121, 300, |_| ());
     assert_eq!(sweep.problems(), Vec::<String>::new(), "\n{}", sweep.coverage);
     assert_eq!((sweep.seeds, sweep.again), (300, 15));
 }

@@ -227,7 +227,9 @@ impl<'a> Schedule<'a> {
     }
 
     /// Returns the request without sending it, for use in a batch or a transaction.
-    pub fn into_request(self) -> Result<ScheduleRequest, Error> {
+    pub fn into_request(mut self) -> Result<ScheduleRequest, Error> {
+        // A computed list of dependencies may be empty, and the server rejects the flag without any.
+        self.request.ignore_failed_dependencies &= !self.request.depends_on.is_empty();
         match self.error {
             Some(error) => Err(error),
             None if self.request.when.is_none() && !self.request.has_links() => {

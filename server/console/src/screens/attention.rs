@@ -122,28 +122,21 @@ async fn dead_letters(cx: &Cx) -> Result<Vec<Block>, Error> {
             change(cx.t("다시 실행", "Requeue"), "requeue"),
             change(cx.t("폐기", "Drop"), "drop").map(Link::dangerous),
         ];
+        let error = input::text::cut(&it.last_error, 200).to_owned();
         let time = Cell::Time(cx.time(it.receipt.as_ref().and_then(|receipt| receipt.decided)));
         [
             cx.id_cell(&it.id, "trigger", &[("id", &it.id)]),
             Cell::Id(it.topic.clone()),
             time,
             if it.blocks_others {
-                cx.badge(Tone::Bad, "다른 작업 차단", "Blocks others")
+                Cell::Flagged(cx.t("다른 작업 차단", "Blocks others"), error)
             } else {
-                Cell::text("")
+                Cell::Text(error)
             },
-            Cell::text(input::text::cut(&it.last_error, 200)),
             Cell::actions(&it.id, actions),
         ]
     };
-    let headers = [
-        "ID",
-        cx.t("토픽", "Topic"),
-        cx.t("시각", "Time"),
-        cx.t("영향", "Effect"),
-        cx.t("오류", "Error"),
-        cx.t("작업", "Actions"),
-    ];
+    let headers = ["ID", cx.t("토픽", "Topic"), cx.t("시각", "Time"), cx.t("오류", "Error"), cx.t("작업", "Actions")];
     let table = Block::table(
         cx.t("데드 레터", "Dead letters"),
         headers,

@@ -129,6 +129,7 @@ impl Config {
             wallet_enabled: values.is_true("wallet.enabled")?,
             // Members call each other at least once per election timeout. None can know a port that is chosen anew.
             founder_wait: if values.address("listen.peers")?.port() == 0 { Duration::ZERO } else { election_max * 2 },
+            waits_max: 10_000,
             trial_page: false,
             loopback_hosts_only: false,
             dev_hosts: values.items("api.dev_hosts", "host names such as \"bosingak.test\"", host)?,

@@ -149,6 +149,9 @@ pub struct Config {
     pub wallet_enabled: bool,
     /// How long an initial member with an empty directory waits for a call from a running cluster. It has no option.
     pub founder_wait: Duration,
+    /// The most open Wait calls, including those that this node has forwarded. It leaves room for other calls on a
+    /// stream of forwarded calls, and on its connection. It has no option.
+    pub waits_max: usize,
     /// Whether `/try` is served. It has no option: only `bosingakd dev` sets it.
     pub trial_page: bool,
     /// Whether the `Host` header is checked against DNS rebinding. Only `bosingakd dev` sets it.

@@ -17,7 +17,10 @@ mod wait;
 pub mod watch;
 mod watch_reads;
 
+use std::sync::Arc;
+
 use node::Node;
+use tokio::sync::Semaphore;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn serve(node: &Node) {
@@ -33,7 +36,8 @@ pub(crate) fn serve(node: &Node) {
 #[derive(Clone)]
 pub(crate) struct TriggerHandler {
     pub node: Node,
-    pub waits: wait::Waits,
+    /// A permit for each further Wait call that may be open.
+    pub waits: Arc<Semaphore>,
 }
 
 rpc::handler!(TriggerHandler: SchedulerService, DeadLetterService);

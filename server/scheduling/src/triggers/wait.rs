@@ -1,6 +1,5 @@
 //! Wait: returns a trigger as soon as it has ended.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use node::call::Call;
@@ -10,26 +9,12 @@ use node::validate::Violations;
 use node::wire::{self, Range};
 use proto::v1::{self, TriggerState};
 use rpc::calls::{At, Lead};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::TriggerHandler;
 
 const WAIT_MS_DEFAULT: u64 = 5_000;
 const WAIT_MS_MAX: u64 = 60_000;
-/// The most open waits of a node, including those that it has forwarded. They leave room for other calls on a stream
-/// of forwarded calls, and on its connection.
-const OPEN_MAX: usize = 10_000;
-
-/// The number of further waits that this node accepts. Clones share it.
-#[derive(Clone)]
-pub(crate) struct Waits(Arc<Semaphore>);
-
-impl Default for Waits {
-    fn default() -> Waits {
-        Waits(Arc::new(Semaphore::new(OPEN_MAX)))
-    }
-}
 
 impl Lead<v1::WaitRequest> for TriggerHandler {
     /// Also limits the open waits, and ends them at a change of leader or a shutdown. The node that forwards a wait
@@ -37,7 +22,7 @@ impl Lead<v1::WaitRequest> for TriggerHandler {
     async fn ask(&self, message: v1::WaitRequest, call: Call) -> Result<v1::WaitResponse, Error> {
         let namespace = Violations::check(|v| v.namespace("namespace", message.namespace.clone()))?;
         let full = |_| Error::Overloaded { what: "the list of open waits", retry_after: Duration::from_secs(1) };
-        let _open = self.waits.0.try_acquire().map_err(full)?;
+        let _open = self.waits.try_acquire().map_err(full)?;
         let partition = self.node.partition_of(&namespace, &message.id);
         let answer = async {
             if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {

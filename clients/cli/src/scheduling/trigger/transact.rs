@@ -69,7 +69,7 @@ fn describe(operation: &Operation, answer: &Answer) -> String {
         Answer::Reschedule(answer) => {
             format!("{id} is due {}, generation {}", timestamp::both(answer.due), answer.generation)
         }
-        Answer::RunNow(answer) => format!("{id} fires now, generation {}", answer.generation),
+        Answer::RunNow(answer) => format!("{id} is due now, generation {}", answer.generation),
     }
 }
 
