@@ -1,4 +1,4 @@
-//! What operators see of links: counts, gauges, warnings, and the console's pages.
+//! Tests the counts, gauges, warnings and console pages of links.
 
 use proto::admin::v1::{StatusRequest, StatusResponse};
 use proto::v1;
