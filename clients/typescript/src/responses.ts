@@ -7,9 +7,9 @@ const ENUMS = /^(state|outcome|execution|priority|policy|clockChange|cronDialect
 const ENUM_PREFIX = /^([A-Z]+_STATE|LOCAL_TIME_POLICY|CRON_DIALECT|DAY_OFF|[A-Z]+)_/;
 
 /** Parses a payload or an output. Some editors and libraries begin it with a byte order mark. */
-export function jsonOf(bytes: Uint8Array): unknown {
-  if (bytes.length === 0) throw new SyntaxError('no JSON: an ended trigger has no payload, and may have no output');
-  return JSON.parse(Buffer.from(bytes).toString().replace(/^\uFEFF/, ''));
+export function jsonOf(text: string): unknown {
+  if (text === '') throw new SyntaxError('no JSON: an ended trigger has no payload, and may have no output');
+  return JSON.parse(text.replace(/^\uFEFF/, ''));
 }
 
 /** The methods of the objects that have a payload or an output. */
@@ -17,9 +17,9 @@ class Content {
   declare payload: Buffer;
   declare output: Buffer;
   text() { return this.payload.toString(); }
-  json() { return jsonOf(this.payload); }
+  json() { return jsonOf(this.text()); }
   outputText() { return this.output.toString(); }
-  outputJson() { return jsonOf(this.output); }
+  outputJson() { return jsonOf(this.outputText()); }
 }
 
 /** Converts times, enum values and bytes at any depth. Unknown fields stay as they are. */
@@ -37,7 +37,7 @@ export function read<T>(value: unknown): T {
   return (result.outputOmitted ? Object.defineProperty(result, 'output', { get, enumerable: false }) : result) as T;
 }
 
-export function readField(name: string, field: unknown): unknown {
+function readField(name: string, field: unknown): unknown {
   if (typeof field !== 'string') return name === 'labels' ? field : read(field);
   if (name === 'payload' || name === 'output') return Buffer.from(field, 'base64');
   if (DATES.has(name)) return new Date(field);

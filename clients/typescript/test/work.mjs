@@ -1,5 +1,7 @@
 /** A fake node that dispatches work, and a worker on it. */
 
+import { isUtf8 } from 'node:buffer';
+
 import { Client, Worker } from 'bosingak';
 
 import { fake, recorder, until } from './support.mjs';
@@ -40,7 +42,9 @@ export async function workNode(t) {
     give(id, { epoch = '1', payload = '', ...fields } = {}) {
       const token = { epoch, term: '1', counter: String(++counter) };
       const fixed = { topic: 'jobs', generation: '1', attempt: 1, partition: 0, lease: '86400s', labels: {} };
-      node.queue.push({ ...fixed, id, token, payload: Buffer.from(payload).toString('base64'), ...fields });
+      const bytes = Buffer.from(payload);
+      const content = { payload: bytes.toString('base64'), payloadText: isUtf8(bytes) ? bytes.toString() : undefined };
+      node.queue.push({ ...fixed, id, token, ...content, ...fields });
     },
     outcome: (id) => until(() => node.outcomes.find((one) => one.id === id)),
     bodies: (verb) => server.requests.filter((one) => one.verb === verb).map(({ body }) => body),

@@ -123,6 +123,17 @@ test('a logger or an interceptor that throws affects no other job', async (t) =>
   assert.ok(a.retry && b.retry && c.success);
 });
 
+test('a delivery has bytes and dates, and a change to its token does not reach the report', async (t) => {
+  let seen;
+  const { node } = await working(t, (delivery) => {
+    seen = [[...delivery.payload], delivery.due.getTime(), delivery.created.getTime()];
+    delivery.token.epoch = 1n;
+  });
+  node.give('a', { payload: Buffer.from([0, 255]), due: '1970-01-01T00:00:02Z', created: '1970-01-01T00:00:01Z' });
+  const { success, token } = await node.outcome('a');
+  assert.deepEqual([seen, success, token.epoch], [[[0, 255], 2000, 1000], {}, '1']);
+});
+
 test('a payload that cannot be decoded is a dead letter, and is not logged', async (t) => {
   const { node, log } = await working(t, (delivery) => (delivery.id === 'text' ? delivery.text() : delivery.json()));
   const payloads = { cut: '{"secret":', empty: '', bytes: Buffer.from([34, 255, 34]), text: Buffer.from([255]) };

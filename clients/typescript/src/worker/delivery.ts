@@ -1,11 +1,9 @@
 /** The delivery that a handler receives. */
 
-import { isUtf8 } from 'node:buffer';
-
 import * as check from '../checks.js';
 import { safely } from '../errors.js';
 import type { ChildCounts, Dependency, Duration, FencingToken, Labels } from '../models.js';
-import { jsonOf, readField } from '../responses.js';
+import { jsonOf, read } from '../responses.js';
 import type { Issue, Result, Schema } from '../topic.js';
 import { wellFormed } from './causes.js';
 import type { Lease } from './lease.js';
@@ -24,10 +22,6 @@ export class Delivery<Payload = unknown, Output = unknown> {
   /** The same for all attempts, also after a requeue. Pass it to downstream systems. */
   readonly idempotencyKey!: string;
   readonly token!: FencingToken;
-  readonly due!: Date;
-  /** The time at which the id was first scheduled. A restored cluster can reuse an idempotency key, but not this. */
-  readonly created!: Date;
-  readonly payload!: Uint8Array;
   readonly labels!: Labels;
   readonly shardKey!: string;
   /** The W3C trace context of the call that scheduled the trigger, or empty. */
@@ -36,17 +30,24 @@ export class Delivery<Payload = unknown, Output = unknown> {
   readonly runAlone!: boolean;
   /** The topic's limit for one attempt. */
   readonly maxRunTime?: Duration;
-  readonly dependencies: readonly Dependency[] = [];
   readonly childCounts?: ChildCounts;
   readonly #lease: Lease;
+  #payload: Uint8Array | undefined;
   #checked: { value: Payload } | undefined;
 
   /** @internal */
   constructor(lease: Lease) {
     // Only the declared fields are read, so a field of a later server hides no method.
-    for (const name in this) this[name] = (readField(name, lease.polled[name as never]) ?? this[name]) as never;
+    for (const name in this) this[name] = lease.polled[name as never];
     this.#lease = lease;
   }
+
+  // These are decoded on demand, because most handlers read none of them.
+  get payload(): Uint8Array { return (this.#payload ??= Buffer.from(this.#lease.polled.payload, 'base64')); }
+  get dependencies(): readonly Dependency[] { return read(this.#lease.polled.dependencies ?? []); }
+  get due(): Date { return new Date(this.#lease.polled.due); }
+  /** The time at which the id was first scheduled. A restored cluster can reuse an idempotency key, but not this. */
+  get created(): Date { return new Date(this.#lease.polled.created); }
 
   /** Is aborted when the handler should stop. If it returns after that, its trigger is not completed. */
   get signal(): AbortSignal {
@@ -55,15 +56,15 @@ export class Delivery<Payload = unknown, Output = unknown> {
 
   /** Returns the payload as text. Throws `GiveUp` if it is not UTF-8. */
   text(): string {
-    if (!isUtf8(this.payload)) throw new GiveUp('the payload is not UTF-8');
-    return Buffer.from(this.payload).toString();
+    if (this.#lease.polled.payloadText === undefined) throw new GiveUp('the payload is not UTF-8');
+    return this.#lease.polled.payloadText;
   }
 
   /** Returns the payload, or the value that the topic's schema has made of it. Throws `GiveUp` if it is not JSON. */
   json(): Payload {
     if (this.#checked) return this.#checked.value;
     // The parser's message quotes the payload, which does not belong in a log.
-    const value = isUtf8(this.payload) ? safely(() => jsonOf(this.payload)) : undefined;
+    const value = safely(() => jsonOf(this.text()));
     if (value === undefined) throw new GiveUp('the payload is not JSON');
     return value as Payload;
   }

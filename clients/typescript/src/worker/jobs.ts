@@ -24,7 +24,7 @@ export const GRACE_MS = 10_000;
  */
 export class Jobs {
   /** The leases whose handlers run, by id. */
-  readonly running = new Map<string, Lease>();
+  running = new Map<string, Lease>();
   /** The number of handlers that still run, although their jobs have outcomes. */
   abandoned = 0;
   /** No more jobs start, and those that wait or arrive are released. */
@@ -39,17 +39,17 @@ export class Jobs {
   #released: Lease[] = [];
   #releasedAt = 0;
 
-  /** It adds its leases to `held`, and calls `changed` when one of them has an outcome. */
+  /** It adds its leases to `leases.held`, and calls `changed` when one of them has an outcome. */
   constructor(
     readonly settings: { concurrency: number; prefetch: number; handle: (lease: Lease) => Promise<void> },
-    readonly held: Set<Lease>,
+    readonly leases: { held: Set<Lease> },
     readonly log: Logger,
     readonly changed: () => void,
   ) {}
 
   /** Returns the number of jobs that a poll should ask for now, or 0. */
   room(): number {
-    const [{ held }, { concurrency, prefetch }] = [this, this.settings];
+    const [{ held }, { concurrency, prefetch }] = [this.leases, this.settings];
     if (this.#alone && held.has(this.#alone) && (!this.#alone.hasStarted || isRecent(this.#alone))) return 0;
     // Each poll has a fixed cost, so it should not replace only a few jobs.
     if (this.#queue.length > this.#prefetch.count / 2) return 0;
@@ -61,12 +61,13 @@ export class Jobs {
 
   /** Takes the deliveries of a poll that has asked for `asked`. */
   admit(deliveries: readonly Polled[], asked: number): void {
-    const ids = new Set(deliveries.map(({ id }) => id));
-    for (const lease of this.held) if (ids.has(lease.name.id)) lease.lose('the trigger was delivered again');
-    const alone = deliveries.find(({ runAlone }) => runAlone);
+    const [ids, alone] = [new Set(deliveries.map(({ id }) => id)), deliveries.find(({ runAlone }) => runAlone)];
+    // V8 links a collection's outgrown tables, so a long-lived one keeps ended jobs alive until a full collection.
+    [this.leases.held, this.running] = [new Set(this.leases.held), new Map(this.running)];
+    for (const lease of this.leases.held) if (ids.has(lease.name.id)) lease.lose('the trigger was delivered again');
     for (const polled of deliveries) {
       const lease = new Lease(polled);
-      this.held.add(lease);
+      this.leases.held.add(lease);
       if (polled === alone) this.#deferred.add((this.#alone = lease));
       // Another worker can run it sooner, and a crash of the first job must not cost this one an attempt.
       else if (polled.runAlone) this.#release(lease);
@@ -85,7 +86,7 @@ export class Jobs {
     const began = performance.now();
     if (began >= (this.#queue[0]?.since ?? Infinity) + WAIT_MAX_MS) this.#releaseQueue();
     for (const lease of this.#deferred) {
-      const awaitsAll = lease === this.#alone && [...this.held].some((other) => other !== lease && isRecent(other));
+      const awaitsAll = lease === this.#alone && [...this.leases.held].some((it) => it !== lease && isRecent(it));
       if (!lease.loss && !this.isStopping && (awaitsAll || this.running.has(lease.name.id))) continue;
       this.#deferred.delete(lease);
       this.#queue.unshift(lease);
@@ -137,7 +138,7 @@ export class Jobs {
   }
 
   #release(lease: Lease): void {
-    if (lease.loss) this.held.delete(lease);
+    if (lease.loss) this.leases.held.delete(lease);
     else lease.outcome = { release: {} };
     this.changed();
   }

@@ -13,13 +13,11 @@ export type LeaseName = { id: string; generation: string; attempt: number; token
 export type Outcome = Partial<Record<'success' | 'retry' | 'fail' | 'snooze' | 'release', object>>;
 
 /** The fields of a poll's delivery that the worker itself reads. */
-export interface Polled extends LeaseName {
-  topic: string;
-  payload: string;
+export interface Polled extends LeaseName, Record<'topic' | 'payload' | 'due' | 'created' | 'lease', string> {
+  payloadText?: string;
+  maxRunTime?: string;
   dependencies?: object[];
   partition: number;
-  lease: string;
-  maxRunTime?: string;
   runAlone: boolean;
 }
 
@@ -42,7 +40,7 @@ export class Lease {
   #controller: AbortController | undefined;
 
   constructor(readonly polled: Polled) {
-    this.name = { id: polled.id, generation: polled.generation, attempt: polled.attempt, token: polled.token };
+    this.name = { id: polled.id, generation: polled.generation, attempt: polled.attempt, token: { ...polled.token } };
     this.lengthMs = parseFloat(polled.lease) * 1000;
   }
 

@@ -16,7 +16,7 @@ const ON_TIME = ['OUTCOME_VERDICT_ACCEPTED', 'OUTCOME_VERDICT_ALREADY_DECIDED'];
 
 export class Leases {
   /** All leases, until their outcomes are reported. */
-  readonly held = new Set<Lease>();
+  held = new Set<Lease>();
   /** Failed reports wait for the next renewal, so that a partition without a leader delays no others. */
   readonly #postponed = new Set<Lease>();
 

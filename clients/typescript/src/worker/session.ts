@@ -34,7 +34,7 @@ export class Session {
     const { signal } = this.#closed;
     this.#leases = new Leases(calls, settings.name, signal);
     this.#poller = new Poller(calls, { executor: settings.name, topics: settings.topics }, signal);
-    this.#jobs = new Jobs(settings, this.#leases.held, calls.log, () => this.#changed());
+    this.#jobs = new Jobs(settings, this.#leases, calls.log, () => this.#changed());
     this.ended = new Promise((resolve) => (signal.onabort = () => resolve(this.#error)));
     this.#changed();
   }
