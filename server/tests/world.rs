@@ -267,6 +267,7 @@ async fn done(
             let outcome = payment::PaymentOutcome {
                 whole_refund_only: script.whole_only.contains(&payment),
                 refundable_until_ms: script.deadlines.get(&payment).copied().unwrap_or_default(),
+                awaits_capture: false,
                 payment,
                 kind,
                 captured_won,

@@ -139,6 +139,13 @@ pub(crate) fn unpaid(cx: &mut Context, payment: &Payment, captured: bool) -> Res
     Ok(gift)
 }
 
+/// Returns the time of the reservation, unless the gift was cancelled or it is too late to send it.
+pub(crate) fn awaits_payment_since(cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
+    let is_wanted =
+        |gift: &Gift| !gift.taken_back && cx.now() <= Timestamp::from_millis(gift.send_at).after(PAID_LATE_MAX);
+    Ok(get(cx, cx.namespace(), id)?.filter(is_wanted).map(|gift| Timestamp::from_millis(gift.created)))
+}
+
 /// Returns false for a cancelled gift. If it were deleted, a retry of its reservation would charge for it and send it.
 pub(crate) fn may_withdraw(cx: &Context, id: &str) -> Result<bool, DomainError> {
     if !cx.has_control_level() || planted::is(Bug::WithdrawsCancelledGift) {

@@ -5,7 +5,9 @@
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
+use scheduler::upgrade::LEVEL_FOURTH;
 
+use super::resolve::REFUNDED_MANUALLY;
 use super::{Payment, get};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
@@ -17,14 +19,21 @@ pub(crate) fn is_settled(cx: &Context, id: &str) -> Result<bool, DomainError> {
     Ok(!payment.is_open() && !payment.is_refunding() && !is_queried)
 }
 
-/// Deletes a payment. From feature level 3 on, a captured one leaves its summary.
-pub(crate) fn archive(cx: &mut Context, id: &str) -> Result<(), DomainError> {
+/// Deletes a payment. From feature level 3 on, a captured one leaves its summary. `events` are the texts of its owner's
+/// history, which are the only record of a refund by other means before level 4.
+pub(crate) fn archive<'a>(
+    cx: &mut Context,
+    id: &str,
+    mut events: impl Iterator<Item = &'a str>,
+) -> Result<(), DomainError> {
     let namespace = cx.namespace();
     if cx.has_control_level()
         && let Some(payment) = get(cx, namespace, id)?.filter(|payment| payment.captured_won > 0)
     {
         let Payment { provider, amount_won, state, captured_won, captured_at, .. } = payment;
         let Payment { refund, refunded_at, part, parts_won, .. } = payment;
+        let refunded_manually = payment.refunded_manually
+            || cx.level() >= LEVEL_FOURTH && events.any(|event| event.contains(REFUNDED_MANUALLY));
         let summary = Payment {
             provider,
             amount_won,
@@ -35,6 +44,7 @@ pub(crate) fn archive(cx: &mut Context, id: &str) -> Result<(), DomainError> {
             refunded_at,
             part,
             parts_won,
+            refunded_manually,
             ..Payment::default()
         };
         cx.put(&keys::archived_payment(namespace, id), &summary)?;

@@ -5,6 +5,7 @@
 //! operator decides.
 
 mod archive;
+mod confirm;
 mod dead_letters;
 mod list;
 mod owner;
@@ -16,6 +17,7 @@ mod settle;
 pub use crate::ledger::WON_MAX;
 pub use archive::archived;
 pub(crate) use archive::{archive, is_settled};
+pub(crate) use confirm::stop_repeating;
 pub(crate) use dead_letters::dead_lettered;
 pub use list::{list, list_possibly_unknown};
 pub(crate) use owner::{Owner, Settled};
@@ -27,14 +29,11 @@ pub(crate) use resolve::{resolve, resolve_refund, retry_refund};
 pub use settle::{Outcome, Settle};
 pub(crate) use settle::{mark_overdue, settle};
 
-use prost::Message;
 use scheduler::domain::DomainError;
-use scheduler::lane::Class;
 use scheduler::store::{Read, StoreError};
 
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
-use crate::base::triggers::{self, Planned, Purpose};
 use crate::base::{keys, stored, subject};
 
 /// Creates the payment of a gift or an order, and schedules its confirmation.
@@ -63,24 +62,8 @@ pub(crate) fn begin(cx: &mut Context, subject: &str, ask: Ask, price_won: u64) -
         made: cx.generation().number(),
         ..Payment::default()
     };
-    let payload = work(cx.namespace(), &payment).encode_to_vec();
-    payment.trigger = triggers::plan(
-        cx,
-        Planned {
-            subject,
-            purpose: Purpose::Pay,
-            topic: payment.topic(triggers::PAYMENT_CONFIRM),
-            due: cx.now(),
-            local: None,
-            payload,
-            class: Class::High,
-            // A timeout is reported as an outcome. These retries cover crashed executors and a busy provider. The
-            // provider recognizes the idempotency key for the ten minutes in which a payment can be confirmed, and
-            // declines after that.
-            retry: triggers::retry(66, 500, 10_000),
-        },
-    )?;
-    save(cx, &payment)
+    let work = work(cx.namespace(), &payment);
+    confirm::schedule(cx, &mut payment, &work)
 }
 
 fn work(namespace: &str, payment: &Payment) -> PayWork {

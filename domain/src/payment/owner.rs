@@ -1,6 +1,7 @@
 //! The interface between a payment and the business that owns it.
 
 use scheduler::domain::DomainError;
+use scheduler::time::Timestamp;
 
 use crate::base::business::Answered;
 use crate::base::context::Context;
@@ -35,6 +36,9 @@ pub(crate) trait Owner {
     /// Handles a failed payment. If `captured` is true, the wrong amount was captured, or it came too late, and it is
     /// being refunded.
     fn unpaid(&self, cx: &mut Context, payment: &Payment, captured: bool) -> Result<Self::Record, DomainError>;
+
+    /// Returns the time at which an open payment began, or `None` if a capture now would only be refunded.
+    fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError>;
 
     /// Returns whether a payment that never reached the provider may be withdrawn. Otherwise it fails.
     fn may_withdraw(&self, _cx: &Context, _id: &str) -> Result<bool, DomainError> {

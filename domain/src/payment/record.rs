@@ -123,8 +123,8 @@ pub struct Payment {
     /// The reason for the refund, which the payer sees.
     #[prost(string, tag = "16")]
     pub refund_reason: String,
-    /// True if an operator declared it not captured and the provider is still being queried. A capture that turns up is
-    /// refunded.
+    /// True if it has failed and the provider is still being queried: an operator declared it not captured, or a
+    /// repeated confirmation was declined. A capture that turns up is refunded.
     #[prost(bool, tag = "17")]
     pub doubted: bool,
     /// The number of the newest partial refund, from 1; 0: there was none, or a full refund has replaced it.
@@ -145,6 +145,12 @@ pub struct Payment {
     /// The time from which the provider rejects refunds; 0: none is known. Recorded from feature level 4 on.
     #[prost(uint64, tag = "23")]
     pub refundable_until: u64,
+    /// True if a further confirmation was scheduled after one with an unknown result. From feature level 4 on.
+    #[prost(bool, tag = "24")]
+    pub is_confirmed_again: bool,
+    /// True if an operator has recorded a refund by other means. Recorded from feature level 4 on.
+    #[prost(bool, tag = "25")]
+    pub refunded_manually: bool,
 }
 
 impl Payment {
@@ -210,11 +216,16 @@ impl Payment {
         if self.is_from_wallet() { Account::Wallet } else { at_provider }
     }
 
-    /// Returns whether it waits for the result of its confirmation. That includes one that is UNKNOWN only because
-    /// the result is overdue.
+    /// Returns whether its current trigger has this purpose.
+    pub(super) fn waits_for(&self, purpose: triggers::Purpose) -> bool {
+        triggers::parse(&self.trigger).is_some_and(|named| named.purpose == purpose)
+    }
+
+    /// Returns whether it waits for the result of its first confirmation. That includes one that is UNKNOWN only
+    /// because the result is overdue.
     pub(crate) fn is_confirming(&self) -> bool {
-        let is_pay = || triggers::parse(&self.trigger).is_some_and(|named| named.purpose == triggers::Purpose::Pay);
-        self.state() == PaymentState::InProgress || self.state() == PaymentState::Unknown && is_pay()
+        let is_first = || !self.is_confirmed_again && self.waits_for(triggers::Purpose::Pay);
+        self.state() == PaymentState::InProgress || self.state() == PaymentState::Unknown && is_first()
     }
 
     /// Returns whether it is still unknown if the money was captured.

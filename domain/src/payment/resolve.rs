@@ -3,12 +3,13 @@
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use super::refund::refund_again;
 use super::settle::{QUERIES_MAX, schedule_query};
 use super::{
-    Outcome, Owner, Payment, PaymentState, RefundOutcome, RefundState, Settle, SettleRefund, Settled, find, settle,
-    settle_refund,
+    Outcome, Owner, Payment, PaymentState, RefundOutcome, RefundState, Settle, SettleRefund, Settled, find, save,
+    settle, settle_refund,
 };
 use crate::base::business::Answered;
 use crate::base::context::Context;
@@ -19,6 +20,8 @@ use crate::base::refusal::Refusal;
 pub const NAME_CHARS_MAX: usize = 64;
 /// The stored length of a note, in characters.
 pub const NOTE_CHARS_MAX: usize = 200;
+/// The text that follows the operator's name in the event of a refund by other means.
+pub(super) const REFUNDED_MANUALLY: &str = " gave the money back: ";
 
 /// Records what an operator found out about a payment whose queries gave no result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -109,6 +112,7 @@ pub(crate) fn resolve<O: Owner>(
     // The provider may still report a capture, so keep querying.
     if let Some(payment) = &mut reply.answer.payment
         && !captured
+        && !payment.doubted
         && cx.is_corrected()
         && payment.queries < QUERIES_MAX
     {
@@ -129,14 +133,18 @@ pub(crate) fn resolve_refund<O: Owner>(
 ) -> Result<Answered<Settled<O::Record>>, DomainError> {
     let request = Request::new(RequestKind::ResolveRefund, &command.request, &command);
     let ResolveRefund { payment: id, note, by, .. } = command;
-    let payment = find(cx, &id)?;
+    let mut payment = find(cx, &id)?;
     if let Some(first) = owner.decided_before(cx, &id, &request)? {
         return Ok(first.map(|record| Settled::new(payment, Some(record))));
     }
     must_have_failed(&payment, RefundState::Done)?;
     check_not_wallet(&payment)?;
     let (by, note) = (cx.truncate(by, NAME_CHARS_MAX), cx.truncate(note, NOTE_CHARS_MAX));
-    owner.decided_by(cx, &id, &request, &format!("{by} gave the money back: {note}"))?;
+    owner.decided_by(cx, &id, &request, &format!("{by}{REFUNDED_MANUALLY}{note}"))?;
+    if cx.level() >= LEVEL_FOURTH {
+        payment.refunded_manually = true;
+        save(cx, &payment)?;
+    }
     settle_refund(
         cx,
         owner,

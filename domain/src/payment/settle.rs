@@ -6,7 +6,7 @@ use scheduler::lane::Class;
 use scheduler::time::Delay;
 use scheduler::upgrade::LEVEL_FOURTH;
 
-use super::{Owner, Payment, PaymentState, Settled, find, refund, save, work};
+use super::{Owner, Payment, PaymentState, Settled, confirm, find, refund, save, work};
 use crate::base::business::Answered;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
@@ -56,6 +56,9 @@ pub struct Settle {
     /// For `Captured`, whether the provider refunds only the whole amount.
     #[prost(bool, tag = "7")]
     pub whole_refund_only: bool,
+    /// For `Unknown` from a query, whether the provider still waits for the confirmation.
+    #[prost(bool, tag = "8")]
+    pub awaits_capture: bool,
 }
 
 impl Settle {
@@ -122,11 +125,21 @@ pub(crate) fn settle<O: Owner>(
         (true, Outcome::Declined) => {
             payment.state = PaymentState::Fail.into();
             save(cx, &payment)?;
-            Some(owner.unpaid(cx, &payment, false)?)
+            let record = owner.unpaid(cx, &payment, false)?;
+            // An earlier confirmation may still be in flight. If it captures the money, that is refunded.
+            if payment.is_confirmed_again {
+                payment.doubted = true;
+                schedule_query(cx, &mut payment)?;
+            }
+            Some(record)
         }
         // No request ever reached the provider, so the payment can be undone.
         (true, Outcome::NotReached) if payment.is_confirming() => {
             owner.withdraw(cx, &payment.id)?;
+            None
+        }
+        (true, Outcome::Unknown) if command.awaits_capture && confirm::may_repeat(cx, owner, &payment)? => {
+            confirm::repeat(cx, &mut payment)?;
             None
         }
         (true, Outcome::NotReached | Outcome::Unknown) => query_or_escalate(cx, owner, &mut payment)?,

@@ -130,7 +130,7 @@ fn sweep_order(cx: &mut Context, mut order: Order, keep_ms: u64) -> Result<bool,
         return Ok(false);
     }
     voucher::forget(cx, &mut order)?;
-    payment::archive(cx, &order.subject())?;
+    payment::archive(cx, &order.subject(), order.events.iter().map(|event| event.what.as_str()))?;
     cx.delete(&keys::buyer(namespace, &order.sale, &order.pool(), &order.user))?;
     cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.made)))?;
     cx.delete(&keys::order(namespace, &order.sale, &order.id))?;

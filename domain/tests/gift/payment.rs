@@ -1,11 +1,13 @@
 //! The payment of a gift, until the gift is RESERVED or refunded.
 
-use domain::gift::State;
+use domain::gift::{Cancel, State};
 use domain::notification::News;
-use domain::payment::{Outcome, PaymentState, RefundOutcome, RefundState, Settle};
+use domain::payment::{Outcome, PayWork, PaymentState, RefundOutcome, RefundState, Settle};
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
+use prost::Message;
 use scheduler::reply::{Outcome as Ended, Reply as Answer};
+use scheduler::upgrade::LEVEL_CONTROL;
 
 use crate::world::*;
 
@@ -102,6 +104,69 @@ fn unknown_is_found_captured_or_declined() {
         world.provider(Purpose::Query, outcome, won);
         assert_eq!((world.state("g1"), world.money()), (state, [won as i64, 0, 0, 0]));
     }
+}
+
+/// Completes the next query: the provider still waits for the confirmation. Returns the purpose of the next trigger.
+fn find_uncaptured(world: &mut World) -> Purpose {
+    let work = world.wait_for(Purpose::Query);
+    let Kind::SettlePayment(unknown) = settle("g1", Outcome::Unknown, 0) else { panic!("a payment") };
+    world.done(&work, Some(Kind::SettlePayment(Settle { awaits_capture: true, ..unknown })));
+    next(world)
+}
+
+fn next(world: &World) -> Purpose {
+    let live = world.live_ids();
+    assert_eq!(live.len(), 1, "{live:?}");
+    domain::triggers::parse(&live[0].0).expect("a trigger of a gift").purpose
+}
+
+/// Fails if one error of the provider loses the sale, or if a key is used again, whose error the provider would replay.
+#[test]
+fn a_confirmation_without_effect_is_repeated_for_ten_minutes() {
+    let mut world = World::with_gift(World::reserved);
+    let mut keys = std::collections::BTreeSet::new();
+    loop {
+        assert!(keys.insert(PayWork::decode(world.work(Purpose::Pay).payload).expect("work").idempotency_key));
+        let mut captured = world.fork();
+        captured.provider(Purpose::Pay, Outcome::Captured, PRICE);
+        assert_eq!((captured.state("g1"), captured.money()), (State::Reserved, [PRICE as i64, 0, 0, 0]));
+        // Only the first confirmation proves by NotReached that nothing was captured.
+        world.provider(Purpose::Pay, if keys.len() == 2 { Outcome::NotReached } else { Outcome::Unknown }, 0);
+        if find_uncaptured(&mut world) == Purpose::Query {
+            break;
+        }
+    }
+    assert_eq!((keys.len(), (world.now - START) / SECOND), (61, 605));
+}
+
+#[test]
+fn a_confirmation_is_not_repeated_for_a_cancelled_gift_or_below_level_4() {
+    let cancel = || Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() });
+    let mut world = World::with_gift(World::reserved);
+    world.provider(Purpose::Pay, Outcome::Unknown, 0);
+    assert_eq!(find_uncaptured(&mut world), Purpose::Pay);
+    world.ask(cancel()).expect("cancelled");
+    assert_eq!((next(&world), find_uncaptured(&mut world)), (Purpose::Query, Purpose::Query));
+
+    let mut world = World::at_level(LEVEL_CONTROL);
+    world.reserved("g1");
+    world.provider(Purpose::Pay, Outcome::Unknown, 0);
+    assert_eq!(find_uncaptured(&mut world), Purpose::Query);
+}
+
+/// The first confirmation was still in flight when the second one was declined.
+#[test]
+fn a_capture_after_a_declined_repetition_is_refunded() {
+    let mut world = World::with_gift(World::reserved);
+    world.provider(Purpose::Pay, Outcome::Unknown, 0);
+    find_uncaptured(&mut world);
+    world.provider(Purpose::Pay, Outcome::Declined, 0);
+    assert_eq!(world.state("g1"), State::Failed);
+    world.told();
+    assert_eq!(find_uncaptured(&mut world), Purpose::Query);
+    world.provider(Purpose::Query, Outcome::Captured, PRICE);
+    world.refund("g1", RefundOutcome::Done);
+    assert_eq!(world.money(), [0, 0, 0, PRICE as i64]);
 }
 
 /// Fails if each duplicate report starts its own chain of queries.

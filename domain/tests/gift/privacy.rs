@@ -14,6 +14,7 @@ use domain::{Kind, Own, Reason, Refusal, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
 use crate::world::*;
 
@@ -94,6 +95,26 @@ fn a_deleted_gift_leaves_only_its_amounts() {
     assert_eq!((summary.captured_won, summary.refunded_won(), summary.payment_key.as_str()), (PRICE, 0, ""));
     let again = world.reserve("g1");
     assert_eq!(world.ask(Kind::Reserve(again)).expect_err("its payment is spent").reason(), Reason::AlreadyExists);
+}
+
+/// Fails if a comparison with the provider cannot explain the refund once the gift's history is gone.
+#[test]
+fn a_deleted_gift_leaves_the_fact_of_a_refund_by_other_means() {
+    for (level, is_manual) in [(LEVEL_CONTROL, true), (LEVEL_FOURTH, true), (LEVEL_FOURTH, false)] {
+        let mut world = World::at_level(level);
+        world.paid("g1");
+        cancel(&mut world, "g1");
+        world.refund("g1", if is_manual { RefundOutcome::Refused } else { RefundOutcome::Done });
+        if is_manual {
+            world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("resolved");
+        }
+        assert_eq!(world.payment("g1").refunded_manually, is_manual && level == LEVEL_FOURTH);
+        world.level = LEVEL_FOURTH;
+        world.pass(7 * DAY);
+        assert!(delete(&mut world, "g1"));
+        let summary = payment::archived(&world.store, SHOP, "g1").expect("read").expect("a summary");
+        assert_eq!((summary.refunded_won(), summary.refunded_manually), (PRICE, is_manual));
+    }
 }
 
 #[test]

@@ -320,6 +320,9 @@ fn money(golden: &mut Golden) {
     let limited = Payment { whole_refund_only: true, refundable_until: 1, ..Default::default() };
     record(golden, "payment-with-refund-limits", limited);
     message(golden, "settle-whole-only", domain::payment::Settle { whole_refund_only: true, ..Default::default() });
+    let repeated = Payment { is_confirmed_again: true, refunded_manually: true, ..Default::default() };
+    record(golden, "payment-confirmed-again", repeated);
+    message(golden, "settle-uncaptured", domain::payment::Settle { awaits_capture: true, ..Default::default() });
     message(golden, "settle-part", SettleRefund { part: 1, ..Default::default() });
     let movement = Movement {
         kind: 2,

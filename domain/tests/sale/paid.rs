@@ -146,6 +146,30 @@ fn an_order_that_is_being_paid_does_not_end() {
     assert_eq!((world.order("order-1").state(), world.money()), (OrderState::Completed, [0, 0, WON, 0]));
 }
 
+/// Fails if the end of the hold withdraws a payment that may have been captured, or a show that has begun is paid for.
+#[test]
+fn a_confirmation_is_repeated_while_the_vouchers_could_be_used() {
+    for (starts_at, is_repeated) in [(0, true), (OPENS + 4 * MINUTE, false)] {
+        let mut world = World::open(Item { starts_at, ..product(1) });
+        world.place(order("order-1", "kim")).expect("placed");
+        pay(&mut world, "order-1", "key", PRICE).expect("asked for");
+        provider(&mut world, Purpose::Pay, Outcome::Unknown, 0);
+        world.now += 5 * MINUTE;
+        let query = world.due(Purpose::Query).remove(0);
+        let (payment, outcome) = ("spring=order-1".to_owned(), Outcome::Unknown.into());
+        let uncaptured = Settle { payment, outcome, awaits_capture: true, ..Settle::default() };
+        world.done(&query, Some(Asked::SettlePayment(uncaptured)));
+        assert_eq!(world.due(Purpose::Pay).len(), usize::from(is_repeated));
+        if is_repeated {
+            let end = domain::triggers::id("spring=order-1", Purpose::End, 1);
+            assert!(sale::withdrawal(&world.store, SHOP, &end).expect("read").is_none());
+            world.run_internal();
+            provider(&mut world, Purpose::Pay, Outcome::Captured, PRICE);
+            assert_eq!((world.order("order-1").state(), world.money()), (OrderState::Completed, [0, 0, WON, 0]));
+        }
+    }
+}
+
 #[test]
 fn a_wrong_amount_is_refunded_and_the_unit_is_free() {
     let mut world = paying(1);

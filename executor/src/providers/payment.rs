@@ -73,6 +73,13 @@ pub trait PaymentProvider: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether an [open](QueryOutcome::Open) payment with this status is authorized, and waits only for its
+    /// confirmation. The confirmation is then repeated with a new idempotency key.
+    fn awaits_capture(&self, status: &str) -> bool {
+        let _ = status;
+        false
+    }
+
     /// Returns the deadline for refunds, which depends on the method and time of the payment. `None` means a year or
     /// more.
     fn refundable_until(&self, captured: &Captured) -> Option<SystemTime> {

@@ -182,6 +182,20 @@ async fn a_lost_response_is_unknown_and_then_found() {
     assert_eq!((found.kind(), found.captured_won), (Kind::Captured, WON));
 }
 
+/// Fails if a query does not show that a confirmation had no effect, so that it is never repeated.
+#[tokio::test]
+async fn a_query_reports_a_payment_that_still_awaits_its_capture() {
+    let world = World::open().await;
+    for (order, status, awaits_capture) in [("order-1", "READY", false), ("order-2", "IN_PROGRESS", true)] {
+        let work = world.order(NewPayment { status: Some(status.into()), ..NewPayment::new(order, WON) });
+        world.switch(failing(500, "FAILED_INTERNAL_SYSTEM_PROCESSING", None).reach(Reach::Next(1))).await;
+        assert_eq!(kind(&world.confirm(&work, 1).await), Kind::Unknown);
+        let found: PaymentOutcome = result(&world.query(&work, 1).await);
+        assert_eq!((found.kind(), found.awaits_capture), (Kind::Unknown, awaits_capture), "{status}");
+    }
+    assert_eq!(world.ledger(), (0, 0, 0, 0));
+}
+
 /// The executor crashes between the capture and its report. A payment is captured only once, whatever the key.
 #[tokio::test]
 async fn an_executor_that_dies_after_the_capture_leaves_one() {

@@ -1,6 +1,7 @@
 //! The implementation of [`payment::Owner`] for gifts.
 
 use scheduler::domain::DomainError;
+use scheduler::time::Timestamp;
 
 use crate::base::business::Answered;
 use crate::base::context::Context;
@@ -21,6 +22,10 @@ impl payment::Owner for Gifts {
 
     fn unpaid(&self, cx: &mut Context, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
         reserve::unpaid(cx, payment, captured)
+    }
+
+    fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
+        reserve::awaits_payment_since(cx, id)
     }
 
     fn may_withdraw(&self, cx: &Context, id: &str) -> Result<bool, DomainError> {

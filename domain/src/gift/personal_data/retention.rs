@@ -161,7 +161,7 @@ fn delete_rows(cx: &mut Context, gift: &Gift, first_link: &[u8]) -> Result<(), D
         cx.drop_dead_letter(&gift.send_trigger)?;
         cx.abort_trigger(&gift.send_trigger)?;
     }
-    payment::archive(cx, &gift.id)?;
+    payment::archive(cx, &gift.id, gift.events.iter().map(|event| event.what.as_str()))?;
     cx.delete(&keys::gift_unknown(namespace, &gift.id))?;
     cx.delete(&keys::gift_of_sender(namespace, &gift.sender().id, Generation::from_number(gift.made)))?;
     time_index::remove(cx, gift)?;

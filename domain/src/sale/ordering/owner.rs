@@ -30,16 +30,14 @@ impl payment::Owner for Orders {
         settle_attention(cx, &mut order)?;
         holds::cancel_timer(cx, &order)?;
         payment_metrics::count(cx, &order, payment, Outcome::Captured)?;
-        let item = transition::item(cx, &order)?;
-        let ends = item.best_expiry(&order, cx.now());
-        if ends <= cx.now().as_millis() || item.has_begun(cx.now()) {
-            holds::abandon(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
-            ledger::post(cx, &payment.id, Account::Held, Account::InTransit, payment.captured_won)?;
-            payment::refund(cx, payment, "the payment was confirmed too late")?;
-        } else {
+        if let Some(ends) = usable_until(cx, &order)? {
             order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = ends);
             change_state(cx, &mut order, OrderState::Completed, "paid")?;
             ledger::post(cx, &payment.id, Account::Held, Account::Delivered, payment.captured_won)?;
+        } else {
+            holds::abandon(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
+            ledger::post(cx, &payment.id, Account::Held, Account::InTransit, payment.captured_won)?;
+            payment::refund(cx, payment, "the payment was confirmed too late")?;
         }
         save(cx, &mut order)
     }
@@ -55,6 +53,12 @@ impl payment::Owner for Orders {
             add_event(cx, &mut order, "money arrived late, it goes back");
         }
         save(cx, &mut order)
+    }
+
+    /// The end of the hold does not matter: an order keeps its units for as long as its payment is open.
+    fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
+        let order = find(cx, id)?;
+        Ok(usable_until(cx, &order)?.map(|_| Timestamp::from_millis(order.paying_since)))
     }
 
     /// Deletes the payment. The order can be paid again in the rest of its hold.
@@ -129,6 +133,13 @@ impl payment::Owner for Orders {
 fn find(cx: &Context, payment: &str) -> Result<Order, DomainError> {
     let (sale, order) = subject::order_of(payment).ok_or_else(|| Refusal::not_found("order"))?;
     transition::find(cx, sale, order)
+}
+
+/// Returns the expiry of the order's vouchers if they are issued now, or `None` if it is too late to use them.
+fn usable_until(cx: &Context, order: &Order) -> Result<Option<u64>, DomainError> {
+    let item = transition::item(cx, order)?;
+    let ends = item.best_expiry(order, cx.now());
+    Ok((ends > cx.now().as_millis() && !item.has_begun(cx.now())).then_some(ends))
 }
 
 /// Removes an order from the review list.

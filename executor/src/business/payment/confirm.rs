@@ -27,7 +27,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(8);
 /// | busy | none; the trigger is retried, no earlier than the provider asks |
 /// | throttled | the same, and it uses no attempt in the ten minutes in which the payment can be captured |
 /// | asks to wait for longer than those ten minutes | `UNKNOWN` |
-/// | none, or unreadable | `UNKNOWN`; `payment.query` takes over |
+/// | none, or unreadable | `UNKNOWN`; `payment.query` takes over, and may lead to another confirmation |
 #[derive(Clone)]
 pub struct ConfirmPayment {
     payments: Payments,
@@ -106,7 +106,8 @@ pub(super) fn captured(
 ) -> Outcome {
     let until = provider.refundable_until(&captured).and_then(|until| until.duration_since(UNIX_EPOCH).ok());
     let refundable_until_ms = until.map_or(0, |until| u64::try_from(until.as_millis()).unwrap_or(u64::MAX));
-    let (kind, error) = (Kind::Captured.into(), String::new());
+    let kind = Kind::Captured.into();
     let Captured { amount_won: captured_won, method, .. } = captured;
-    PaymentOutcome { payment, kind, captured_won, method, error, refundable_until_ms, whole_refund_only }.report()
+    PaymentOutcome { payment, kind, captured_won, method, refundable_until_ms, whole_refund_only, ..Default::default() }
+        .report()
 }

@@ -30,6 +30,7 @@ const NO_ACCOUNTS: &str = "WAITING_FOR_DEPOSIT: 가상계좌로는 결제할 수
 /// | captured, then refunded in part | `CAPTURED` with the balance, which the server refunds as a wrong amount |
 /// | ended without a capture | `DECLINED` |
 /// | still open | `UNKNOWN`, because a confirmation may be in flight |
+/// | authorized, and not yet confirmed | the same, with `awaits_capture`; the server may then confirm it again |
 /// | waiting for a deposit | `DECLINED`, after closing the virtual account: gifts and orders are paid at once |
 /// | not found | `DECLINED`, after the delay described below |
 /// | throttled, or asked to wait | none; the trigger waits without using an attempt, for up to ten minutes |
@@ -98,7 +99,11 @@ fn judge(provider: &dyn PaymentProvider, work: &PayWork, delivery: &Delivery, re
         QueryOutcome::Done(found) | QueryOutcome::Cancelled { captured: found, .. } => {
             (Kind::Unknown, format!("the payment belongs to the order {:?}", found.order_id))
         }
-        QueryOutcome::Open { status } => (Kind::Unknown, status),
+        QueryOutcome::Open { status } => {
+            let (kind, awaits_capture) = (Kind::Unknown.into(), provider.awaits_capture(&status));
+            return PaymentOutcome { payment, kind, awaits_capture, error: report::cut(status), ..Default::default() }
+                .report();
+        }
         QueryOutcome::Ended { status } => (Kind::Declined, status),
         QueryOutcome::NotFound if delivery.attempt() < NOT_FOUND_ATTEMPTS => {
             return delivery.retry_at_least(NOT_FOUND_PAUSE, "the provider has not found the payment yet");

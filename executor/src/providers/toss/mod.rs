@@ -211,6 +211,10 @@ impl PaymentProvider for Toss {
         status == "WAITING_FOR_DEPOSIT"
     }
 
+    fn awaits_capture(&self, status: &str) -> bool {
+        status == "IN_PROGRESS"
+    }
+
     /// A payment by phone bill can be refunded until the end of its month in Korean time, and a bank transfer for 180
     /// days.
     fn refundable_until(&self, captured: &Captured) -> Option<SystemTime> {

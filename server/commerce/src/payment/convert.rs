@@ -28,6 +28,7 @@ pub(crate) fn shown(payment: Payment) -> v1::Payment {
         owed_next_won: payment.next_part_won,
         whole_refund_only: payment.rejects_parts(),
         refundable_until: maybe_at(payment.refundable_until),
+        refunded_manually: payment.refunded_manually,
         id: payment.id,
         provider: payment.provider,
         payment_key: payment.payment_key,

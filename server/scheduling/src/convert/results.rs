@@ -87,6 +87,7 @@ fn settle(outcome: payment::PaymentOutcome) -> Settle {
         error: outcome.error,
         refundable_until: outcome.refundable_until_ms,
         whole_refund_only: outcome.whole_refund_only,
+        awaits_capture: outcome.awaits_capture,
     }
 }
 

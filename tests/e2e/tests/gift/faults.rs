@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use fakes::solapi;
-use fakes::switches::{Mode, Switch};
+use e2e::cli::bosingak;
+use fakes::switches::{Failure, Mode, Reach, Switch};
+use fakes::{solapi, toss};
 use harness::wait;
 use harness::worker::{Act, Reported, Setup, Sink, Worker};
 use jiff::{SignedDuration, Timestamp};
@@ -100,6 +101,34 @@ async fn a_slow_provider_causes_no_search() {
     };
     wait::until("notified senders", PATIENCE, notified).await.expect("each once");
     assert_eq!(world.fakes().solapi().searches(), 0);
+    world.end().await.expect("ends");
+}
+
+/// Fails if an error of the provider is followed only by queries, until the buyer's authorization expires.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_payment_is_captured_after_an_error_of_the_provider() {
+    let options = Options { nodes: 1, partitions: Some(1), executors: 1, ..Options::default() };
+    let world = World::start(options).await.expect("started");
+    let run = async |command: &str| {
+        let printed = bosingak(&world, &command.split_whitespace().collect::<Vec<_>>()).await;
+        assert_eq!(printed.code, 0, "{command}: {}", printed.error);
+        printed.out
+    };
+    run("sale put flash --item mug --price 1000 --stock 1 --opens 2020-01-01T00:00:00Z --closes 2091-01-01T00:00:00Z")
+        .await;
+    run("order place flash order-1 --item mug --user kim").await;
+    let key = world.fakes().toss().pay("flash=order-1", 1_000).expect("authorized");
+    let error = Mode::Fail(Failure::new(500, "FAILED_INTERNAL_SYSTEM_PROCESSING"));
+    let switch = Switch::new(toss::NAME, error).call("confirm").reach(Reach::Next(2));
+    world.fakes().switches().set(switch).await.expect("a switch");
+    run(&format!("order pay flash order-1 --payment-key {key} --amount 1000")).await;
+    let is_completed = || async {
+        world.clock().advance_by(SignedDuration::from_secs(5)).await.expect("moved");
+        let order = run("order get flash order-1 -o json").await;
+        if order.contains("ORDER_STATE_COMPLETED") { Ok(()) } else { Err(order) }
+    };
+    wait::until("the capture", PATIENCE, is_completed).await.expect("completed");
+    assert_eq!(world.fakes().toss().ledger(0).captures, 1);
     world.end().await.expect("ends");
 }
 

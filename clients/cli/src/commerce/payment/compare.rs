@@ -77,7 +77,7 @@ pub async fn run(context: &mut Context, options: &Options) -> Result<u8, Failure
         let to_do = match difference {
             REFUND_MISSING => repair::advice(&client, &context.namespace, &ours, theirs.refunded).await?,
             AMOUNTS_DIFFER
-                if theirs.captured == ours.captured_won && repair::was_refunded_manually(&client, id).await? =>
+                if theirs.captured == ours.captured_won && repair::was_refunded_manually(&client, &ours).await? =>
             {
                 let won = input::number::grouped(ours.refunded_won - theirs.refunded);
                 remark(context.out.format, &format!("{id}: {won} won were refunded by other means"));

@@ -40,8 +40,12 @@ pub async fn advice(
 }
 
 /// Returns whether an operator has recorded a refund of this payment, which the provider then may not know.
-pub async fn was_refunded_manually(client: &Client, id: &str) -> Result<bool, Failure> {
-    Ok(match owner(client, id).await? {
+pub async fn was_refunded_manually(client: &Client, payment: &Payment) -> Result<bool, Failure> {
+    if payment.refunded_manually {
+        return Ok(true);
+    }
+    // Before release 0.4.0, only the history recorded it.
+    Ok(match owner(client, &payment.id).await? {
         Owner::Gift(gift) => gift.events.iter().any(|event| event.what.contains(RESOLVED)),
         Owner::Order(order) => order.events.iter().any(|event| event.what.contains(RESOLVED)),
         Owner::Deleted => false,

@@ -58,8 +58,8 @@ class RecordsTest {
             Map.entry(Gift.Reserved.class, "receipt"),
             Map.entry(Order.class, "attention events givenBy"),
             Map.entry(Order.Result.class, "receipt"),
-            Map.entry(Payment.class, "orderId paymentKey refundedAt"),
-            Map.entry(Place.class, "earliestReturn free held priority saleOpensAt saleTitle"),
+            Map.entry(Payment.class, "orderId paymentKey refundedAt refundedManually"),
+            Map.entry(Place.class, "availability earliestReturn free held priority saleOpensAt saleTitle"),
             Map.entry(Receipt.class, "firedIndex"),
             Map.entry(Sale.class, "closesAtLocal keepDays line opensAtLocal unknownPayments unknownSince warnings"),
             Map.entry(

@@ -1,0 +1,67 @@
+//! Schedules the confirmation of a payment, and repeats it if a query shows that it had no effect.
+
+use prost::Message;
+use scheduler::domain::DomainError;
+use scheduler::lane::Class;
+use scheduler::time::Delay;
+use scheduler::upgrade::LEVEL_FOURTH;
+
+use super::settle::schedule_query;
+use super::{Owner, PayWork, Payment, find, save, work};
+use crate::base::context::Context;
+use crate::base::triggers::{self, Planned, Purpose};
+
+/// The time from the start of a payment in which its confirmation is repeated. Providers discard an authorization
+/// after that.
+const REPEATED_WITHIN: Delay = Delay::from_secs(600);
+
+/// Schedules a confirmation, and saves the payment.
+pub(super) fn schedule(cx: &mut Context, payment: &mut Payment, work: &PayWork) -> Result<(), DomainError> {
+    payment.trigger = triggers::plan(
+        cx,
+        Planned {
+            subject: &payment.id,
+            purpose: Purpose::Pay,
+            topic: payment.topic(triggers::PAYMENT_CONFIRM),
+            due: cx.now(),
+            local: None,
+            payload: work.encode_to_vec(),
+            class: Class::High,
+            // A timeout is reported as an outcome. These retries cover crashed executors and a busy provider, for the
+            // ten minutes in which a payment can be confirmed. The provider declines after that.
+            retry: triggers::retry(66, 500, 10_000),
+        },
+    )?;
+    save(cx, payment)
+}
+
+/// Returns whether a payment that the provider still waits to capture is to be confirmed again.
+pub(super) fn may_repeat(cx: &Context, owner: &impl Owner, payment: &Payment) -> Result<bool, DomainError> {
+    if cx.level() < LEVEL_FOURTH || !payment.waits_for(Purpose::Query) {
+        return Ok(false);
+    }
+    Ok(owner.awaits_payment_since(cx, &payment.id)?.is_some_and(|since| cx.now() < since.after(REPEATED_WITHIN)))
+}
+
+/// Replaces the query with a confirmation. The payment stays UNKNOWN, because an earlier one may still be in flight.
+pub(super) fn repeat(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
+    triggers::drop_quietly(cx, &payment.trigger)?;
+    payment.is_confirmed_again = true;
+    // Restart the pauses between queries, which would outgrow the authorization after six failures.
+    payment.queries = 1;
+    let mut work = work(cx.namespace(), payment);
+    // The provider would replay its error for the earlier key. It captures a payment only once, whatever the key.
+    work.idempotency_key = format!("{}/{}", work.idempotency_key, cx.generation().number());
+    schedule(cx, payment, &work)
+}
+
+/// Replaces a repeated confirmation with a query, because the payment is no longer wanted. If an executor is already
+/// calling the provider, the query finds the capture.
+pub(crate) fn stop_repeating(cx: &mut Context, id: &str) -> Result<(), DomainError> {
+    let mut payment = find(cx, id)?;
+    if payment.is_confirmed_again && payment.waits_for(Purpose::Pay) {
+        cx.abort_trigger(&payment.trigger)?;
+        schedule_query(cx, &mut payment)?;
+    }
+    Ok(())
+}
