@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::v1::{ChildCounts, Dependency, FencingToken, Progress, delivery_outcome};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::outcome::{DataError, Delay, OUTPUT_BYTES_MAX, Outcome, Qualifiers, SNOOZE_MIN};
@@ -35,6 +36,11 @@ pub(crate) trait Guard: Debug + Send + Sync + RefUnwindSafe {
     /// Returns whether the executor is shutting down.
     fn is_draining(&self) -> bool {
         false
+    }
+
+    /// See [`Delivery::take_over_interruption`].
+    fn take_over_interruption(&self) -> Option<watch::Receiver<bool>> {
+        None
     }
 
     /// Passes the handler's progress to the executor.
@@ -162,6 +168,12 @@ impl Delivery {
     pub(crate) fn interrupted(&self, reason: &str) -> Option<Outcome> {
         let is_draining = self.guard.as_ref().is_some_and(|guard| guard.is_draining());
         is_draining.then(|| self.delayed(Delay::Interrupted, SNOOZE_MIN, reason.to_owned()))
+    }
+
+    /// Makes the executor signal an interruption by its shutdown, instead of dropping the handler. The handler must
+    /// then return soon. Returns `None` if no executor runs the handler.
+    pub(crate) fn take_over_interruption(&self) -> Option<watch::Receiver<bool>> {
+        self.guard.as_ref()?.take_over_interruption()
     }
 
     /// Returns a success with this output, or a permanent failure if it is too large.

@@ -14,6 +14,8 @@ const ERROR_CHARS_MAX: usize = 1_024;
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// The shortest snooze that the server accepts.
 pub(crate) const SNOOZE_MIN: Duration = Duration::from_millis(1);
+/// The reason in the report of work that a shutdown has interrupted.
+pub(crate) const INTERRUPTED: &str = "interrupted by the shutdown of its executor";
 /// The largest result. A larger one could push its message over the server's size limit, which ends the stream.
 const RESULT_BYTES_MAX: usize = 24 << 10;
 /// The largest output that the server accepts.

@@ -85,7 +85,7 @@ async fn post(messenger: &Messenger, delivery: &Delivery, channel: &str, body: S
         idempotency_key: delivery.idempotency_key(),
         language: Language::English,
     };
-    match messenger.send(&message).await {
+    match messenger.send(&message, &|| ()).await {
         SendOutcome::Accepted { .. } => Outcome::Success,
         SendOutcome::Later { after, error } => report::wait(delivery, after, error),
         SendOutcome::Unknown { error } => Outcome::retry(error),

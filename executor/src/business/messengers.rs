@@ -169,17 +169,18 @@ impl Messenger {
         }
     }
 
-    pub(super) async fn send(&self, message: &Message) -> SendOutcome {
+    /// Sends a message. `on_handover` is explained at [`MessageProvider::send_with_handover`].
+    pub(super) async fn send(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
         let _place = match self.waiting.as_deref().map(WaitingList::enter).transpose() {
             Ok(place) => place,
             Err(after) => return SendOutcome::throttled(Some(after), "earlier messages wait for this channel"),
         };
         self.wait_for_rate_limit().await;
-        match (self.send_now(message).await, &self.fallback) {
+        match (self.send_now(message, on_handover).await, &self.fallback) {
             (SendOutcome::Rejected { code, .. }, Some(fallback)) if self.is_about_account(&code) => {
                 tracing::warn!(code, "a channel of slack.routes rejects its messages; using slack.webhook_file");
                 fallback.wait_for_rate_limit().await;
-                fallback.send_now(message).await
+                fallback.send_now(message, on_handover).await
             }
             (outcome, _) => outcome,
         }
@@ -191,9 +192,9 @@ impl Messenger {
     }
 
     /// Sends a message that has already waited for the rate limit.
-    pub(super) async fn send_now(&self, message: &Message) -> SendOutcome {
+    pub(super) async fn send_now(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
         metrics::sends(self.provider.channel().as_str(), "begun").increment(1);
-        self.record(self.provider.send(message).await)
+        self.record(self.provider.send_with_handover(message, on_handover).await)
     }
 
     /// Like [`Self::send_now`], but returns `None` and sends nothing if the call cannot start by `deadline`.

@@ -28,6 +28,7 @@ mod alert;
 mod bulkhead;
 pub mod config;
 mod gift;
+mod interruption;
 mod messengers;
 mod notify;
 mod origin;

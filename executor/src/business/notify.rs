@@ -16,6 +16,7 @@ use crate::outcome::Outcome;
 use crate::providers::message::{FindOutcome, Language, Link, Message, SendOutcome, THROTTLED};
 
 use super::bulkhead::Bulkhead;
+use super::interruption::Stage;
 use super::messengers::{Messenger, Messengers};
 use super::recipient;
 use super::report::{self, Report};
@@ -84,8 +85,13 @@ impl Notify {
     }
 
     async fn notify(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let notice: Notice = report::work(&delivery)?;
-        let (subject, link) = self.prepare(&delivery, &notice).await.inspect_err(|_| {
+        let stage = Stage::new();
+        stage.run(&delivery, self.work(&delivery, &stage)).await
+    }
+
+    async fn work(&self, delivery: &Delivery, stage: &Stage) -> Result<Outcome, Outcome> {
+        let notice: Notice = report::work(delivery)?;
+        let (subject, link) = self.prepare(delivery, &notice).await.inspect_err(|_| {
             if delivery.has_no_earlier_effect() {
                 delivery.mark_no_effect();
             }
@@ -96,7 +102,7 @@ impl Notify {
         }
         let (mut routes, mut failures) = (Vec::new(), Failures::new(delivery.has_no_earlier_effect()));
         for channel in notice.channels() {
-            match self.route(&delivery, &notice, subject, channel, &link) {
+            match self.route(delivery, &notice, subject, channel, &link) {
                 Ok(route) => routes.push(route),
                 Err(why) => failures.rejected(channel, why),
             }
@@ -108,13 +114,13 @@ impl Notify {
             }
             return Ok(Outcome::retry("this executor has no provider for its channels"));
         }
-        Ok(match self.try_in_order(&delivery, &routes, &mut failures).await {
+        Ok(match self.try_in_order(delivery, stage, &routes, &mut failures).await {
             // A notification about a locked terminal has no gift on which to record it.
             Step::Sent(..) if notice.gift.is_empty() => Outcome::Success,
             Step::Sent(channel, provider_id) => {
                 Told { gift: notice.gift, channel: channel.into(), provider_id, moot: false }.report()
             }
-            Step::Next | Step::Stop => failures.outcome(&delivery),
+            Step::Next | Step::Stop => failures.outcome(delivery),
         })
     }
 
@@ -176,11 +182,18 @@ impl Notify {
         Ok(Route { channel, provider, message })
     }
 
-    async fn try_in_order(&self, delivery: &Delivery, routes: &[Route<'_>], failures: &mut Failures) -> Step {
+    async fn try_in_order(
+        &self,
+        delivery: &Delivery,
+        stage: &Stage,
+        routes: &[Route<'_>],
+        failures: &mut Failures,
+    ) -> Step {
         let mut must_search = !delivery.has_no_earlier_effect();
         // A provider that deduplicates is not searched, so its key protects only as long as the channel stays the same.
         let relies_on_keys = routes.iter().any(|route| route.provider.remembers(delivery.fired()));
         for (index, route) in routes.iter().enumerate() {
+            stage.set_waiting(None);
             let _place = match self.fallbacks.get(&route.channel).filter(|_| index > 0) {
                 Some(bulkhead) => {
                     let Some(place) = bulkhead.enter().await else {
@@ -200,7 +213,7 @@ impl Notify {
             if failures.is_rejected(route.channel) {
                 continue;
             }
-            match self.send(delivery, route, relies_on_keys, failures).await {
+            match self.send(delivery, stage, route, relies_on_keys, failures).await {
                 Step::Next => {}
                 step => return step,
             }
@@ -245,12 +258,13 @@ impl Notify {
     async fn send(
         &self,
         delivery: &Delivery,
+        stage: &Stage,
         route: &Route<'_>,
         relies_on_keys: bool,
         failures: &mut Failures,
     ) -> Step {
         let (channel, provider) = (route.channel, route.provider);
-        let outcome = provider.send(&route.message).await;
+        let outcome = provider.send(&route.message, &|| stage.set_calling()).await;
         let is_throttled = outcome.is_throttled();
         match outcome {
             SendOutcome::Accepted { provider_id } => return Step::Sent(channel, provider_id),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use proto::v1::{Delivery, SnoozeCause, delivery_outcome};
 
 use super::{Action, Engine, Incident, WorkId};
-use crate::outcome::{SNOOZE_MIN, snooze};
+use crate::outcome::{INTERRUPTED, SNOOZE_MIN, snooze};
 
 /// The longest wait for an aborted handler. It exceeds the time that a command has between SIGTERM and SIGKILL.
 pub(crate) const ABANDON_AFTER: Duration = Duration::from_secs(10);
@@ -122,5 +122,5 @@ impl Engine {
 
 /// Returns the report of work that a shutdown has interrupted.
 pub(super) fn interruption() -> delivery_outcome::Outcome {
-    snooze(SNOOZE_MIN, "interrupted by the shutdown of its executor".to_owned(), SnoozeCause::Interrupted)
+    snooze(SNOOZE_MIN, INTERRUPTED.to_owned(), SnoozeCause::Interrupted)
 }

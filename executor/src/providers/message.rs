@@ -37,6 +37,18 @@ pub trait MessageProvider: Send + Sync + 'static {
     /// accepted. Each call ends within the adapter's time-out.
     fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome>;
 
+    /// Sends a message like [`send`](Self::send), and calls `on_handover` just before the provider can accept it. Until
+    /// then, dropping the future sends nothing. An adapter that first waits, and cannot be queried, should override
+    /// this method.
+    fn send_with_handover<'a>(
+        &'a self,
+        message: &'a Message,
+        on_handover: &'a (dyn Fn() + Sync),
+    ) -> BoxFuture<'a, SendOutcome> {
+        on_handover();
+        self.send(message)
+    }
+
     /// Sends a message like [`send`](Self::send), unless the call cannot start by `deadline`. Returns `None` in that
     /// case, and never sends the message afterwards. An adapter that queues messages must override this method.
     fn send_before<'a>(&'a self, message: &'a Message, deadline: Instant) -> BoxFuture<'a, Option<SendOutcome>> {

@@ -180,7 +180,7 @@ impl Smtp {
         })))
     }
 
-    async fn send_once(&self, message: &Message) -> SendOutcome {
+    async fn send_once(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
         let relay = &self.0;
         let content = match Content::new(&relay.sender, message) {
             Ok(content) => content,
@@ -190,7 +190,7 @@ impl Smtp {
         let Ok(Ok(_place)) = place else {
             return SendOutcome::throttled(None, "no connection was free in time");
         };
-        match relay.attempt(&content).await {
+        match relay.attempt(&content, on_handover).await {
             Ok(()) => SendOutcome::Accepted { provider_id: content.message_id },
             Err(failure) => judge(failure, &message.to),
         }
@@ -222,7 +222,15 @@ impl MessageProvider for Smtp {
     }
 
     fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome> {
-        Box::pin(self.send_once(message))
+        self.send_with_handover(message, &|| ())
+    }
+
+    fn send_with_handover<'a>(
+        &'a self,
+        message: &'a Message,
+        on_handover: &'a (dyn Fn() + Sync),
+    ) -> BoxFuture<'a, SendOutcome> {
+        Box::pin(self.send_once(message, on_handover))
     }
 
     fn query<'a>(&'a self, _: &'a str, _: &'a Address, _: SystemTime) -> BoxFuture<'a, FindOutcome> {
@@ -236,13 +244,14 @@ impl MessageProvider for Smtp {
 
 impl Relay {
     /// Sends one message. Its connection is kept for reuse only after a success.
-    async fn attempt(&self, content: &Content) -> Result<(), SessionError> {
+    async fn attempt(&self, content: &Content, on_handover: &(dyn Fn() + Sync)) -> Result<(), SessionError> {
         let mut stage = Stage::Connect;
         let prepared = timeout(self.timeout, self.announce(content, &mut stage)).await;
         let mut connection = match prepared {
             Ok(connection) => connection.map_err(|error| SessionError::of(stage, &error))?,
             Err(_) => return Err(SessionError::out_of_time(stage)),
         };
+        on_handover();
         let taken = timeout(self.content_timeout, connection.message(&content.bytes)).await;
         match taken {
             Ok(answer) => answer.map_err(|error| SessionError::of(Stage::Content, &error))?,

@@ -181,6 +181,7 @@ impl Driver {
         // Earlier aborts still count in the summary.
         (0..self.pools.len()).for_each(|pool| self.carry_out_all(pool));
         self.is_interrupted = true;
+        self.jobs.interrupt();
         for pool in &mut self.pools {
             pool.wake_at = Some(Duration::ZERO);
             pool.engine.interrupt(self.started.elapsed(), &mut pool.actions);

@@ -3,13 +3,13 @@
 use std::any::Any;
 use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
 use proto::v1::{Progress, delivery_outcome};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 
 use super::PoolId;
@@ -22,7 +22,7 @@ use crate::outcome::{Outcome, RETRY_AFTER_MAX};
 pub(super) struct Jobs {
     handlers: HashMap<String, Arc<dyn Handler>>,
     tasks: JoinSet<()>,
-    running: HashMap<(PoolId, WorkId), AbortHandle>,
+    running: HashMap<(PoolId, WorkId), (AbortHandle, Weak<EndSender>)>,
     shared: Arc<Shared>,
 }
 
@@ -32,6 +32,7 @@ struct Shared {
     /// The concurrency bounds this queue.
     events: mpsc::UnboundedSender<JobEvent>,
     is_draining: AtomicBool,
+    is_interrupted: AssertUnwindSafe<watch::Sender<bool>>,
     /// The newest progress of each handler, until the executor takes it. The wrapper keeps deliveries unwind safe.
     progress: AssertUnwindSafe<Mutex<HashMap<(PoolId, WorkId), Progress>>>,
 }
@@ -59,12 +60,19 @@ struct EndSender {
     pool: PoolId,
     work: WorkId,
     has_sent: AtomicBool,
+    /// Whether the handler returns by itself after an interruption.
+    handles_interruption: AtomicBool,
     shared: Arc<Shared>,
 }
 
 impl Jobs {
     pub fn new(handlers: HashMap<String, Arc<dyn Handler>>, events: mpsc::UnboundedSender<JobEvent>) -> Self {
-        let shared = Arc::new(Shared { events, is_draining: AtomicBool::new(false), progress: Default::default() });
+        let shared = Arc::new(Shared {
+            events,
+            is_draining: AtomicBool::new(false),
+            is_interrupted: AssertUnwindSafe(watch::Sender::new(false)),
+            progress: Default::default(),
+        });
         Jobs { handlers, tasks: JoinSet::new(), running: HashMap::new(), shared }
     }
 
@@ -78,10 +86,22 @@ impl Jobs {
         self.shared.is_draining.store(true, Ordering::Relaxed);
     }
 
+    /// Signals the interruption to the handlers that have asked for that. Call it before the aborts that it causes.
+    pub fn interrupt(&self) {
+        self.drain();
+        self.shared.is_interrupted.send_replace(true);
+    }
+
     pub fn start(&mut self, pool: PoolId, work: WorkId, delivery: Delivery) {
         self.reap();
-        let end = Arc::new(EndSender { pool, work, has_sent: AtomicBool::new(false), shared: self.shared.clone() });
-        let delivery = delivery.with_guard(end.clone());
+        let end = Arc::new(EndSender {
+            pool,
+            work,
+            has_sent: AtomicBool::new(false),
+            handles_interruption: AtomicBool::new(false),
+            shared: self.shared.clone(),
+        });
+        let (delivery, weak_end) = (delivery.with_guard(end.clone()), Arc::downgrade(&end));
         let handler = self.handlers.get(delivery.topic()).cloned();
         let task = self.tasks.spawn(async move {
             let report = match handler {
@@ -90,12 +110,14 @@ impl Jobs {
             };
             end.send(Some(report));
         });
-        self.running.insert((pool, work), task);
+        self.running.insert((pool, work), (task, weak_end));
     }
 
-    /// Drops a handler at its next `await`.
+    /// Drops a handler at its next `await`, unless it was interrupted and returns by itself.
     pub fn abort(&mut self, pool: PoolId, work: WorkId) {
-        if let Some(task) = self.running.remove(&(pool, work)) {
+        let Some((task, end)) = self.running.remove(&(pool, work)) else { return };
+        let is_interrupted = *self.shared.is_interrupted.borrow();
+        if !(is_interrupted && end.upgrade().is_some_and(|end| end.handles_interruption.load(Ordering::Relaxed))) {
             task.abort();
         }
     }
@@ -127,6 +149,11 @@ impl EndSender {
 impl Guard for EndSender {
     fn is_draining(&self) -> bool {
         self.shared.is_draining.load(Ordering::Relaxed)
+    }
+
+    fn take_over_interruption(&self) -> Option<watch::Receiver<bool>> {
+        self.handles_interruption.store(true, Ordering::Relaxed);
+        Some(self.shared.is_interrupted.subscribe())
     }
 
     fn progress(&self, progress: Progress) {

@@ -7,16 +7,19 @@ pub mod fake;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use executor::Executor;
 use executor::business::{MESSAGE_TOPICS, PAYMENT_TOPICS, Services};
-use fakes::solapi;
+use executor::{Executor, Outcome};
 use fakes::switches::{Mode, Switch};
 use fakes::toss::NewPayment;
+use fakes::{smtp, solapi};
+use futures::FutureExt;
 use prost::Message;
+use proto::gift::v1::{Channel, Party};
+use proto::notification::v1::{News, Notice};
 use proto::payment::v1::{PayWork, PaymentOutcome, payment_outcome::Kind};
-use proto::v1::{Deliveries, Delivery, FencingToken, delivery_outcome, work_response};
+use proto::v1::{Deliveries, Delivery, FencingToken, delivery_outcome, work_request, work_response};
 
-use crate::world::{LONG_TIMEOUT_MS, PHONE, World, delivery, person, send_work};
+use crate::world::{EMAIL, LONG_TIMEOUT_MS, PHONE, World, correspondent, delivery, person, send_work, until};
 use fake::Net;
 
 /// Fails if a handler is registered for the wrong topic, or if one provider can occupy the handlers of another.
@@ -114,4 +117,86 @@ async fn gifts_whose_leases_have_expired_do_not_run_alone() {
     let both = tokio::time::timeout(Duration::from_millis(LONG_TIMEOUT_MS / 2), world.until_received(PHONE, 2));
     both.await.expect("both gifts are in flight at once");
     running.abort();
+}
+
+/// Runs an executor with these deliveries of one topic, and interrupts it when `ready` returns. Drops the result of
+/// `ready` after that. Returns the results that it reports.
+async fn interrupt<T>(
+    world: &World,
+    deliveries: Vec<executor::Delivery>,
+    ready: impl Future<Output = T>,
+) -> Vec<Outcome> {
+    let (mut net, count) = (Net::with_one_leader(), deliveries.len());
+    let builder = world.services.register(Executor::builder(net.client(&["a:1"])), [deliveries[0].topic()]);
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let executor = builder.build().expect("settings");
+    let running = tokio::spawn(executor.run_with_interrupt(std::future::pending(), stopped.map(drop)));
+    let mut session = net.session().await;
+    session.welcome();
+    let numbered = |(counter, delivery): (u64, executor::Delivery)| Delivery {
+        id: format!("bosingak.gift.{{g{counter}}}.send.7"),
+        token: Some(FencingToken { epoch: 1, term: 1, counter }),
+        ..delivery.as_proto().clone()
+    };
+    let deliveries = (1..).zip(deliveries).map(numbered).collect();
+    session.send(work_response::Message::Deliveries(Deliveries { deliveries }));
+    let held = ready.await;
+    stop.send(()).expect("it runs");
+    while !matches!(session.receive().await.expect("the executor is there"), work_request::Message::Drain(_)) {}
+    drop(held);
+    let mut outcomes = Vec::new();
+    while outcomes.len() < count {
+        let reported = session.outcomes().await;
+        session.accept(&reported);
+        outcomes.extend(reported);
+    }
+    running.await.expect("it does not panic");
+    let results = outcomes.into_iter().filter_map(|outcome| match outcome.outcome? {
+        delivery_outcome::Outcome::Success(success) => success.result.map(Outcome::Result),
+        _ => None,
+    });
+    results.collect()
+}
+
+/// Of 20 gifts, 4 have a connection, 12 have a turn and wait for a connection, and 4 wait for a slot.
+#[tokio::test]
+async fn an_interruption_leaves_only_the_mails_in_doubt_that_the_relay_has_received() {
+    let world = World::open().await;
+    world.switch(Switch::new(smtp::NAME, Mode::Slow { ms: 600_000 })).await;
+    let gifts: Vec<String> = (0..20).map(|number| format!("g{number}")).collect();
+    let email = |gift: &str| format!("{gift}@example.com");
+    gifts.iter().for_each(|gift| world.cluster.add(gift, Party { email: email(gift), ..correspondent() }));
+    let received = || gifts.iter().filter(|gift| !world.inbox(&email(gift)).is_empty()).collect::<Vec<_>>();
+    let begun = || gifts.iter().filter(|gift| world.cluster.gift(gift).begun.is_some()).collect::<Vec<_>>();
+    let deliveries = gifts.iter().map(|gift| delivery("gift.send", &send_work(gift, 1), 1)).collect();
+    let ready = until("all slots are taken", || received().len() == 4 && begun().len() == 16);
+    let results = interrupt(&world, deliveries, ready).await;
+    results.iter().for_each(|result| world.cluster.apply(result));
+    assert_eq!((begun(), received().len()), (received(), 4));
+}
+
+#[tokio::test]
+async fn an_interruption_waits_for_a_turn_that_is_on_its_way_and_returns_it() {
+    let world = World::with_gift_for(correspondent()).await;
+    let hold = world.cluster.hold_next_response();
+    let ready = until("the turn is granted", || world.cluster.gift("g").turns == 1).map(|()| hold);
+    let results = interrupt(&world, vec![delivery("gift.send", &send_work("g", 1), 1)], ready).await;
+    results.iter().for_each(|result| world.cluster.apply(result));
+    let gift = world.cluster.gift("g");
+    assert_eq!((gift.round, gift.begun, world.inbox(EMAIL).len()), (2, None, 0));
+}
+
+#[tokio::test]
+async fn an_interruption_waits_for_the_reply_to_a_notification_that_the_relay_has_received() {
+    let world = World::open().await;
+    world.switch(Switch::new(smtp::NAME, Mode::Slow { ms: 200 })).await;
+    let notice = Notice {
+        gift: "g".into(),
+        news: News::Sent.into(),
+        to: Some(correspondent()),
+        channels: vec![Channel::Email.into()],
+        ..Notice::default()
+    };
+    let deliveries = vec![delivery("notify.email", &notice, 1)];
+    assert_eq!(interrupt(&world, deliveries, world.until_received(EMAIL, 1)).await.len(), 1);
 }

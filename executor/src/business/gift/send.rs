@@ -49,6 +49,11 @@
 //! waits as for an outage. So does a gift whose call was throttled: that round does not count as a failure. A gift in
 //! doubt is snoozed until its provider can be searched and accepts it, because a dead letter would end in a refund.
 //!
+//! # Shutdown
+//!
+//! An [interrupted](crate::business::interruption) handler reports `SendLater` for a turn whose message it has not
+//! handed to the provider, so that the gift is not in doubt.
+//!
 //! # Rejections
 //!
 //! After a rejection there is certainly no message on that channel, so the next channel is tried. When none is left,
@@ -78,13 +83,14 @@ use proto::gift::v1::{BeginSendRequest, BeginSendResponse, Channel, Rejection, S
 use tokio::time::Instant;
 
 use crate::delivery::Delivery;
-use crate::outcome::Outcome;
+use crate::outcome::{INTERRUPTED, Outcome};
 use crate::providers::address::Address;
 use crate::providers::message::{Language, Link, Message};
 
 use super::capacity::{Call, Capacity};
 use super::lost::Restores;
 use super::turns::{self, Turns};
+use crate::business::interruption::Stage;
 use crate::business::messengers::{Messenger, Messengers};
 use crate::business::recipient;
 use crate::business::report::{self, ATTEMPTS_WITHOUT_PROVIDER, Report, cut};
@@ -119,6 +125,7 @@ pub struct SendGift {
 /// A turn that the cluster has granted to this handler.
 struct Grant<'a> {
     delivery: &'a Delivery,
+    stage: &'a Stage,
     work: &'a SendWork,
     facts: BeginSendResponse,
     call: Call<'a>,
@@ -147,7 +154,12 @@ impl SendGift {
     }
 
     async fn send(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: SendWork = report::work(&delivery)?;
+        let stage = Stage::new();
+        stage.run(&delivery, self.work(&delivery, &stage)).await
+    }
+
+    async fn work(&self, delivery: &Delivery, stage: &Stage) -> Result<Outcome, Outcome> {
+        let work: SendWork = report::work(delivery)?;
         let without_provider = CHANNELS.into_iter().filter(|channel| self.messengers.on(*channel).is_none());
         let mut request = BeginSendRequest {
             namespace: delivery.namespace().to_owned(),
@@ -163,8 +175,9 @@ impl SendGift {
         let mut renewing: Option<Channel> = None;
         for _ in 0..TURNS_MAX {
             request.busy = if has_turn { Vec::new() } else { slots.fill().into_iter().map(i32::from).collect() };
+            stage.set_calling();
             let granted = self.turns.begin_send(request.clone()).await;
-            let (mut facts, requested) = granted.map_err(|error| report::refused(&delivery, &error))?;
+            let (mut facts, requested) = granted.map_err(|error| report::refused(delivery, &error))?;
             let (channel, turn) = (facts.channel(), facts.turn);
             if facts.over {
                 return Ok(Outcome::Success);
@@ -179,13 +192,14 @@ impl SendGift {
                     "the gift needs {channel:?}, for which this executor has no provider"
                 )));
             }
+            // An unused turn leaves the gift in doubt, unless it is reported. A resumed one is in doubt anyway.
+            let is_unused = !facts.busy && !facts.lost.as_ref().map_or(facts.resumed, |lost| lost.resumed);
+            stage.set_waiting(is_unused.then(|| outage(&work, turn, Duration::ZERO, INTERRUPTED.to_owned())));
             if let Err(after) = slots.keep(channel).await {
                 let error = format!("the provider of {channel:?} is overloaded or does not respond");
-                // An unused turn leaves the gift in doubt, unless it is reported. A resumed one is in doubt anyway.
-                let is_unused = !facts.busy && !facts.lost.as_ref().map_or(facts.resumed, |lost| lost.resumed);
                 return Ok(match is_unused {
                     true => outage(&work, turn, after, error),
-                    false => report::wait_for_provider(&delivery, Some(after), &error),
+                    false => report::wait_for_provider(delivery, Some(after), &error),
                 });
             }
             if facts.busy {
@@ -210,7 +224,7 @@ impl SendGift {
                     let restore = restore.insert(self.restores.of(&lost, self.settle));
                     let found = restore.find(&self.messengers, &facts, &lost).await;
                     if let Some((channel, id)) =
-                        found.map_err(|error| report::wait_for_provider(&delivery, None, &error))?
+                        found.map_err(|error| report::wait_for_provider(delivery, None, &error))?
                     {
                         return Ok(sent(&work, channel, id));
                     }
@@ -220,8 +234,8 @@ impl SendGift {
                     lost.resumed || !self.messengers.lookup_on(channel).is_some_and(Messenger::supports_lookup);
             }
             let deadline = requested + turns::validity(self.settle);
-            match self.on_channel(&Grant { delivery: &delivery, work: &work, facts, call, deadline, is_renewal }).await
-            {
+            let grant = Grant { delivery, stage, work: &work, facts, call, deadline, is_renewal };
+            match self.on_channel(&grant).await {
                 Step::End(outcome) => return Ok(outcome),
                 Step::Next(rejection) => {
                     request.rejected.retain(|known| known.channel != rejection.channel);
@@ -271,12 +285,13 @@ impl SendGift {
         }
         // Only a search lets another executor send again, and only a numbered turn can be renewed.
         if facts.turn == 0 || !provider.supports_lookup() {
-            return turn.judge(provider.send_now(&message).await).await;
+            return turn.judge(provider.send_now(&message, &|| grant.stage.set_calling()).await).await;
         }
         if must_search {
             tracing::info!(gift = work.gift, turn = facts.turn, "no earlier turn sent the message; renewing the turn");
             return Step::Renew;
         }
+        grant.stage.set_calling();
         match provider.send_before(&message, grant.deadline).await {
             Some(outcome) => turn.judge(outcome).await,
             // A new round has another key, and the provider may have accepted this one in an earlier turn.
