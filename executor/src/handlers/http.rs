@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use reqwest::header::HeaderMap;
-use reqwest::{Client, Url};
+use reqwest::{Client, Response, Url};
+use tokio::time::Instant;
 
 use crate::delivery::Delivery;
 use crate::handler::Handler;
@@ -28,6 +29,8 @@ pub(crate) use statuses::Statuses;
 const REDIRECTS_MAX: usize = 5;
 /// A request times out this long before the handler's deadline, which leaves time to report the timeout.
 const REPORT_MARGIN: Duration = Duration::from_millis(50);
+/// A connection that breaks this soon after a request may have been closed as idle while the request was on its way.
+const IDLE_CLOSE_WITHIN: Duration = Duration::from_secs(1);
 
 /// The error for a URL that [`Http`] cannot post to.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,6 +51,9 @@ pub struct UrlError(String);
 /// The next request waits for the backoff or for Retry-After, whichever is longer. 301, 302, 307 and 308 are followed,
 /// with the same method and body, only if they change nothing but a trailing slash or `http://` to `https://`.
 ///
+/// If the connection breaks within a second and without a response, the request is repeated once on a new connection,
+/// in the same attempt. A receiver may close an idle connection just as it is reused.
+///
 /// A request has these headers:
 ///
 /// - `bosingak-namespace`, `-id`, `-topic`, `-partition`, `-generation`, `-attempt`, `-due` and `-fired` (RFC 3339,
@@ -61,6 +67,8 @@ pub struct UrlError(String);
 #[derive(Clone, Debug)]
 pub struct Http {
     client: Client,
+    /// Opens a connection for each request.
+    unpooled: Client,
     url: Url,
     own: HeaderMap,
     signer: Signer,
@@ -73,19 +81,18 @@ impl Http {
     /// those in the file that `SSL_CERT_FILE` names.
     pub fn new(url: &str) -> Result<Self, UrlError> {
         let url: Url = url.parse().map_err(|error| UrlError(format!("{url:?} is not a valid URL: {error}")))?;
-        let client = match url.scheme() {
-            "https" => outbound::client(Roots::System, &url),
-            // The URL may redirect to https://. On a system without root certificates, plain HTTP still works.
-            "http" => outbound::client(Roots::System, &url).or_else(|_| outbound::client(Roots::Empty, &url)),
-            other => return Err(UrlError(format!("http:// or https:// expected, got {other}:"))),
+        let client = |idle_max: usize| {
+            let builder = match url.scheme() {
+                "https" => outbound::client(Roots::System, &url),
+                // The URL may redirect to https://. On a system without root certificates, plain HTTP still works.
+                "http" => outbound::client(Roots::System, &url).or_else(|_| outbound::client(Roots::Empty, &url)),
+                other => Err(format!("http:// or https:// expected, got {other}:")),
+            };
+            builder?.pool_max_idle_per_host(idle_max).build().map_err(|error| outbound::cause_of(&error))
         };
-        Http::with(client.map_err(UrlError)?, url)
-    }
-
-    fn with(client: reqwest::ClientBuilder, url: Url) -> Result<Self, UrlError> {
-        let client = client.build().map_err(|error| UrlError(outbound::cause_of(&error)))?;
         Ok(Http {
-            client,
+            client: client(usize::MAX).map_err(UrlError)?,
+            unpooled: client(0).map_err(UrlError)?,
             url,
             own: HeaderMap::new(),
             signer: Signer::default(),
@@ -144,13 +151,7 @@ impl Http {
         self.signer.sign(&delivery, &mut headers);
         let mut url = self.url.clone();
         for _ in 0..=REDIRECTS_MAX {
-            let request = self
-                .client
-                .post(url.clone())
-                .timeout(delivery.time_left().saturating_sub(REPORT_MARGIN))
-                .headers(headers.clone())
-                .body(delivery.payload().clone());
-            let response = match request.send().await {
+            let response = match self.send(&delivery, &url, &headers).await {
                 Ok(response) => response,
                 Err(error) => return failed(&delivery, &error),
             };
@@ -167,6 +168,21 @@ impl Http {
             }
         }
         Outcome::retry(format!("redirected more than {REDIRECTS_MAX} times"))
+    }
+
+    /// Sends a request, and repeats it once if the receiver may have closed its connection as idle.
+    async fn send(&self, delivery: &Delivery, url: &Url, headers: &HeaderMap) -> reqwest::Result<Response> {
+        let send = |client: &Client| {
+            let request = client.post(url.clone()).timeout(delivery.time_left().saturating_sub(REPORT_MARGIN));
+            request.headers(headers.clone()).body(delivery.payload().clone()).send()
+        };
+        let began = Instant::now();
+        match send(&self.client).await {
+            Err(error) if !error.is_connect() && !error.is_timeout() && began.elapsed() < IDLE_CLOSE_WITHIN => {
+                send(&self.unpooled).await
+            }
+            result => result,
+        }
     }
 }
 

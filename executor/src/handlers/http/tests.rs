@@ -7,6 +7,7 @@ use axum::response::{AppendHeaders, IntoResponse};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use serde_json::json;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
@@ -200,6 +201,27 @@ async fn timeouts_and_connection_errors_are_retried() {
     drop(listener);
     let outcome = http.handle(delivery("")).await;
     assert!(matches!(outcome, Outcome::Retry { .. }), "{outcome:?}");
+}
+
+#[tokio::test]
+async fn a_connection_that_is_closed_as_it_is_reused_costs_no_attempt() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let http = Http::new(&format!("http://{}", listener.local_addr().expect("an address"))).expect("a URL");
+    // Each connection gets one response, and is closed when its second request arrives.
+    let server = tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                let mut lines = BufReader::new(stream).lines();
+                while lines.next_line().await?.is_some_and(|line| !line.is_empty()) {}
+                lines.get_mut().write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await?;
+                lines.next_line().await
+            });
+        }
+    });
+    for _ in 0..4 {
+        assert_eq!(post(&http, "").await, "done");
+    }
+    server.abort();
 }
 
 #[test]
