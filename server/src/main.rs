@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use node::config::{self, Config, Origin, Values};
 use node::security::preflight;
+use node::security::tls::Tls;
 use node::time::clock::Clock;
 use scheduler::time::Timestamp;
 use server::dev::{Cluster, Options};
@@ -272,13 +273,15 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Options => Ok(std::io::stdout().write_all(config::reference().as_bytes())?),
         Command::Check { config } => {
-            let config = Config::check(&values(config.as_deref(), &[])?)?;
+            let values = values(config.as_deref(), &[])?;
+            let config = Config::check(&values)?;
+            let warn = |warning: String| eprintln!("bosingakd: warning: {warning}");
+            values.hidden_files().into_iter().for_each(warn);
             preflight::files(&config)?;
+            Tls::open(&config)?.expiry_warnings().into_iter().for_each(warn);
             // Only a warning here: the check may run in another directory, or on another machine, than the node.
             let founding = preflight::founding(&config).err().map(|error| error.to_string());
-            for warning in node::health::warnings::of_config(&config).into_iter().chain(founding) {
-                eprintln!("bosingakd: warning: {warning}");
-            }
+            node::health::warnings::of_config(&config).into_iter().chain(founding).for_each(warn);
             print_line("ok");
             Ok(())
         }

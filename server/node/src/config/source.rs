@@ -170,11 +170,25 @@ impl Values {
     /// beside the file that sets it.
     pub(super) fn file(&self, key: &str) -> Result<Option<PathBuf>, Error> {
         let Some(path) = self.path(key)? else { return Ok(None) };
-        let beside = match self.raw(key) {
-            (_, Origin::File(config)) if !path.exists() => Path::new(config).parent().map(|dir| dir.join(&path)),
-            _ => None,
-        };
-        Ok(Some(beside.filter(|beside| beside.exists()).unwrap_or(path)))
+        Ok(Some(self.beside(key).filter(|_| !path.exists()).unwrap_or(path)))
+    }
+
+    /// Returns a warning for each file of the working directory that hides another one beside the configuration.
+    pub fn hidden_files(&self) -> Vec<String> {
+        let keys = self.0.iter().filter(|(key, _)| key.ends_with("_file") || key.ends_with("key_directory"));
+        keys.filter_map(|(key, (path, _))| {
+            let (used, hidden) = (Path::new(path).canonicalize().ok()?, self.beside(key)?.canonicalize().ok()?);
+            (used != hidden).then(|| {
+                format!("{key} is {} in the working directory, so {} is not read", used.display(), hidden.display())
+            })
+        })
+        .collect()
+    }
+
+    /// Returns the path of an option relative to the file that sets it, if that path exists.
+    fn beside(&self, key: &str) -> Option<PathBuf> {
+        let (path, Origin::File(config)) = self.raw(key) else { return None };
+        Some(Path::new(config).parent()?.join(path)).filter(|beside| beside.exists())
     }
 
     /// Returns the items of a list option.

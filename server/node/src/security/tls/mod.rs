@@ -144,11 +144,7 @@ impl Tls {
         let Some(certificates) = &self.certificates else { return Vec::new() };
         let mut warnings: Vec<_> =
             certificates.refused().map(|error| format!("a changed file is not used: {error}")).collect();
-        warnings.extend(certificates.remaining().filter_map(|(file, seconds)| match seconds.div_euclid(DAY_SECONDS) {
-            ..0 => Some(format!("a certificate in {file} has expired; renew it")),
-            days @ 0..WARNING_DAYS => Some(format!("a certificate in {file} expires in {days} days; renew it")),
-            _ => None,
-        }));
+        warnings.extend(self.expiry_warnings());
         if self.allows_plain {
             let open: usize = self.plain().iter().map(|(_, count)| count.open()).sum();
             warnings.push(format!(
@@ -156,6 +152,17 @@ impl Tls {
             ));
         }
         warnings
+    }
+
+    /// Returns a warning for each file with a certificate that has expired, or expires soon.
+    pub fn expiry_warnings(&self) -> Vec<String> {
+        let remaining = self.certificates.iter().flat_map(Certificates::remaining);
+        let warning = |(file, seconds): (&str, i64)| match seconds.div_euclid(DAY_SECONDS) {
+            ..0 => Some(format!("a certificate in {file} has expired; renew it")),
+            days @ 0..WARNING_DAYS => Some(format!("a certificate in {file} expires in {days} days; renew it")),
+            _ => None,
+        };
+        remaining.filter_map(warning).collect()
     }
 
     /// Writes the metrics of certificates and plain connections.
