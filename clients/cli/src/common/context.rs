@@ -21,6 +21,8 @@ pub struct Context {
     pub client: Client,
     /// The addresses as the user gave them, separated by commas.
     pub addresses: String,
+    /// The path of the access file.
+    pub access: Option<std::path::PathBuf>,
     pub namespace: String,
     pub out: Output,
     /// The time limit of a long operation.
@@ -56,7 +58,14 @@ impl Context {
             .map_err(|error| Failure::from(error).or_hint(hint))?;
         let addresses = global.address.clone().unwrap_or_else(|| client.endpoints().join(","));
         let patience = global.timeout.unwrap_or(PATIENCE);
-        Ok(Context { client, addresses, namespace: global.namespace.clone(), out, patience })
+        Ok(Context {
+            client,
+            addresses,
+            access: global.access.clone(),
+            namespace: global.namespace.clone(),
+            out,
+            patience,
+        })
     }
 
     /// Returns the status of the cluster from a member. Fails if only nodes that are not members respond.

@@ -16,6 +16,7 @@ use crate::common::output::{remark, warn};
 use crate::common::plural::plural;
 use crate::common::table::{Table, clean};
 use crate::operations::copies;
+use crate::operations::setup::founders;
 
 /// The time limit of one attempt to make a move. A node responds sooner, even if the move takes longer.
 const ATTEMPT: Duration = Duration::from_secs(20);
@@ -141,6 +142,7 @@ async fn lowering(context: &Context, wanted: Option<u32>) -> Result<Option<Strin
 pub async fn add(context: &mut Context, node: u64, addresses: Addresses) -> Result<(), Failure> {
     let answer = copies::watch(context, context.patient().add_node(addresses.request(node))).await?;
     answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
+    founders::retire(context);
     let count = votes(&answer.partitions, node);
     let next = if count == 0 { "; `bosingak cluster rebalance --apply` gives it its share" } else { "" };
     context.out.print(&answer, &format!("node {node} votes in {}{next}", plural(count, "partition")))
@@ -162,6 +164,7 @@ pub async fn remove(context: &mut Context, options: Remove) -> Result<(), Failur
     if answer.partitions.iter().any(|partition| (1..wanted as usize).contains(&partition.voters.len())) {
         warn(context.out.format, &format!("fewer than {wanted} nodes store each partition until you add a node"));
     }
+    founders::retire(context);
     advise_retirement(context, node);
     context.out.print(&answer, &format!("node {node} is removed from {}", plural(answer.partitions.len(), "partition")))
 }
@@ -218,6 +221,7 @@ pub async fn replace(context: &mut Context, options: Replace) -> Result<(), Fail
         advise_retirement(context, node);
     }
     answer.warnings.iter().for_each(|warning| warn(context.out.format, &clean(warning)));
+    founders::retire(context);
     let partitions = plural(votes(&answer.partitions, new), "partition");
     // A repeated command cannot be distinguished from a mistyped number, so neither reports a replacement.
     let outcome = match member(node) {

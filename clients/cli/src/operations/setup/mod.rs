@@ -1,5 +1,6 @@
 //! `bosingak setup`: writes all files for a cluster with TLS and API keys.
 
+pub mod founders;
 mod node;
 mod plan;
 

@@ -1,0 +1,75 @@
+//! Turns the initial members in a folder of `setup` into joining nodes, once their cluster has grown.
+//!
+//! An initial member with an empty disk asks only the nodes in its `cluster.members`, so it could bootstrap a second
+//! cluster. `setup` cannot make this change when it adds a node, because the first cluster may not have started yet.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use super::CONFIG;
+use super::plan::{self, Plan};
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::output::{remark, warn};
+
+/// Updates the folder of the access file, if `setup` wrote it. The cluster must just have changed its members, which
+/// proves that it exists.
+pub fn retire(context: &Context) {
+    let Some(dir) = context.access.as_deref().and_then(Path::parent) else { return };
+    let format = context.out.format;
+    let report = |path: &Path| {
+        let path = path.display();
+        remark(format, &format!("{path} now has `join = \"true\"`; make the same change in the node's own copy"));
+    };
+    if let Err(failure) = update(dir, report) {
+        warn(format, &format!("the initial members in the folder of `setup` were not updated: {}", failure.message()));
+    }
+}
+
+fn update(dir: &Path, report: impl Fn(&Path)) -> Result<(), Failure> {
+    let is_outgrown = |plan: &Plan| plan.nodes.iter().any(|it| it.joins) && plan.nodes.iter().any(|it| !it.joins);
+    let Some(mut plan) = Plan::read(dir)?.filter(is_outgrown) else { return Ok(()) };
+    let about = |path: &Path, error: std::io::Error| Failure::error(format!("{}: {error}", path.display()));
+    for node in plan.nodes.iter_mut().filter(|node| !node.joins) {
+        node.joins = true;
+        let path = dir.join(format!("node-{}", node.id)).join(CONFIG);
+        let text = match input::file::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            text => text.map_err(|error| about(&path, error))?,
+        };
+        if let Some(text) = joining(&text) {
+            // Writing in place keeps the owner and the mode, so a node that uses this file can still read it.
+            fs::write(&path, text).map_err(|error| about(&path, error))?;
+            report(&path);
+        }
+    }
+    let path = dir.join(plan::FILE);
+    fs::write(&path, plan.text()?).map_err(|error| about(&path, error))
+}
+
+/// Replaces the list of members in a configuration. Returns `None` if it has none, or an edit has made that unsafe.
+fn joining(config: &str) -> Option<String> {
+    let start = config.find("\nmembers = [")? + 1;
+    // An IPv6 address has brackets too.
+    config[start..].match_indices(']').find_map(|(end, _)| {
+        let text = format!("{}join = \"true\"{}", &config[..start], &config[start + end + 1..]);
+        text.parse::<toml::Table>().is_ok().then_some(text)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_list_of_members_is_replaced() {
+        let config = |line: &str| format!("[cluster]\n{line} # ours\n\n[tls]\nmode = \"on\"\n");
+        for members in ["members = [\"1=a:1/a:2\"]", "members = [\n  \"1=[::1]:1/[::1]:2\",\n]"] {
+            assert_eq!(joining(&config(members)), Some(config("join = \"true\"")));
+        }
+        for other in ["join = \"true\"", "# members = []", "join = \"false\"\nmembers = []"] {
+            assert_eq!(joining(&config(other)), None);
+        }
+    }
+}
