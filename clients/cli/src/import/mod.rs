@@ -10,11 +10,13 @@ mod tests;
 mod triggers;
 mod verdicts;
 
+use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
 use client::{Client, Error, Reason, Repeat};
 use futures::StreamExt;
 use jiff::{SignedDuration, Timestamp};
+use proto::v1::{BulkAction, BulkChange, PreviewBulkRequest, TriggerFilter};
 use tables::import::columns::Field;
 use tables::import::due::Due;
 use tables::import::entry::{Entry, Outcome, Verdict, time_warnings};
@@ -48,6 +50,11 @@ trait Kind: Rows {
         request: &mut Self::Request,
         ahead: SignedDuration,
     ) -> Result<Option<String>, Error>;
+
+    /// Returns the topic of a request, if it has one.
+    fn topic(_: &Self::Request) -> Option<&str> {
+        None
+    }
 
     /// Returns a warning about the results, if one is needed.
     fn warning(_: &[Entry]) -> Option<String> {
@@ -151,12 +158,37 @@ async fn check<K: Kind>(
             None => new.push((due, entry, request)),
         }
     }
+    let (mut denials, mut can_ask) = (BTreeMap::new(), true);
     for (due, entry, request) in new {
+        if let Some(topic) = K::topic(request) {
+            if can_ask && !denials.contains_key(topic) {
+                // The import does not depend on this call, so it continues after an error.
+                let answer = denial(client, topic).await;
+                can_ask = answer.is_ok();
+                denials.insert(topic.to_owned(), answer.ok().flatten());
+            }
+            if let Some(Some(why)) = denials.get(topic) {
+                entry.set((Outcome::Wrong, why.clone()));
+                continue;
+            }
+        }
         if let Some(mistake) = kind.check_new(client, request, due.timestamp().duration_since(now)).await? {
             entry.set((Outcome::Wrong, mistake));
         }
     }
     Ok(())
+}
+
+/// Returns the reason why the key may not schedule in a topic. A preview needs the same right, and changes nothing.
+async fn denial(client: &Client, topic: &str) -> Result<Option<String>, Error> {
+    // No trigger is due in the first second of 1970.
+    let due_to = Some(prost_types::Timestamp { seconds: 1, nanos: 0 });
+    let filter = Some(TriggerFilter { topic: topic.to_owned(), due_to, ..Default::default() });
+    let change = Some(BulkChange { action: BulkAction::Cancel.into(), filter, ..Default::default() });
+    match client.send(PreviewBulkRequest { change, ..Default::default() }).await {
+        Err(error) if error.reason() == Some(&Reason::PermissionDenied) => Ok(Some(error.to_string())),
+        answer => answer.map(|_| None),
+    }
 }
 
 /// Returns this machine's time, or the cluster's time if that is later, as with a virtual clock.

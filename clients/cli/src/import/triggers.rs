@@ -35,6 +35,10 @@ impl Kind for Triggers {
         Ok(self.check_due(ahead).map(String::from))
     }
 
+    fn topic(request: &ScheduleRequest) -> Option<&str> {
+        Some(&request.topic)
+    }
+
     async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<Verdict, Error>> {
         let count = requests.len();
         let answers = client.batch_schedule(requests).await.unwrap_or_else(|error| vec![Err(error); count]);

@@ -1,10 +1,10 @@
 //! `bosingak trigger explain`: shows why a trigger is waiting, and suggests commands.
 
-use client::Client;
+use client::{Client, Reason};
 use futures::StreamExt;
 use proto::v1::{
-    GetRequest, GetTopicRequest, ListBacklogRequest, ListRequest, TopicBacklog, TopicLimits, Trigger, TriggerFilter,
-    TriggerState,
+    GetRequest, GetTopicRequest, ListBacklogRequest, ListCampaignsRequest, ListRequest, TopicBacklog, TopicLimits,
+    Trigger, TriggerFilter, TriggerState,
 };
 
 use super::links;
@@ -74,14 +74,19 @@ async fn first_obstacle(client: &Client, trigger: &Trigger) -> Result<Option<Tri
 /// Returns the findings for a trigger that no other one blocks.
 async fn unblocked(client: &Client, trigger: &Trigger) -> Result<Vec<Finding>, Failure> {
     let (topic, partition) = (trigger.topic.clone(), trigger.receipt.as_ref().map(|receipt| receipt.partition));
-    let mut backlog = client.send(ListBacklogRequest { topic: topic.clone(), partition, ..Default::default() }).await?;
+    let mut backlog =
+        match client.send(ListBacklogRequest { topic: topic.clone(), partition, ..Default::default() }).await {
+            Err(error) if error.reason() == Some(&Reason::PermissionDenied) => {
+                return Ok(for_marketer(client, trigger).await);
+            }
+            backlog => backlog?,
+        };
     // Internal topics cannot be read, and have no limits.
     let limits =
         client.get_topic(GetTopicRequest { name: topic, ..Default::default() }).await.ok().and_then(|it| it.limits);
-    let now = backlog.as_of.unwrap_or_default();
-    let is_due = trigger.retry_at.or(trigger.due).is_some_and(|at| (at.seconds, at.nanos) <= (now.seconds, now.nanos));
+    let is_due = is_due_at(trigger, backlog.as_of.unwrap_or_default());
     let mut findings = vec![state(trigger, is_due)];
-    if matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) && !trigger.delivered {
+    if is_waiting(trigger) {
         findings.extend(obstacles(&backlog.topics.pop().unwrap_or_default(), &limits.unwrap_or_default(), is_due));
     }
     if trigger.blocks_others {
@@ -89,6 +94,32 @@ async fn unblocked(client: &Client, trigger: &Trigger) -> Result<Vec<Finding>, F
         findings.push(Finding { text, command: command(trigger, "dead-letter drop") });
     }
     Ok(findings)
+}
+
+/// Returns the findings for a key that may read a trigger and its topic's campaigns, but not the backlog.
+async fn for_marketer(client: &Client, trigger: &Trigger) -> Vec<Finding> {
+    let has_fired = trigger.state() == TriggerState::Fired && trigger.retry_at.is_none();
+    let mut findings = vec![state(trigger, has_fired || is_due_at(trigger, std::time::SystemTime::now().into()))];
+    if is_waiting(trigger) {
+        let topic = &trigger.topic;
+        let request = ListCampaignsRequest { topic: topic.clone(), page_size: 1, ..Default::default() };
+        let mut add = |text| findings.push(Finding { text, command: String::new() });
+        match client.send(request).await.map(|mut answer| answer.topics.pop().unwrap_or_default()) {
+            Ok(found) if found.paused => add(format!("{topic} is paused")),
+            Ok(found) if !found.has_executor => add(format!("no executor is connected for {topic}")),
+            Ok(_) => {}
+            Err(error) => add(format!("the state of {topic} is unknown: {error}")),
+        }
+    }
+    findings
+}
+
+fn is_due_at(trigger: &Trigger, now: prost_types::Timestamp) -> bool {
+    trigger.retry_at.or(trigger.due).is_some_and(|at| (at.seconds, at.nanos) <= (now.seconds, now.nanos))
+}
+
+fn is_waiting(trigger: &Trigger) -> bool {
+    matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) && !trigger.delivered
 }
 
 /// Returns the command line that applies `verb` to a trigger.
