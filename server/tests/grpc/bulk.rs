@@ -329,3 +329,23 @@ async fn a_trigger_that_is_blocked_behind_the_cursor_is_found() {
     let states = [one.get("{k}1").await.state(), one.get("{k}2").await.state()];
     assert_eq!(states, [v1::TriggerState::Cancelled, v1::TriggerState::Scheduled]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trigger_that_is_unblocked_during_the_preview_is_counted_once() {
+    let world = World::without_executors(|config| config.partitions = 1).await;
+    let one = &world.one;
+    pause(one, TOPIC).await;
+    schedule_all(&one.channel, (0..600).map(|number| keyed("k", number, 0))).await;
+    let mut client = BulkServiceClient::new(one.channel.clone());
+    let change =
+        v1::BulkChange { action: BulkAction::Cancel.into(), filter: Some(of_topic(TOPIC)), ..Default::default() };
+    let preview = v1::PreviewBulkRequest { change: Some(change), ..Default::default() };
+    let mut request = tonic::Request::new(preview.clone());
+    request.metadata_mut().insert("bosingak-forwarded", "1".parse().unwrap());
+    let first = client.preview_bulk(request).await.unwrap().into_inner();
+    world.advance(1).await;
+    one.scheduler().cancel(v1::CancelRequest { id: "{k}0".into(), ..Default::default() }).await.unwrap();
+    let rest = v1::PreviewBulkRequest { page_token: first.next_page_token, ..preview };
+    let rest = client.preview_bulk(rest).await.unwrap().into_inner();
+    assert_eq!((first.topics[TOPIC], rest.topics[TOPIC]), (500, 99));
+}

@@ -172,7 +172,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         _ => parts.push(format!("{} had fired", sum.fired)),
     }
     if let Some(count) = count {
-        parts.push(format!("{} were changed already", count.saturating_sub(total + sum.fired + sum.outstanding)));
+        // A trigger that has ended since the preview has no labels, so the filter may not find it.
+        parts.push(format!("{} had changed or ended", count.saturating_sub(total + sum.fired + sum.outstanding)));
     } else if total > sum.changed {
         parts[0] += &format!(" ({} of them by earlier calls)", total - sum.changed);
     }

@@ -5,7 +5,7 @@ use node::error::Error;
 use node::wire;
 use proto::v1;
 use rpc::calls::Anywhere;
-use scheduler::read::{self, ListQuery};
+use scheduler::read::{self, ListQuery, TriggerView};
 
 use super::plan::{Action, Plan, Verdict};
 use super::token::{Mark, Token};
@@ -65,7 +65,9 @@ impl BulkHandler {
         }
         let mut answer = v1::PreviewBulkResponse::default();
         for view in page.items {
-            match plan.judge(&view, &at.marks[at.partition as usize]) {
+            let mark = &at.marks[at.partition as usize];
+            match plan.judge(&view, mark) {
+                Verdict::Change | Verdict::Fired if may_be_counted(&view, mark) => {}
                 // A trigger that fired during the preview is counted, because the change will count it as fired.
                 Verdict::Change | Verdict::Fired => {
                     plan.check_paused(partition, &view)?;
@@ -97,4 +99,11 @@ impl BulkHandler {
         }
         Ok(answer)
     }
+}
+
+/// Returns whether an earlier page may have counted a trigger in the blocked lane, which a list reads first.
+fn may_be_counted(view: &TriggerView, mark: &Mark) -> bool {
+    // A trigger that had to wait is due one millisecond after it was unblocked.
+    let has_waited = view.content.as_ref().is_some_and(|content| content.blocked_ms > 0);
+    has_waited && view.due.as_millis().saturating_sub(1) > mark.time && mark.counted() > 0
 }
