@@ -9,9 +9,14 @@ use crate::text::plain;
 /// The default time zone.
 pub const HOME: &str = "Asia/Seoul";
 
-/// Parses an RFC 3339 timestamp.
+/// Parses an RFC 3339 timestamp. The type ends 26 hours before the year 9999 does. Callers use those hours to mean "no
+/// end", so they become the last second of the type.
 pub fn moment(given: &str) -> Option<Timestamp> {
-    plain(given).parse().ok()
+    let text = plain(given);
+    text.parse().ok().or_else(|| {
+        format!("9998-12-{}", text.strip_prefix("9999-12-")?).parse::<Timestamp>().ok()?;
+        Timestamp::from_second(Timestamp::MAX.as_second()).ok()
+    })
 }
 
 /// Like [`moment`], for what a person has typed. `2027-02-14 14:00-16:00` is a range of times, not a timestamp with the

@@ -173,3 +173,14 @@ proptest! {
         let _ = (link::token(&given), contact::phone(&given), contact::email(&given), time::local(&given), number::won(&given));
     }
 }
+
+#[test]
+fn the_end_of_the_year_9999_is_a_timestamp() {
+    let last = time::moment("9999-12-30T22:00:00Z").expect("the last second of the type");
+    for given in ["9999-12-31T23:59:59Z", "9999-12-31T23:59:59.9999999+09:00"] {
+        assert_eq!(time::moment(given), Some(last), "{given}");
+    }
+    for given in ["9999-12-32T00:00:00Z", "9999-12-31T23:59:59", "9999-12-31"] {
+        assert_eq!(time::moment(given), None, "{given}");
+    }
+}
