@@ -29,6 +29,8 @@ class Calls(unittest.TestCase):
             self.assertEqual((made.due, found.due, found.generation), (due, due, made.generation))
             self.assertEqual((found.id, found.payload, found.shard_key, found.priority), (id, b"\xff\x00", "k", "high"))
         self.assertEqual(len(list(client.list(labels={"이름": "a=b&c"}))), 2)
+        with self.assertRaisesRegex(bosingak.InvalidError, "labels"):
+            list(client.list(labels={"이름=a": "b&c"}))
         stored = ask("GET", "triggers?topic=whole")["triggers"][0]
         retry = [stored["retry"][name] for name in ("maxAttempts", "initialBackoff", "maxBackoff")]
         self.assertEqual((retry, stored["late"]), ([2, "0.250s", "5400s"], {"skipWhenLaterThan": "60s"}))

@@ -257,10 +257,13 @@ def content(given: Mapping[str, Any], known: Collection[str] = Content.__annotat
 def query(given: Filter) -> Json:
     refuse_unknown(given, Filter.__annotations__)
     state, start, end = given.get("state") or [], given.get("due_from"), given.get("due_to")
+    labels = given.get("labels") or {}
+    if any("=" in str(key) for key in labels):
+        raise invalid("labels", 'expected keys without "=", which a filter cannot express')
     return {
         "topic": given.get("topic"),
         "state": [state] if isinstance(state, str) else list(state),
-        "label": [f"{key}={value}" for key, value in (given.get("labels") or {}).items()],
+        "label": [f"{key}={value}" for key, value in labels.items()],
         "dueFrom": start and moment("due_from", start),
         "dueTo": end and moment("due_to", end),
         "blocked": "true" if given.get("blocked") else None,

@@ -30,8 +30,9 @@ public final class TriggerQuery {
         return set("state", List.of(states));
     }
 
-    /** Selects triggers that have the label. */
+    /** Selects triggers that have the label. The key must not contain {@code =}. */
     public TriggerQuery label(String key, String value) {
+        Checks.require(!key.contains("="), "labels", "a key without \"=\", which a filter cannot express", key);
         labels.add(key + "=" + value);
         return this;
     }

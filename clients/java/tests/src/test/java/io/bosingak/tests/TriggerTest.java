@@ -209,6 +209,7 @@ class TriggerTest {
                 query -> query.stream().map(Trigger::id).sorted().toList();
         assertEquals(List.of("a", "b"), ids.apply(client.list().topic("t")));
         assertEquals(List.of("a"), ids.apply(client.list().label("k", "a&b =c")));
+        assertInvalid("labels", () -> client.list().label("k=a&b ", "c"));
         assertEquals(
                 List.of("c"), ids.apply(client.list().state(Trigger.State.CANCELLED, Trigger.State.DEAD_LETTERED)));
         assertEquals(List.of("a"), ids.apply(client.list().topic("t").dueTo(due.plusMillis(1))));
