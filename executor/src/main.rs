@@ -32,7 +32,7 @@ const VERSION: &str = match option_env!("BOSINGAK_BUILD_VERSION") {
 /// running jobs, as --drain-timeout does. SIGHUP reloads the files of --gift, --header and --sign-key-file.
 ///
 /// Exit codes: 0 after a clean stop; 1 after an error, if work was left unfinished or unreported, or if the executor
-/// never connected; 2 for wrong usage.
+/// never connected; 2 for wrong usage. An unusable file, header or metrics port is an error.
 #[derive(Parser)]
 #[command(name = "bosingak-executor", version = VERSION)]
 struct Args {
@@ -54,7 +54,20 @@ struct Args {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<ExitCode> {
-    let args = Args::parse();
+    match work(Args::parse()).await {
+        Err(error) if is_usage(&error) => Args::command().error(clap::error::ErrorKind::InvalidValue, error).exit(),
+        result => result,
+    }
+}
+
+/// Returns whether an argument is wrong. The service is not restarted then, so this excludes the arguments that may
+/// name a file or a port, which can become available later.
+fn is_usage(error: &anyhow::Error) -> bool {
+    let is_permanent = |error: &executor::Error| !["gift", "header", "metrics", "sign_key_file"].contains(&error.field);
+    error.is::<client::Error>() || error.downcast_ref::<executor::Error>().is_some_and(is_permanent)
+}
+
+async fn work(args: Args) -> anyhow::Result<ExitCode> {
     let run = &args.worker.run;
     if run.exec.is_none() && run.http.is_none() && run.gift.is_none() {
         let kind = clap::error::ErrorKind::MissingRequiredArgument;

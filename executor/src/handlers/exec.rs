@@ -190,7 +190,8 @@ fn environment(delivery: &Delivery) -> Vec<(&'static str, String)> {
         ("BOSINGAK_NAMESPACE", delivery.namespace().to_owned()),
         ("BOSINGAK_ID", delivery.id().to_owned()),
         ("BOSINGAK_TOPIC", delivery.topic().to_owned()),
-        ("BOSINGAK_SHARD_KEY", delivery.shard_key().to_owned()),
+        // No variable can contain NUL.
+        ("BOSINGAK_SHARD_KEY", delivery.shard_key().replace('\0', "\u{fffd}")),
         ("BOSINGAK_PARTITION", delivery.partition().to_string()),
         ("BOSINGAK_GENERATION", delivery.generation().to_string()),
         ("BOSINGAK_ATTEMPT", delivery.attempt().to_string()),

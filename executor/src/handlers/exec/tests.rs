@@ -154,7 +154,7 @@ async fn a_job_gets_nothing_from_the_previous_one() {
         directory.path().display()
     );
     let handler = Exec::shell(format!(r#"if [ -z "$BOSINGAK_ID" ]; then {first}; else {second}; fi"#));
-    let (shard_key, traceparent, payload) = ("kim".into(), "00-1".into(), "unread".into());
+    let (shard_key, traceparent, payload) = ("kim\0".into(), "00-1".into(), "unread".into());
     let facts = proto::v1::Delivery { shard_key, traceparent, payload, ..Default::default() };
     assert_eq!(handler.handle(Delivery::from_proto(facts)).await, Outcome::Success);
     let outcome = tokio::time::timeout(Duration::from_secs(30), handler.handle(delivery(""))).await;
