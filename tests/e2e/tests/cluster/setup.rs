@@ -97,6 +97,14 @@ async fn setup_and_serve_make_a_cluster_that_can_grow() {
     shell.run("bosingak api-key new orders --role service --namespaces shop,mall --in shop", 0, &[]).await;
     let schedule = "bosingak --access shop/orders.access trigger schedule --topic t --in 1h -n";
     shell.until(&format!("{schedule} mall"), &[]).await;
+    shell.run("bosingak api-key new campaigns --role marketer --topics t --in shop", 0, &[]).await;
+    let marketer = "bosingak --access shop/campaigns.access";
+    shell.until(&format!("{marketer} trigger schedule --topic t --id own --in 1h"), &[]).await;
+    shell.until(&format!("{marketer} trigger explain own"), &["own is not due", "no executor"]).await;
+    fs::write(dir.path().join("rows.csv"), "id,due\na,2020-01-01 09:00\n").unwrap();
+    let import = format!("{marketer} import rows.csv --allow-past --dry-run --topic");
+    shell.until(&format!("{import} t"), &["1 ready"]).await;
+    shell.run(&format!("{import} other"), 2, &["1 wrong", "limited to"]).await;
     let before = contents(&shop);
     #[rustfmt::skip]
     let cases = [
@@ -108,6 +116,9 @@ async fn setup_and_serve_make_a_cluster_that_can_grow() {
         ("bosingak api-key new x --role service --topics t --in shop", 2, "--role executor"),
         ("bosingak api-key new x --role service --namespaces a/b --in shop", 2, "--namespaces"),
         ("bosingak --access shop/node-1/gift.key cluster status", 2, "expected an access file"),
+        ("bosingak-executor --access shop/operator.access --topic t --exec true --concurrency 0", 2, "concurrency"),
+        ("bosingak-executor --access shop/operator.access --topic t --http nonsense", 2, "http"),
+        ("bosingak-executor --access shop/operator.access --gift missing.toml", 1, "missing.toml"),
         ("bosingak setup shop --node 1=elsewhere", 2, "--renew"),
         ("bosingak setup shop --cluster other", 2, "as in the first run"),
         ("bosingak setup typo --renew", 2, "no setup.toml"),
@@ -128,11 +139,25 @@ async fn setup_and_serve_make_a_cluster_that_can_grow() {
     assert_eq!(fs::read(shop.join("node-4/keys.toml")).unwrap(), fs::read(shop.join("node-1/keys.toml")).unwrap());
     let _joiner = serve(4).await;
     shell.until(printed.lines().find(|line| line.contains("add-node")).unwrap(), &["node 4 votes"]).await;
+    // With an empty disk, the initial members would now wait to be added, also with a file that is written again.
+    fs::remove_file(shop.join("node-3/bosingakd.toml")).unwrap();
+    shell.run("bosingak setup shop", 0, &[]).await;
+    for node in 1..=3 {
+        let config = fs::read_to_string(shop.join(format!("node-{node}/bosingakd.toml"))).unwrap();
+        assert!(config.contains("join = \"true\"") && !config.contains("members"), "{config}");
+    }
+
+    let check = "bosingakd check --config shop/node-1/bosingakd.toml";
+    let long_ago = std::time::SystemTime::now() - std::time::Duration::from_secs(50 * 365 * 86_400);
+    let expired = tls::Authority::generate(long_ago).unwrap().pair().unwrap().certificate;
+    fs::write(dir.path().join("ca.pem"), fs::read_to_string(shop.join("ca.pem")).unwrap() + &expired).unwrap();
+    shell.run(check, 0, &["node-1/ca.pem is not read", "tls.ca_file has expired"]).await;
+    fs::remove_file(dir.path().join("ca.pem")).unwrap();
 
     fs::remove_file(shop.join("ca.key")).unwrap();
     shell.run("bosingak setup shop --renew", 1, &["ca.key", "put it back"]).await;
     fs::copy(shop.join("node-2/node.key"), shop.join("node-1/node.key")).unwrap();
-    shell.run("bosingakd check --config shop/node-1/bosingakd.toml", 78, &["does not match"]).await;
+    shell.run(check, 78, &["does not match"]).await;
 }
 
 #[tokio::test]
