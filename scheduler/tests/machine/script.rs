@@ -3,6 +3,8 @@
 //! Each case runs twice: once with every entry written before the next is applied, and once with all entries in one
 //! overlay.
 
+mod queries;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -13,11 +15,11 @@ use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
-use scheduler::read::{self, ListQuery};
 use scheduler::reply::{Outcome, Receipt, Refusal, Reply};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
+use self::queries::answer;
 use crate::machine::harness::{NAMESPACE, entry_at_level, request};
 use crate::machine::stock::Stock;
 
@@ -431,174 +433,5 @@ fn show_refusal(refusal: &Refusal) -> String {
         Refusal::Link { id, problem } => format!("link {id} {problem:?}"),
         Refusal::Invalid { field, .. } => format!("invalid {field}"),
         Refusal::Business(body) => format!("business {}", String::from_utf8_lossy(body)),
-    }
-}
-
-fn outcomes(words: &Words<'_>) -> Vec<Outcome> {
-    let one = |name: &str| match name {
-        "scheduled" => Outcome::Scheduled,
-        "fired" => Outcome::Fired,
-        "completed" => Outcome::Completed,
-        "cancelled" => Outcome::Cancelled,
-        "dead" => Outcome::DeadLettered,
-        "aborted" => Outcome::Aborted,
-        _ => panic!("state {name}"),
-    };
-    words.named.get("state").map(|names| names.split(',').map(one).collect()).unwrap_or_default()
-}
-
-fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machine<Stock>) -> String {
-    let words = Words::of(line, text);
-    match words.bare[0] {
-        "get" => match read::get(store, NAMESPACE, &words.id()).unwrap() {
-            None => "none".to_owned(),
-            Some(view) => format!(
-                "{} topic={} class={:?} failed={} created={} requested={} retry-at={} error={} content={}",
-                show_receipt(&view.receipt),
-                view.topic,
-                view.class,
-                view.attempt,
-                view.created.as_millis(),
-                view.requested_due.map_or("-".to_owned(), |due| due.as_millis().to_string()),
-                view.retry_at.map_or("-".to_owned(), |due| due.as_millis().to_string()),
-                if view.last_error.is_empty() { "-".to_owned() } else { view.last_error.replace(' ', "-") },
-                if view.content.is_some() { "yes" } else { "no" },
-            ),
-        },
-        "list" => list(&words, store),
-        "delivery" => {
-            let view = read::get(store, NAMESPACE, &words.id()).unwrap().unwrap();
-            let content = view.content.unwrap();
-            let key = content.idempotency_key("ns", &view.id, view.generation);
-            let no_effect = content.progress.as_ref().is_some_and(|progress| progress.no_effect);
-            format!("key={key} alone={} no-effect={no_effect}", content.runs_alone())
-        }
-        "max-run" => machine.topics().find(NAMESPACE, &words.id()).unwrap().settings.max_run_ms.to_string(),
-        "dead" => {
-            let mut ids = Vec::new();
-            let mut after = None;
-            loop {
-                let limit = words.number("limit", 100) as usize;
-                let topic = words.named.get("topic").map(|topic| (*topic).to_owned());
-                let query = ListQuery { topic, limit, ..ListQuery::of_dead_letters(NAMESPACE) };
-                let page = read::list_by_time(store, &query, after, usize::MAX).unwrap();
-                assert!(page.items.len() <= limit);
-                ids.extend(page.items.into_iter().map(|view| view.id));
-                after = page.next;
-                if after.is_none() {
-                    return ids.join(" ");
-                }
-            }
-        }
-        "due" => {
-            let after = words.named.get("after").map_or(Position::MIN, |value| words.position(value));
-            let up_to = Position::end_of(Timestamp::MAX);
-            let rows =
-                read::due_rows(store, words.lane(machine), after, up_to, words.number("limit", 100) as usize, 1 << 20)
-                    .unwrap();
-            let mut shown: Vec<_> = rows.rows.iter().map(|row| format!("{}/{}", row.id, row.attempt)).collect();
-            if let Some(next) = rows.next {
-                shown.push(format!("next={}", show_position(next)));
-            }
-            shown.join(" ")
-        }
-        "held" => {
-            let positions = read::due_positions(
-                store,
-                words.lane(machine),
-                Position::MIN,
-                Position::end_of(machine.watermark()),
-                100,
-            );
-            positions.unwrap().into_iter().map(show_position).collect::<Vec<_>>().join(" ")
-        }
-        "ended" => {
-            let positions = read::ended_positions(store, words.lane(machine), Position::MIN, 100);
-            positions.unwrap().into_iter().map(show_position).collect::<Vec<_>>().join(" ")
-        }
-        "lane" => {
-            let lane = read::lane(store, words.lane(machine)).unwrap();
-            assert_eq!(lane, machine.topics().lane(words.lane(machine)), "line {line}: the mirror differs");
-            let released = lane.released.map_or("all".to_owned(), show_position);
-            format!(
-                "floor={} forgotten={} released={released}",
-                show_position(lane.floor),
-                show_position(lane.forgotten)
-            )
-        }
-        "counts" => {
-            let topic = read::find_topic(store, NAMESPACE, &words.id()).unwrap().unwrap();
-            let counts = read::topic_counts(store, topic.id).unwrap();
-            format!(
-                "scheduled={} fired={} retrying={} dead={} completed={}",
-                counts.scheduled, counts.fired, counts.retrying, counts.dead_lettered, counts.completed_total
-            )
-        }
-        "minutes" => {
-            let counts = read::minute_counts(store).unwrap();
-            let shown: Vec<_> = counts
-                .iter()
-                .map(|count| format!("{}/{:?}={}", count.minute.as_millis(), count.lane.class(), count.count))
-                .collect();
-            shown.join(" ")
-        }
-        "dues" => {
-            let (from, to) = (words.number("from", 0), words.number("to", u64::MAX));
-            let counts = read::count_dues(store, Timestamp::from_millis(from), Timestamp::from_millis(to)).unwrap();
-            let shown: Vec<_> = counts
-                .iter()
-                .map(|(due, lane, count)| format!("{}/{:?}={count}", due.as_millis(), lane.class()))
-                .collect();
-            shown.join(" ")
-        }
-        "topics" => read::topics(store)
-            .unwrap()
-            .iter()
-            .map(|topic| format!("{}/{}", topic.name, topic.version))
-            .collect::<Vec<_>>()
-            .join(" "),
-        "rows" => {
-            let tag = u8::from_str_radix(&words.id(), 16).unwrap();
-            let mut count = 0;
-            let mut visit = |_: &[u8], _: &[u8]| {
-                count += 1;
-                std::ops::ControlFlow::Continue(())
-            };
-            store.scan(&[tag], &[tag + 1], &mut visit).unwrap();
-            count.to_string()
-        }
-        other => panic!("line {line}: question {other}"),
-    }
-}
-
-fn list(words: &Words<'_>, store: &dyn Read) -> String {
-    let label = words.named.get("label").and_then(|value| value.split_once(':'));
-    let query = ListQuery {
-        namespace: NAMESPACE.into(),
-        topic: words.named.get("topic").map(|&name| name.to_owned()),
-        states: outcomes(words),
-        due_from: words.named.get("from").map(|value| Timestamp::from_millis(words.parse(value))),
-        due_to: words.named.get("to").map(|value| Timestamp::from_millis(words.parse(value))),
-        labels: label.map(|(key, value)| Label { key: key.into(), value: value.into() }).into_iter().collect(),
-        limit: words.number("limit", 100) as usize,
-        bytes: words.number("bytes", 1 << 20) as usize,
-        ..ListQuery::default()
-    };
-    let mut ids = Vec::new();
-    let mut after = None;
-    loop {
-        let page = read::list(store, &query, after).unwrap();
-        assert!(page.items.len() <= query.limit);
-        for view in page.items {
-            // List and get agree, except for the fields that runs do not store.
-            let same = read::get(store, NAMESPACE, &view.id).unwrap();
-            if let Some(same) = same.filter(|same| same.generation == view.generation) {
-                assert_eq!((&view.receipt, &view.content, view.lane), (&same.receipt, &same.content, same.lane));
-            }
-            ids.push(view.id);
-        }
-        let Some(next) = page.next else { return ids.join(" ") };
-        assert_eq!(read::Cursor::from_bytes(&next.to_bytes()), Some(next));
-        after = Some(next);
     }
 }
