@@ -172,6 +172,7 @@ impl Driver {
         self.dispatcher
             .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });
         self.dispatcher.set_share(now, id, topic.version, topic.share.as_deref());
+        self.dispatcher.set_former_leases(id, topic.former_leases);
         for class in Class::DELIVERED {
             let marks = lanes[class as usize];
             self.dispatcher.set_lane(LaneId::new(id, class), Marks { floor: marks.floor, released: marks.released });

@@ -10,8 +10,9 @@ use super::lanes::{Lane, next};
 use super::types::RowSource;
 use crate::command::Share;
 use crate::lane::Generation;
+use crate::record::FormerLeases;
 use crate::store::StoreError;
-use crate::time::{Timestamp, Uptime};
+use crate::time::{Delay, Timestamp, Uptime};
 
 /// The limits of one read.
 pub(super) const SCAN_ROWS: usize = 256;
@@ -68,30 +69,39 @@ impl Inherited {
     }
 
     /// Ends the count when its time has passed. The first call also limits it to the rows that had fired at `watermark`
-    /// and have not ended.
+    /// and have not ended, and prolongs it if one of them may have a former, longer lease.
     pub fn update(
         &mut self,
         now: Uptime,
         lanes: &[Lane],
+        former_leases: &FormerLeases,
+        lease_slack: Delay,
         watermark: Timestamp,
         source: &dyn RowSource,
     ) -> Result<(), StoreError> {
-        if now >= self.until {
-            self.count = 0;
-        }
         if self.count > 0 && !self.is_scanned {
             let (mut found, wanted) = (0, self.count as usize);
             for lane in lanes {
                 let (mut from, to) = (lane.marks.floor, lane.fired_to(watermark));
-                while found < wanted && from <= to {
+                while from <= to {
                     let mut rows = Vec::new();
                     let scanned = source.rows(lane.id, from, to, SCAN_ROWS, SCAN_BYTES, &mut rows)?;
                     found += rows.iter().filter(|row| !self.adopted.contains(&row.position.generation)).count();
-                    let Some(last) = scanned.last.filter(|_| scanned.more) else { break };
+                    let lease = rows.first().map(|oldest| former_leases.longest(oldest.position.due));
+                    if let Some(lease) = lease.filter(|lease| *lease > Delay::ZERO) {
+                        self.until = self.until.max(now.after(lease).after(lease_slack));
+                    }
+                    let Some(last) = scanned.last.filter(|_| scanned.more && (found < wanted || rows.is_empty()))
+                    else {
+                        break;
+                    };
                     from = next(last);
                 }
             }
             (self.count, self.is_scanned) = (found.min(wanted) as u32, true);
+        }
+        if now >= self.until {
+            self.count = 0;
         }
         self.end_if_complete();
         Ok(())

@@ -33,8 +33,8 @@ pub(super) struct Held {
     /// Whether another process took its executor's name while the stream was open. The holder may still be working, so
     /// only the deadline ends the lease.
     pub is_displaced: bool,
-    /// The length of the lease that the delivery stated, by which the executor times its extensions. Zero if an earlier
-    /// leader made the delivery.
+    /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
+    /// leader made the delivery, the longest that it can have stated.
     pub length: Delay,
     /// The time from which the topic's maximum run time counts.
     pub started: Uptime,
@@ -226,8 +226,8 @@ impl Dispatcher {
         (held.phase == Phase::Working && is_same && is_own).then_some(held)
     }
 
-    /// Returns when a lease that is granted now expires, for work that started at `started`. It lasts at least `length`,
-    /// because an executor does not learn that its topic's lease was lowered.
+    /// Returns when a lease that is granted now expires, for work that started at `started`. It lasts at least
+    /// `length`, because an executor does not learn that its topic's lease was lowered.
     pub(super) fn deadline(&self, now: Now, lane: LaneId, started: Uptime, length: Delay) -> Uptime {
         let lease = self.topics.get(&lane.topic()).map_or(Delay::ZERO, |topic| topic.lease());
         now.up.after(lease.max(length)).min(self.run_until(lane, started)).after(self.config.lease_slack)

@@ -58,6 +58,7 @@ pub use types::{
 pub use withdraw::Withdrawal;
 
 use crate::lane::{Class, Generation, LaneId, TopicId};
+use crate::record::FormerLeases;
 use crate::reply::Effect;
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Timestamp, Uptime};
@@ -135,6 +136,7 @@ pub struct Dispatcher {
 #[derive(Debug)]
 struct TopicState {
     info: Arc<Topic>,
+    former_leases: FormerLeases,
     /// Index into `namespaces`.
     namespace: usize,
     shards: assign::Shards,
@@ -316,6 +318,7 @@ impl Dispatcher {
         };
         let state = TopicState {
             info: Arc::new(topic),
+            former_leases: FormerLeases::default(),
             namespace,
             shards: assign::Shards::default(),
             lanes: Class::DELIVERED.map(lane),
@@ -332,6 +335,13 @@ impl Dispatcher {
         };
         self.topics.insert(id, state);
         self.regroup(id);
+    }
+
+    /// Sets the leases that a topic had before they were lowered. Call it after each [`Self::set_topic`].
+    pub fn set_former_leases(&mut self, id: TopicId, leases: FormerLeases) {
+        if let Some(topic) = self.topics.get_mut(&id) {
+            topic.former_leases = leases;
+        }
     }
 
     /// Forgets an empty topic whose number was reused.

@@ -217,7 +217,9 @@ impl Dispatcher {
         }
         // A new leader does not know when the work started, so its maximum run time counts from the adoption.
         let known = self.leases.get(lease.generation);
-        let (started, length) = known.map_or((now.up, Delay::ZERO), |held| (held.started, held.length));
+        let topic = self.topics.get(&lane.topic());
+        let longest = topic.map_or(Delay::ZERO, |topic| topic.lease().max(topic.former_leases.longest(position.due)));
+        let (started, length) = known.map_or((now.up, longest), |held| (held.started, held.length));
         let progress = lease.progress.clone().or_else(|| self.working(lease)?.progress.clone());
         self.forget(now, lease.generation);
         let deadline = self.deadline(now, lane, started, length);

@@ -139,6 +139,7 @@ fn values_of_every_table(golden: &mut Golden) {
         deleted: false,
         namespace_paused: false,
         share: None,
+        former_leases: Default::default(),
         lanes,
     };
     golden.value("topic", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
@@ -248,6 +249,7 @@ fn pauses(golden: &mut Golden) {
         deleted: false,
         namespace_paused: true,
         share: None,
+        former_leases: Default::default(),
         lanes,
     };
     golden.value("topic-paused", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
@@ -381,6 +383,7 @@ fn shares(golden: &mut Golden) {
         deleted: false,
         namespace_paused: false,
         share: Some(Box::new(share)),
+        former_leases: Default::default(),
         lanes: Default::default(),
     };
     golden.value("topic-with-share", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
@@ -443,8 +446,12 @@ fn deletions(golden: &mut Golden) {
         deleted: true,
         namespace_paused: false,
         share: None,
+        former_leases: Default::default(),
         lanes: Default::default(),
     };
+    let mut lowered = Topic { deleted: false, ..topic.clone() };
+    lowered.former_leases.record(60_000, 30_000, Timestamp::from_millis(5_000));
+    golden.value("topic-with-former-lease", lowered, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
     golden.value("topic-deleted", topic, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
     golden.bytes("key-deleted-version", &keys::deleted_version());
     let decode = |kept: Bytes| decode_deleted_version(&kept).unwrap();

@@ -5,6 +5,7 @@
 
 pub mod campaign;
 mod error_group;
+mod former_leases;
 mod id;
 pub mod links;
 mod meta;
@@ -17,6 +18,7 @@ mod trigger;
 mod trigger_ref;
 
 pub use error_group::error_group;
+pub use former_leases::FormerLeases;
 pub use id::{IdRecord, Origin, Remembered, Stage, Tail};
 pub use meta::{Meta, Sweep};
 pub(crate) use meta::{decode_erased, decode_fired, decode_release, encode_erased, encode_fired, encode_release};

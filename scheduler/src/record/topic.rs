@@ -8,6 +8,7 @@ use crate::planted;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
+use super::former_leases::{FormerLease, FormerLeases};
 use super::{ALERT_TOPIC, FORMAT, Fields, corrupt, strip_format};
 
 /// A topic of this partition.
@@ -30,6 +31,7 @@ pub struct Topic {
     pub namespace_paused: bool,
     /// This partition's share of the limits. Absent unless the topic has had a limit at feature level 3.
     pub share: Option<Box<Share>>,
+    pub former_leases: FormerLeases,
     /// Indexed by class.
     pub lanes: [Lane; Class::COUNT],
 }
@@ -63,6 +65,8 @@ struct TopicRow {
     share: Option<Box<Share>>,
     #[prost(bool, tag = "8")]
     deleted: bool,
+    #[prost(message, repeated, tag = "9")]
+    former_leases: Vec<FormerLease>,
 }
 
 /// The topics outside `bosingak.*` that the server schedules into.
@@ -143,6 +147,7 @@ impl Topic {
             deleted: self.deleted,
             namespace_paused: self.namespace_paused,
             share: self.share.clone(),
+            former_leases: self.former_leases.0.clone(),
         };
         let mut value = vec![FORMAT];
         row.encode_raw(&mut value);
@@ -162,6 +167,7 @@ impl Topic {
             deleted: row.deleted,
             namespace_paused: row.namespace_paused,
             share: row.share,
+            former_leases: FormerLeases(row.former_leases),
             lanes: Default::default(),
         })
     }

@@ -201,6 +201,7 @@ mod tests {
             deleted: false,
             namespace_paused: false,
             share: None,
+            former_leases: Default::default(),
             lanes,
         }
     }

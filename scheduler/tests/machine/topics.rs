@@ -7,6 +7,7 @@ use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERV
 use scheduler::read;
 use scheduler::record::{Topic, default_settings};
 use scheduler::reply::{Outcome, Refusal, Reply};
+use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_CONTROL;
 
 use crate::machine::harness::{NAMESPACE, Partition, cancel, entry, entry_at_level, schedule};
@@ -135,4 +136,14 @@ fn only_newer_settings_and_pauses_bring_a_deleted_topic_back() {
         assert_eq!((topic.deleted, topic.is_paused(), topic.settings.concurrency_total), expected);
         assert_verified(&replica);
     }
+}
+
+#[test]
+fn a_deletion_that_lowers_the_lease_keeps_the_former_one() {
+    let mut replica = Partition::default();
+    let settings = Some(TopicSettings { lease_ms: 60_000, ..default_settings() });
+    let set = Kind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: "t".into(), version: 1, settings });
+    assert_eq!(refusals(replica.at(1_000, vec![set, trigger(NAMESPACE, "t"), delete("t", 2, 0)])), []);
+    let leases = stored(&replica, "t").unwrap().former_leases;
+    assert_eq!([1_000, 1_001].map(|due| leases.longest(Timestamp::from_millis(due)).as_millis()), [60_000, 0]);
 }

@@ -4,7 +4,8 @@ mod world;
 
 use std::collections::BTreeSet;
 
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
+use scheduler::record::default_settings;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FOURTH};
 use world::{LEASE_MS, World};
 
 /// Returns a cluster with these limits, whose leaders are past their grace period.
@@ -154,6 +155,43 @@ fn a_slot_that_is_not_accounted_for_waits_for_its_executor_and_not_for_a_lease()
     assert_eq!(world.deliveries.len(), 1);
     world.run(20);
     assert_eq!(world.deliveries.len(), 2);
+}
+
+#[test]
+fn work_from_before_a_lower_lease_keeps_the_longer_one_with_a_new_leader() {
+    // The new leader either adopts the lease, or keeps its slot for an executor that is absent.
+    for has_stream in [true, false] {
+        for (level, is_older, is_kept) in
+            [(LEVEL_FOURTH, true, true), (LEVEL_FOURTH, false, false), (LEVEL_CONTROL, true, false)]
+        {
+            let mut world = World::new(1, 1);
+            (world.level, world.job_ms) = (level, (LEASE_MS * 100, LEASE_MS * 100));
+            world.set_limits(1, 0);
+            // That has lowered the default lease, for which a new leader would wait too.
+            world.run(default_settings().lease_ms);
+            world.set_lease(LEASE_MS * 4);
+            if !is_older {
+                world.set_lease(1_000);
+                world.run(LEASE_MS * 4);
+            }
+            world.run(1_000);
+            world.schedule(0, 1);
+            world.run(10);
+            world.set_lease(1_000);
+            if is_older {
+                world.run(LEASE_MS * 3);
+            }
+            world.change_leader(0, 100);
+            (world.has_stream, world.has_poller) = (has_stream, !has_stream);
+            world.run(200);
+            world.lose_jobs();
+            world.job_ms = (20, 20);
+            world.run(LEASE_MS * 3);
+            assert_eq!(world.deliveries.len(), if is_kept { 1 } else { 2 }, "{has_stream} {level} {is_older}");
+            world.run(LEASE_MS * 3);
+            assert_eq!(world.deliveries.len(), 2, "{has_stream} {level} {is_older}");
+        }
+    }
 }
 
 #[test]

@@ -207,6 +207,11 @@ impl World {
         }
     }
 
+    pub fn set_lease(&mut self, lease_ms: u64) {
+        self.settings.lease_ms = lease_ms;
+        self.set_limits(self.settings.concurrency_total, self.settings.rate_per_second_total);
+    }
+
     pub fn schedule(&mut self, partition: usize, count: u64) {
         let trigger = |number| {
             let (namespace, topic, when) = ("shop".into(), "mail".into(), Some(When::At(self.now)));

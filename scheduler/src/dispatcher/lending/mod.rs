@@ -290,8 +290,9 @@ impl Dispatcher {
     /// Frees the slots that leases of earlier leaders cannot occupy.
     pub(super) fn update_inherited(&mut self, now: Uptime, source: &dyn RowSource) -> Result<(), StoreError> {
         for id in &self.lent {
-            if let Some(TopicState { lanes, lending: Some(lending), .. }) = self.topics.get_mut(id) {
-                lending.inherited.update(now, lanes, self.term.watermark, source)?;
+            if let Some(TopicState { lanes, former_leases, lending: Some(lending), .. }) = self.topics.get_mut(id) {
+                let slack = self.config.lease_slack;
+                lending.inherited.update(now, lanes, former_leases, slack, self.term.watermark, source)?;
             }
         }
         Ok(())

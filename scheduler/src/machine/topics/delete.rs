@@ -27,6 +27,7 @@ impl ApplyContext<'_, '_> {
         let mut settings = TopicSettings { pause_stamp, ..default_settings() };
         SetPause::of_topic(namespace, name, &topic.settings).update_topic(&mut settings);
         share::adapt(&mut topic, &settings, self.now);
+        topic.former_leases.record(topic.settings.lease_ms, settings.lease_ms, self.now);
         let id = topic.id;
         let deleted = !settings.paused && read::unfinished_count(self.overlay, id)? == 0;
         self.topics.replace(Topic { settings, version, deleted, idle: false, ..topic });

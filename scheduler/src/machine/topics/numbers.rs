@@ -54,6 +54,7 @@ impl ApplyContext<'_, '_> {
             deleted: false,
             namespace_paused,
             share: None,
+            former_leases: Default::default(),
             lanes: Default::default(),
         };
         if id.0 < number {

@@ -49,6 +49,9 @@ impl ApplyContext<'_, '_> {
             if level >= LEVEL_CONTROL {
                 share::adapt(topic, &settings, now);
             }
+            if level >= LEVEL_FOURTH {
+                topic.former_leases.record(topic.settings.lease_ms, settings.lease_ms, now);
+            }
             SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings).update_topic(&mut settings);
             topic.settings = settings;
             topic.version = command.version;

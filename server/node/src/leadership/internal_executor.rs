@@ -204,6 +204,7 @@ mod tests {
             deleted: false,
             namespace_paused: false,
             share: None,
+            former_leases: Default::default(),
             lanes,
         };
         let (before, after, read) = (Arc::default(), Arc::new(vec![topic]), AtomicBool::new(false));
