@@ -92,6 +92,22 @@ fn a_ticket_can_be_refunded_after_its_expiry_only_while_its_show_waits_for_a_new
 }
 
 #[test]
+fn a_ticket_does_not_expire_while_its_show_waits_for_a_new_date() {
+    for (level, is_valid) in [(LEVEL_CONTROL, false), (LEVEL_FOURTH, true)] {
+        let mut world = World::at_level(level);
+        world.put(vec![on(31)]).expect("put");
+        world.now = OPENS;
+        buy(&mut world, "order-1", 1);
+        world.put(vec![Item { starts_at: 0, refund_steps: Vec::new(), ..on(31) }]).expect("postponed");
+        world.now = march(40, 12, 0);
+        let order = world.order("order-1");
+        let state = order.voucher_state(&order.vouchers[0], Timestamp::from_millis(world.now), level);
+        assert_eq!(state, if is_valid { sale::VoucherState::Issued } else { sale::VoucherState::Expired });
+        assert_eq!(world.ask(using(&order, 1)).is_ok(), is_valid);
+    }
+}
+
+#[test]
 fn a_coupon_that_becomes_a_ticket_keeps_its_validity_and_its_refund() {
     let mut world = bought(product(5), 2);
     world.put(vec![Item { show: "sun".into(), ..on(5) }]).expect("dated");

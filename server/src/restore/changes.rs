@@ -137,7 +137,8 @@ pub(super) fn mark_key_lost(replica: &mut Restored, now: Timestamp, lost: &mut L
         replica.run_at(LEVEL_FOURTH, wrapped::<Recovery>(&namespace, &command))?;
     }
     Ok(recovery::each(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {
-        let issued = order.vouchers.iter().filter(|one| one.state(now) == VoucherState::Issued).count();
+        let states = order.vouchers.iter().map(|one| order.voucher_state(one, now, LEVEL_FOURTH));
+        let issued = states.filter(|state| *state == VoucherState::Issued).count();
         if issued > 0 {
             *lost.vouchers.entry(namespace).or_default().entry(order.sale).or_default() += issued;
         }

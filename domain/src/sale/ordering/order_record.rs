@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use crate::base::secret::Secret;
 use crate::base::subject;
@@ -172,6 +173,19 @@ impl Order {
         if voucher.holder.is_empty() { &self.user } else { &voucher.holder }
     }
 
+    /// Returns whether its show waits for a new date. Always false below feature level 4.
+    pub fn is_postponed(&self, level: u32) -> bool {
+        level >= LEVEL_FOURTH && self.terms.as_ref().is_some_and(Terms::is_postponed)
+    }
+
+    /// Returns the state of one of its vouchers at `now`. The tickets of a postponed show do not expire.
+    pub fn voucher_state(&self, voucher: &Voucher, now: Timestamp, level: u32) -> VoucherState {
+        match voucher.state(now) {
+            VoucherState::Expired if self.is_postponed(level) => VoucherState::Issued,
+            state => state,
+        }
+    }
+
     /// Returns whether vouchers can be shown for the order, even if they are revoked.
     pub fn has_vouchers(&self) -> bool {
         matches!(self.state(), OrderState::Completed | OrderState::Cancelled | OrderState::Refunded)
@@ -255,7 +269,7 @@ impl Voucher {
         self.uses.iter().rfind(|one| one.returned == 0)
     }
 
-    /// Returns the state at `now`.
+    /// Returns the state at `now` by its own expiry. [`Order::voucher_state`] also considers the show.
     pub fn state(&self, now: Timestamp) -> VoucherState {
         match self.used() {
             _ if self.revoked != 0 => VoucherState::Revoked,

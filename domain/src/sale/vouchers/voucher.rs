@@ -115,7 +115,7 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<Answered<A
         None => {}
     }
     let voucher = found.voucher();
-    match voucher.state(now) {
+    match found.order.voucher_state(voucher, now, cx.level()) {
         VoucherState::Issued => {}
         VoucherState::Used => {
             let used = Detail::at("usedAt", voucher.used().map_or(0, |used| used.at));

@@ -30,7 +30,8 @@ pub fn spend(run: &mut Run) {
     let amount_won = if held.value_won == 0 { 0 } else { run.rng.of(&[1, 700, balance_won, balance_won + 1]) };
     let is_new = !held.uses.contains_key(&request) && !held.returned.contains(&request);
     let is_covered = held.value_won == 0 || (1..=balance_won).contains(&amount_won);
-    let expected = is_new && is_covered && held.is_usable(run.now());
+    let is_postponed = run.model.orders[&id].had_start && run.model.items[2].starts_at == 0;
+    let expected = is_new && is_covered && if is_postponed { held.is_open() } else { held.is_usable(run.now()) };
     let command = UseVoucher {
         code: held.code.clone(),
         request: Bytes::from(vec![request; 16]),

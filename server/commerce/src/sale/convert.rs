@@ -10,19 +10,25 @@ use scheduler::time::Timestamp;
 use crate::times::{at, maybe_at};
 
 /// Converts an order for a list, which shows no codes.
-pub(super) fn order_without_codes(order: Order, now: Timestamp) -> v1::Order {
+pub(super) fn order_without_codes(order: Order, now: Timestamp, level: u32) -> v1::Order {
     // Only an index beyond the vouchers can fail.
-    self::order(order, now, "", None).unwrap_or_default()
+    self::order(order, now, level, "", None).unwrap_or_default()
 }
 
-/// Converts an order as of `now`. Voucher codes are included if `vault` is given.
-pub(super) fn order(order: Order, now: Timestamp, namespace: &str, vault: Option<&Vault>) -> Result<v1::Order, Error> {
+/// Converts an order as of `now` and this feature level. Voucher codes are included if `vault` is given.
+pub(super) fn order(
+    order: Order,
+    now: Timestamp,
+    level: u32,
+    namespace: &str,
+    vault: Option<&Vault>,
+) -> Result<v1::Order, Error> {
     // An order that is being paid already has codes, but its vouchers exist only once the payment succeeds.
     let vouchers = (0..order.vouchers.len()).filter(|_| order.has_vouchers());
     let vouchers = vouchers.map(|place| {
         // The buyer reads the order, and must not learn the code of a voucher that was passed on.
         let holder_id = order.vouchers[place].holder.clone();
-        let shown = voucher(&order, place, now, namespace, vault.filter(|_| holder_id.is_empty()));
+        let shown = voucher(&order, place, now, level, namespace, vault.filter(|_| holder_id.is_empty()));
         shown.map(|shown| v1::Voucher { holder_id, ..shown })
     });
     Ok(v1::Order {
@@ -65,6 +71,7 @@ pub(super) fn voucher(
     order: &Order,
     place: usize,
     now: Timestamp,
+    level: u32,
     namespace: &str,
     vault: Option<&Vault>,
 ) -> Result<v1::Voucher, Error> {
@@ -72,7 +79,9 @@ pub(super) fn voucher(
         .vouchers
         .get(place)
         .ok_or_else(|| Error::Internal(format!("order {} has no voucher {place}", order.id)))?;
-    let state = same_variant!(voucher.state(now), VoucherState => v1::VoucherState, [Issued, Used, Expired, Revoked]);
+    let state = order.voucher_state(voucher, now, level);
+    let has_no_expiry = state == VoucherState::Issued && order.is_postponed(level);
+    let state = same_variant!(state, VoucherState => v1::VoucherState, [Issued, Used, Expired, Revoked]);
     let sealed = voucher.code.as_ref().map(|code| &code.sealed[..]).unwrap_or_default();
     let code = vault.map(|vault| code(vault, namespace, &order.sale, &order.id, sealed));
     // Refunds before feature level 3 were recorded for the order only.
@@ -83,7 +92,7 @@ pub(super) fn voucher(
         forfeited_won: if voucher.revoked != 0 && are_refunds_known { voucher.balance_won() } else { 0 },
         code: code.unwrap_or_default(),
         state: state.into(),
-        expires_at: Some(at(voucher.expires_at)),
+        expires_at: (!has_no_expiry).then(|| at(voucher.expires_at)),
         seat: order.seats.get(place).cloned().unwrap_or_default(),
         value_won: voucher.value_won,
         balance_won: if voucher.revoked == 0 { voucher.balance_won() } else { 0 },

@@ -82,7 +82,7 @@ impl SaleHandler {
     async fn change_order(&self, at: At<'_>, kind: Kind) -> Result<v1::Order, Error> {
         let vault = self.node.gift_vault()?;
         let order = self.sale(at, kind).await?.answer.order.unwrap_or_default();
-        convert::order(order, at.partition.present(), at.namespace, Some(vault))
+        convert::order(order, at.partition.present(), at.partition.level_here(), at.namespace, Some(vault))
     }
 }
 

@@ -77,7 +77,7 @@ impl SaleHandler {
             // in time could appear to have failed.
             let now = replica.feed().watermark();
             if let Some(order) = replica.find_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
-                return convert::order(order, now, namespace, Some(self.node.gift_vault()?));
+                return convert::order(order, now, replica.level_here(), namespace, Some(self.node.gift_vault()?));
             }
         }
         Ok(self.ask(request, call).await?.order.unwrap_or_default())

@@ -204,7 +204,9 @@ async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), F
     });
     let (mut vouchers, more) = found.await?;
     // The server sorts each page only.
-    vouchers.sort_by_key(|one| one.voucher.as_ref().and_then(|voucher| voucher.expires_at).map(|at| at.seconds));
+    vouchers.sort_by_key(|one| {
+        one.voucher.as_ref().and_then(|voucher| voucher.expires_at).map_or(i64::MAX, |at| at.seconds)
+    });
     if context.out.is_json() {
         return context.out.list("vouchers", json::values(&vouchers)?, None);
     }
@@ -275,6 +277,7 @@ fn named<'a>(name: &'a str, id: &'a str) -> &'a str {
 fn describe(item: &str, voucher: &Voucher) -> String {
     let times = match voucher.used_at.filter(|_| voucher.state() == VoucherState::Used) {
         Some(at) => format!("at {}", timestamp::show(Some(at))),
+        None if voucher.expires_at.is_none() => "its show waits for a new date".to_owned(),
         None => format!("valid until {}", timestamp::show(voucher.expires_at)),
     };
     let parts: Vec<String> =

@@ -58,7 +58,13 @@ impl Lead<v1::PlaceOrderRequest> for SaleHandler {
         Ok(v1::PlaceOrderResponse {
             receipt: Some(convert::receipt(at.partition.number(), &answered)),
             replayed: answered.replayed,
-            order: Some(convert::order(order, at.partition.present(), at.namespace, Some(vault))?),
+            order: Some(convert::order(
+                order,
+                at.partition.present(),
+                at.partition.level_here(),
+                at.namespace,
+                Some(vault),
+            )?),
         })
     }
 }
@@ -91,7 +97,8 @@ impl Lead<v1::GetOrderRequest> for SaleHandler {
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let look = |rows: &dyn Read| sale::order(rows, at.namespace, &message.sale_id, &message.order_id);
         let found = at.partition.find(look).await?.ok_or_else(|| not_found(at.partition.number(), "order"))?;
-        let order = convert::order(found, at.partition.present(), at.namespace, Some(vault))?;
+        let order =
+            convert::order(found, at.partition.present(), at.partition.level_here(), at.namespace, Some(vault))?;
         Ok(v1::GetOrderResponse { order: Some(order) })
     }
 }
@@ -167,7 +174,7 @@ impl List for Orders {
             // A user's index also has other users' orders, whose vouchers were passed to this one.
             let is_own = self.user.is_empty() || order.user == self.user;
             let is_wanted = is_own && (self.sale.is_empty() || order.sale == self.sale);
-            is_wanted.then(|| convert::order_without_codes(order, from.now))
+            is_wanted.then(|| convert::order_without_codes(order, from.now, from.replica.level_here()))
         };
         Ok(found.into_iter().map(|order| (place(&order), shown(order))).collect())
     }
@@ -189,7 +196,7 @@ impl List for WithId {
     fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Order>, StoreError> {
         let row = |of: sale::Sale| {
             let order = sale::order(from.rows, &self.namespace, &of.id, &self.id)?;
-            Ok((of.id, order.map(|order| convert::order_without_codes(order, from.now))))
+            Ok((of.id, order.map(|order| convert::order_without_codes(order, from.now, from.replica.level_here()))))
         };
         sale::list(from.rows, &self.namespace, after, most)?.into_iter().map(row).collect()
     }
@@ -208,7 +215,11 @@ impl List for Attention {
 
     fn read(&self, from: Source<'_>, after: &str, most: usize) -> Result<Rows<v1::Order>, StoreError> {
         let found = sale::attention(from.rows, &self.namespace, after, most)?.into_iter();
-        Ok(found.map(|order| (order.subject(), Some(convert::order_without_codes(order, from.now)))).collect())
+        Ok(found
+            .map(|order| {
+                (order.subject(), Some(convert::order_without_codes(order, from.now, from.replica.level_here())))
+            })
+            .collect())
     }
 }
 

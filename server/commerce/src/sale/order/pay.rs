@@ -45,7 +45,13 @@ impl Lead<v1::PayOrderRequest> for SaleHandler {
             return Err(Error::PaymentNotReached { partition: at.partition.number() });
         }
         Ok(v1::PayOrderResponse {
-            order: Some(convert::order(order, at.partition.present(), at.namespace, Some(vault))?),
+            order: Some(convert::order(
+                order,
+                at.partition.present(),
+                at.partition.level_here(),
+                at.namespace,
+                Some(vault),
+            )?),
             payment: payment.map(crate::payment::shown),
             receipt: Some(receipt),
             replayed: answered.replayed,

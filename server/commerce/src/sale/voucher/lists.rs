@@ -64,7 +64,8 @@ impl Anywhere<v1::ListVouchersRequest> for SaleHandler {
             one.voucher.get_or_insert_default().code = code;
             vouchers.push(one);
         }
-        vouchers.sort_by_key(|one| one.voucher.as_ref().and_then(|one| one.expires_at).map(|at| at.seconds));
+        vouchers
+            .sort_by_key(|one| one.voucher.as_ref().and_then(|one| one.expires_at).map_or(i64::MAX, |at| at.seconds));
         Ok(v1::ListVouchersResponse { vouchers, next_page_token })
     }
 }
@@ -99,10 +100,12 @@ pub(crate) struct OfOrder {
 
 /// Returns the vouchers of an order that the user holds and can use now, if it has any.
 fn usable(from: Source<'_>, Usable { namespace, user }: &Usable, order: &Order) -> Result<Option<OfOrder>, StoreError> {
-    let Source { rows, now, .. } = from;
+    let (rows, now, level) = (from.rows, from.now, from.replica.level_here());
     let is_usable = |place: &usize| {
         let voucher = &order.vouchers[*place];
-        order.has_vouchers() && order.holder(voucher) == user && voucher.state(now) == VoucherState::Issued
+        order.has_vouchers()
+            && order.holder(voucher) == user
+            && order.voucher_state(voucher, now, level) == VoucherState::Issued
     };
     let places: Vec<usize> = (0..order.vouchers.len()).filter(is_usable).collect();
     if places.is_empty() {
@@ -112,7 +115,7 @@ fn usable(from: Source<'_>, Usable { namespace, user }: &Usable, order: &Order) 
     let item = sale::item(rows, namespace, &order.sale, &order.item)?.unwrap_or_default();
     let mut listed = OfOrder::default();
     for place in places {
-        let voucher = convert::voucher(order, place, now, namespace, None);
+        let voucher = convert::voucher(order, place, now, level, namespace, None);
         listed.vouchers.push(v1::UserVoucher {
             voucher: Some(voucher.map_err(|error| StoreError(error.to_string()))?),
             sale_id: order.sale.clone(),

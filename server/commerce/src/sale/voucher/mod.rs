@@ -30,7 +30,8 @@ impl SaleHandler {
         // A caller with a replaced code must not learn the new one.
         let current = order.vouchers.get(place).and_then(|voucher| voucher.code.as_ref());
         let vault = Some(self.node.gift_vault()?).filter(|_| current.is_some_and(|current| current.hash == code));
-        let voucher = convert::voucher(&order, place, at.partition.present(), at.namespace, vault)?;
+        let voucher =
+            convert::voucher(&order, place, at.partition.present(), at.partition.level_here(), at.namespace, vault)?;
         Ok(v1::GetVoucherResponse {
             voucher: Some(voucher),
             sale_id: order.sale,

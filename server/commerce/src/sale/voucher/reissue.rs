@@ -33,7 +33,8 @@ impl Lead<v1::ReissueVoucherRequest> for SaleHandler {
         self.check_holder(at, &command).await?;
         let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
         let order = self.with_codes(at, vault, (&command.sale, &command.order), 1, reissue).await?.answer;
-        let order = convert::order(order, at.partition.present(), at.namespace, Some(vault))?;
+        let order =
+            convert::order(order, at.partition.present(), at.partition.level_here(), at.namespace, Some(vault))?;
         Ok(v1::ReissueVoucherResponse { order: Some(order) })
     }
 }

@@ -54,7 +54,10 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
             Cell::text(number.to_string()),
             cx.state(voucher.state()),
             Cell::Time(worth),
-            Cell::Time(cx.time(voucher.expires_at)),
+            match voucher.expires_at {
+                None => Cell::text(cx.t("새 일정 미정", "Awaits a new date")),
+                at => Cell::Time(cx.time(at)),
+            },
             Cell::Text(used),
             Cell::Id(holder(&it, voucher).to_owned()),
         ]
