@@ -86,7 +86,7 @@ function setHidden(value) {
 }
 
 // These states differ from `invalid` only in their words, so the slow accessibility check skips them.
-const SAME_LAYOUT = ['left', 'closed', 'completed', 'sold-out', 'expired', 'offline', 'rejected'];
+const SAME_LAYOUT = ['left', 'closed', 'completed', 'sold-out', 'off-sale', 'expired', 'offline', 'rejected'];
 
 // Checks the current state in Korean by day, and in English by night.
 async function look(name) {
@@ -224,7 +224,11 @@ await page.goto(link('tour', tokens.last));
 await reach('soldOut');
 await look('sold-out');
 assert.equal((await call('GET', `${SALES}/tour/line?userId=last`)).state, 'PLACE_STATE_WAITING');
+await open('tour', { activeMax: 1 }, { stock: 2, onSale: false });
 await call('POST', `${SALES}/tour/orders/order-third/cancel`, {});
+await reach('offSale');
+await look('off-sale');
+await open('tour', { activeMax: 1 }, { stock: 2, onSale: true });
 await hurry(page.waitForURL(`${shop}/buy`));
 await advance('6m');
 await page.goto(link('tour', tokens.last));

@@ -5,7 +5,7 @@
 /**
  * @typedef {{ state: string, position: number, mayEnter: boolean, waitSeconds: number, pollAfterMs: number,
  *   endsAt: string, free: number, held: number, saleClosed: boolean, rejoins: number, saleTitle?: string,
- *   saleOpensAt?: string }} LinePlace
+ *   saleOpensAt?: string, availability?: string }} LinePlace
  * @typedef {{ token: string, pollAt: number, firstPosition: number, place?: LinePlace, hasMissed?: boolean,
  *   hasLeft?: boolean }} SavedState
  */
@@ -14,7 +14,7 @@ const CALL_TIMEOUT_MS = 10_000;
 const BACKOFF_MAX_MS = 10_000;
 // The shortest poll interval in states that rarely change. The server's interval considers only the position.
 /** @type {Record<string, number>} */
-const SLOW_POLL_MS = { active: 5_000, soldOut: 10_000, closed: 20_000 };
+const SLOW_POLL_MS = { active: 5_000, soldOut: 10_000, offSale: 10_000, closed: 20_000 };
 const FINAL_STATES = ['completed', 'expired', 'left', 'invalid', 'rejected'];
 const BAD_LINK_REASONS = ['UNAUTHENTICATED', 'NOT_FOUND', 'INVALID_FIELD'];
 
@@ -92,7 +92,7 @@ function state() {
   if (place.state === 'PLACE_STATE_EXPIRED') return saved.hasLeft ? 'left' : 'expired';
   if (place.saleClosed) return 'closed';
   if (place.state === 'PLACE_STATE_ACTIVE') return 'active';
-  if (!place.free && !place.held) return 'soldOut';
+  if (!place.free && !place.held) return place.availability === 'AVAILABILITY_SOLD_OUT' ? 'soldOut' : 'offSale';
   return place.mayEnter ? 'turn' : 'waiting';
 }
 
@@ -240,7 +240,7 @@ function render() {
   const current = state();
   const isFinal = FINAL_STATES.includes(current);
   const isTroubled = failures > 1 && Boolean(saved.place) && !isFinal;
-  const mayLeave = ['waiting', 'soldOut'].includes(current);
+  const mayLeave = ['waiting', 'soldOut', 'offSale'].includes(current);
   const heading = current === 'waiting' ? say('positionTitle', saved.place?.position || 1) : say(current);
   document.title = `${heading} · ${seller || say('room')}`;
   document.documentElement.lang = language;

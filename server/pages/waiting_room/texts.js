@@ -24,6 +24,8 @@ const TEXTS = {
   closedLead: { en: 'If it reopens soon, you keep your place.', ko: '판매가 곧 재개되면 지금 순서로 대기가 이어집니다.' },
   soldOut: { en: 'Sold out', ko: '매진되었습니다' },
   soldOutLead: { en: 'You keep your place. If an order is cancelled, this page continues by itself.', ko: '대기 순서는 유지됩니다. 취소분이 나오면 자동으로 대기가 이어집니다.' },
+  offSale: { en: 'Nothing is on sale right now', ko: '지금은 판매 중인 상품이 없습니다' },
+  offSaleLead: { en: 'You keep your place. If something goes on sale, this page continues by itself.', ko: '대기 순서는 유지됩니다. 상품이 판매되기 시작하면 자동으로 대기가 이어집니다.' },
   invalid: { en: 'This link does not work', ko: '사용할 수 없는 링크입니다' },
   invalidLead: { en: 'Open the sale on the seller’s site again. If you were in line, you keep your place.', ko: '판매 사이트에서 다시 접속해 주세요. 대기 중이셨다면 순서는 유지됩니다.' },
   rejected: { en: 'This link is not allowed', ko: '허용되지 않은 링크입니다' },

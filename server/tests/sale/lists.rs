@@ -22,7 +22,7 @@ async fn lists_follow_the_state_of_the_sale() {
         ("CLOSED", "/closesAt", json!(past)),
     ] {
         let (path, mut sale) = (format!("{SALES}/{id}"), open(0));
-        sale["title"] = "".into();
+        (sale["title"], sale["line"]) = ("".into(), json!({}));
         sale["items"] = json!([{
             "id": "a", "onSale": true, "seats": [{ "seatsPerRow": 2 }], "startsAt": "2099-04-01T00:00:00Z",
             "description": "1부\n<b>2부</b>", "duration": "9000s",
@@ -40,6 +40,10 @@ async fn lists_follow_the_state_of_the_sale() {
         for record in [&sale, &sale["items"][0], &show["classes"][0], listed] {
             assert_eq!(record["availability"], expected, "{record}");
         }
+        if id != "CLOSED" {
+            let joined = http.post(&format!("{path}/line/join"), json!({ "userId": "lee" })).await.json;
+            assert_eq!(joined["place"]["availability"], expected, "{joined}");
+        }
         assert_eq!((&show["free"], &show["classes"][0]["onSale"]), (&json!(free), &json!(free == 1)), "{id}");
         assert_eq!((&show["description"], &show["duration"]), (&json!("1부\n<b>2부</b>"), &json!("9000s")));
         let count = |list: &Value| list.as_array().expect("a list").len();
@@ -47,6 +51,26 @@ async fn lists_follow_the_state_of_the_sale() {
         assert_eq!(plan.json["availability"], expected);
         assert!(etags.insert(plan.header("etag").to_owned()), "{id}: a cache would keep another availability");
         assert_eq!(count(&get("/shows?available=true").await["shows"]), free, "{id}");
+    }
+    one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_postponed_ticket_has_no_expiry_until_its_show_has_a_new_date() {
+    let (one, http) = start(Clock::real()).await.with_http().await;
+    let (path, mut sale) = (format!("{SALES}/spring"), open(0));
+    let mut put = async |starts_at: Value| {
+        sale["items"] = json!([{ "id": "a", "seats": [{ "seatsPerRow": 2 }], "validDays": 1, "startsAt": starts_at }]);
+        assert_eq!(http.put(&path, sale.clone()).await.status, 200);
+    };
+    put(json!("2099-04-01T00:00:00Z")).await;
+    let order = json!({ "id": "order-1", "itemId": "a", "userId": "kim", "seats": ["1"] });
+    assert_eq!(http.post(&format!("{path}/orders"), order).await.status, 201);
+    for (starts_at, expires_at) in
+        [(Value::Null, Value::Null), (json!("2099-05-01T00:00:00Z"), json!("2099-05-02T15:00:00Z"))]
+    {
+        put(starts_at).await;
+        assert_eq!(http.get(&format!("{path}/orders/order-1")).await.json["vouchers"][0]["expiresAt"], expires_at);
     }
     one.stop().await;
 }

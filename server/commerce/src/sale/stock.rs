@@ -37,6 +37,9 @@ pub(super) struct Left {
     pub held: u32,
     #[prost(uint64, optional, tag = "3")]
     pub earliest_return_ms: Option<u64>,
+    /// The availability of the sale. A node before release 0.4.0 gives none.
+    #[prost(enumeration = "v1::Availability", tag = "4")]
+    pub availability: i32,
 }
 
 impl Stock {
@@ -91,7 +94,11 @@ impl Query for CountLeft {
 
 fn left(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<Left, StoreError> {
     let mut left = Left::default();
-    let mut items = sale::get(rows, namespace, id)?.unwrap_or_default().items;
+    let found = sale::get(rows, namespace, id)?.unwrap_or_default();
+    let mut items = found.items;
+    if let Some(sale) = &found.sale {
+        left.availability = settings::availability_of_sale(sale, &items, now).into();
+    }
     items.retain(|stocked| stocked.item.as_ref().is_some_and(|item| item.on_sale && !item.has_begun(now)));
     left.free = sale::free_units(&items.iter().collect::<Vec<_>>());
     for stocked in items {

@@ -183,8 +183,11 @@ impl SaleHandler {
         let standing = rejoined.as_ref().unwrap_or(standing);
         let place = standing.place.as_ref().ok_or_else(|| not_found(partition.number(), "place"))?;
         let sale_closed = standing.sale.state(now) == State::Closed;
-        let left =
-            if sale_closed { Left::default() } else { self.left(namespace, &standing.sale.id, now, call).await? };
+        let left = if sale_closed {
+            Left { availability: v1::Availability::Closed.into(), ..Left::default() }
+        } else {
+            self.left(namespace, &standing.sale.id, now, call).await?
+        };
         // Never report a higher position than the caller has seen: the previous poll may have reached a replica that is
         // further ahead.
         let position = count(standing.line.position(place)).min(if seen == 0 { u32::MAX } else { seen });
@@ -206,6 +209,7 @@ impl SaleHandler {
             free: left.free,
             held: left.held,
             earliest_return: left.earliest_return_ms.map(crate::times::at),
+            availability: left.availability,
             sale_closed,
             rejoins: place.rejoins,
             sale_title: standing.sale.title.clone(),
