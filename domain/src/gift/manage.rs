@@ -3,6 +3,7 @@
 use scheduler::command::{Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_FOURTH;
 
 use crate::base::business::Answered;
 use crate::base::context::Context;
@@ -17,6 +18,8 @@ use super::sending::{redirect, undelivered};
 use super::{
     Cancel, EDIT_BEFORE, Edit, Gift, State, add_event, change_state, expect_version, find, save, start_refund, validate,
 };
+
+const SELLER_DURING_PAYMENT_EVENT: &str = "cancelled by the seller during the payment";
 
 pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<Answered<Gift>, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
@@ -64,7 +67,8 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<Answered<Gift>, Do
             return Err(refusal.decided_by(&receipt).into());
         }
     }
-    add_event(cx, &mut gift, "changed by the sender");
+    let what = if is_by_seller(cx, &command.sender) { "changed by the seller" } else { "changed by the sender" };
+    add_event(cx, &mut gift, what);
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -76,12 +80,15 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<Answered<Gift>
         return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
+    let by_seller = is_by_seller(cx, &command.sender);
     if gift.state() == State::PendingPayment {
         // The result of the payment is not known yet, and may not be for a day, so no refund can start.
         request.remember(cx, &gift.id, &mut gift.requests)?;
         if !gift.taken_back {
             gift.taken_back = true;
-            add_event(cx, &mut gift, "taken back by the sender, whatever becomes of the payment");
+            crate::payment::stop_repeating(cx, &gift.id)?;
+            let by_sender = "taken back by the sender, whatever becomes of the payment";
+            add_event(cx, &mut gift, if by_seller { SELLER_DURING_PAYMENT_EVENT } else { by_sender });
         }
         save(cx, &mut gift)?;
         return Ok(Answered::now(gift));
@@ -101,15 +108,31 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<Answered<Gift>
         return Err(refusal.decided_by(&receipt).into());
     }
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    take_back(cx, &mut gift)?;
+    cancel_paid(cx, &mut gift, by_seller)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
 
-/// Cancels a paid gift and starts the refund.
+/// Completes a cancellation that was requested before the payment was captured.
 pub(super) fn take_back(cx: &mut Context, gift: &mut Gift) -> Result<Payment, DomainError> {
-    change_state(cx, gift, State::Cancelled, "taken back by the sender")?;
-    start_refund(cx, gift, Account::Held, "the sender took the gift back")
+    let by_seller = gift.events.iter().any(|event| event.what == SELLER_DURING_PAYMENT_EVENT);
+    cancel_paid(cx, gift, by_seller)
+}
+
+/// Cancels a paid gift and starts the refund.
+fn cancel_paid(cx: &mut Context, gift: &mut Gift, by_seller: bool) -> Result<Payment, DomainError> {
+    if by_seller {
+        change_state(cx, gift, State::Cancelled, "cancelled by the seller")?;
+        start_refund(cx, gift, Account::Held, "the seller cancelled the gift")
+    } else {
+        change_state(cx, gift, State::Cancelled, "taken back by the sender")?;
+        start_refund(cx, gift, Account::Held, "the sender took the gift back")
+    }
+}
+
+/// Returns whether a command is the seller's own, because it names no sender. Always false below feature level 4.
+fn is_by_seller(cx: &Context, sender: &str) -> bool {
+    cx.level() >= LEVEL_FOURTH && sender.is_empty()
 }
 
 /// Returns the gift, or NOT_FOUND if it belongs to another sender.

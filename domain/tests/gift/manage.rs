@@ -8,6 +8,7 @@ use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use scheduler::command::LocalTime;
 use scheduler::reply::Reply as Answer;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 
 use crate::world::*;
 
@@ -30,6 +31,28 @@ fn taken_back_in_time() {
     // A duplicate gets the first receipt, whatever has happened since.
     let again = world.ask(cancel(1)).expect("the same");
     assert_eq!((again.replayed, again.log_index, again.time), (true, first.log_index, first.time));
+}
+
+#[test]
+fn the_history_names_the_seller_if_a_command_names_no_sender() {
+    for (level, sender, actor) in [
+        (LEVEL_FOURTH, "", "by the seller"),
+        (LEVEL_FOURTH, "kim", "by the sender"),
+        (LEVEL_CONTROL, "", "by the sender"),
+    ] {
+        let mut world = World::at_level(level);
+        let cancel = |id: &str| Kind::Cancel(Cancel { gift: id.into(), sender: sender.into(), ..Cancel::default() });
+        world.paid("g1");
+        let edit = Edit { gift: "g1".into(), sender: sender.into(), message: Some("hi".into()), ..Edit::default() };
+        world.ask(Kind::Edit(edit)).expect("edited");
+        world.ask(cancel("g1")).expect("cancelled");
+        world.reserved("g2");
+        world.ask(cancel("g2")).expect("cancelled during the payment");
+        world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+        for events in ["g1", "g2"].map(|id| world.gift(id).events) {
+            assert_eq!(events.iter().filter(|event| event.what.contains(actor)).count(), 2, "{events:?}");
+        }
+    }
 }
 
 /// Fails if the gift is withdrawn, so that its id is free again.
