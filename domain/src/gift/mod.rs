@@ -48,6 +48,7 @@ pub use personal_data::privacy::{Privacy, PrivacyCommand, PrivacyKind};
 pub use personal_data::retention::{
     DELETE_GIFTS_MAX, Delete, FirstLinks, KEEP_DAYS, OldGift, first_links, retention, retentions,
 };
+pub use personal_data::scrub::{ERASED_NAME_EN, ERASED_NAME_KO};
 pub(crate) use receive::{accept, redeem, transfer};
 pub use record::{Attempt, Draw, Event, Gift, Restored, Sending};
 pub(crate) use reserve::reserve;

@@ -46,7 +46,7 @@ pub struct ProductView {
 /// The state of a gift, as its recipient sees it.
 #[derive(Debug, Clone)]
 pub enum GiftState {
-    /// Not sent yet. The page shows no details.
+    /// The link exists, but sending has not been confirmed. The page shows no details.
     NotYet,
     /// The gift can be accepted until `expires_at`.
     Arrived {
@@ -66,10 +66,11 @@ pub enum GiftState {
     Expired {
         at: i64,
     },
+    /// The refund is complete.
     Refunded,
     /// The recipient transferred the gift, so this link no longer shows it.
     Transferred,
-    /// The sender cancelled the gift.
+    /// The gift was cancelled or could not be sent, and its refund is not complete.
     Cancelled,
 }
 

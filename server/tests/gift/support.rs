@@ -129,7 +129,7 @@ async fn an_accepted_gift_is_refunded_once_and_cannot_be_redeemed() {
     assert_eq!(reason(world.gifts().redeem_gift(redeem).await), wrong_state);
     assert_eq!(world.gifts().open_gift(open).await.expect("opened").into_inner().code, "");
     let shown = page(world.one.server.addresses().client, &format!("/g/{token}?lang=en")).await;
-    assert!(shown.contains(" 410 ") && shown.contains("This gift was refunded"), "{shown}");
+    assert!(shown.contains(" 410 ") && shown.contains("no longer be used"), "{shown}");
 
     world.advance(40 * 86_400).await;
     assert_eq!(world.news("g-1"), [News::Reserved, News::Sent, News::Received, News::Withdrawn, News::Refunded]);

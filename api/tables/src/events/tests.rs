@@ -21,8 +21,8 @@ const WRITERS: &[&str] = &[
     "fn sent_event(channel: Channel) -> String {",
 ];
 
-/// Literals in those places that are only a part of a text.
-const FRAGMENTS: &[&str] = &[" gave the money back: ", "got a new code"];
+/// Literals in those places that are a name, or only a part of a text.
+const FRAGMENTS: &[&str] = &[" gave the money back: ", "got a new code", "A former user", "탈퇴한 회원"];
 
 /// Returns the string literals up to the end of the current call, block or statement.
 fn literals(code: &str) -> Vec<&str> {

@@ -11,6 +11,10 @@ use crate::gift::{Attempt, Gift, Party, Sending, State, get};
 use crate::notification::{self, Current, News, Notification};
 use crate::payment;
 
+/// The stored name of an erased sender, if the recipient reads English. Executors recognize both names too.
+pub const ERASED_NAME_EN: &str = "A former user";
+/// The stored name of any other erased sender.
+pub const ERASED_NAME_KO: &str = "탈퇴한 회원";
 /// The text between an operator's name and their note, in the event of a manual refund.
 const BEFORE_NOTE: &str = " gave the money back: ";
 
@@ -57,7 +61,7 @@ impl Gift {
 
     /// Overwrites the sender's personal data and the message.
     pub(crate) fn erase_sender(&mut self) {
-        let name = if self.recipient().language == "en" { "A former user" } else { "탈퇴한 회원" };
+        let name = if self.recipient().language == "en" { ERASED_NAME_EN } else { ERASED_NAME_KO };
         self.sender = Some(Party { name: name.to_owned(), ..self.sender().erased() });
         self.message.clear();
     }

@@ -1,7 +1,8 @@
 //! Builds the data for a gift's page from the response of `OpenGift`.
 
+use domain::gift::{ERASED_NAME_EN, ERASED_NAME_KO};
 use domain::gifticon;
-use pages::{CodeView, GiftState, GiftView, Notice, ProductView};
+use pages::{CodeView, GiftState, GiftView, Language, Notice, ProductView};
 use prost_types::Timestamp as Moment;
 use proto::gift::v1;
 use proto::product::v1::CodeForm;
@@ -26,13 +27,22 @@ pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, notice: Option<N
         zone: zone.filter(|zone| !zone.is_empty()).unwrap_or_else(|| ZONE.to_owned()),
         now: opened.now.as_ref().map_or(0, millis),
         product: product(Some(&gift)),
-        sender_name: gift.sender.map(|sender| input::text::line(&sender.name)).unwrap_or_default(),
+        sender_name: gift.sender.map(|sender| sender_name(&sender.name, visit.language)).unwrap_or_default(),
         // The given name cannot be separated from a full name reliably, and a whole chat room sees the preview.
         sender_given_name: None,
         message: gift.message,
         state,
         nonce,
         notice,
+    }
+}
+
+/// Returns the name to show. That of an erased sender is stored in one language, which may not be the page's.
+fn sender_name(stored: &str, language: Language) -> String {
+    match (stored, language) {
+        (ERASED_NAME_EN | ERASED_NAME_KO, Language::English) => ERASED_NAME_EN.to_lowercase(),
+        (ERASED_NAME_EN | ERASED_NAME_KO, Language::Korean) => ERASED_NAME_KO.to_owned(),
+        _ => input::text::line(stored),
     }
 }
 
@@ -67,8 +77,9 @@ fn state(opened: &v1::OpenGiftResponse) -> GiftState {
         }
         Of::Used => GiftState::Used { at: opened.used_at.as_ref().map_or(0, millis) },
         Of::Expired => GiftState::Expired { at: expires_at },
-        // These gifts are refunded, or soon will be. A cancelled gift has a link only if the seller cancelled it.
-        Of::Cancelled | Of::Failed | Of::Refunded => GiftState::Refunded,
+        // The refund of these gifts is open, and may have failed.
+        Of::Cancelled | Of::Failed => GiftState::Cancelled,
+        Of::Refunded => GiftState::Refunded,
     }
 }
 
@@ -90,8 +101,7 @@ mod tests {
     }
 
     fn shown(opened: v1::OpenGiftResponse) -> GiftView {
-        let visit =
-            Visit { link: "AAAAAAAAAAAAAAAAAAAAAAAA".into(), base: "./".into(), language: pages::Language::English };
+        let visit = Visit { link: "AAAAAAAAAAAAAAAAAAAAAAAA".into(), base: "./".into(), language: Language::English };
         gift(&visit, opened, None)
     }
 
@@ -111,6 +121,31 @@ mod tests {
         let passed_on = v1::OpenGiftResponse { passed_on: true, ..opened(v1::GiftState::Accepted) };
         assert!(matches!(shown(passed_on).state, GiftState::Transferred));
         assert!(matches!(shown(opened(v1::GiftState::Used)).state, GiftState::Used { at: 20_007 }));
+    }
+
+    #[test]
+    fn a_page_claims_only_what_its_state_proves() {
+        use v1::GiftState::{Cancelled, Expired, Failed, Refunded, SendUnknown, Sending};
+        for (state, text) in [
+            (Sending, "confirming its delivery"),
+            (SendUnknown, "confirming its delivery"),
+            (Cancelled, "was cancelled"),
+            (Failed, "was cancelled"),
+            (Expired, "will be refunded"),
+            (Refunded, "was refunded"),
+        ] {
+            let body = pages::gift(&shown(opened(state))).expect("a page").body;
+            assert!(body.contains(text), "{state:?}");
+            assert_eq!(body.contains("was refunded") || body.contains("went back"), state == Refunded, "{state:?}");
+        }
+    }
+
+    #[test]
+    fn an_erased_sender_is_named_in_the_language_of_the_page() {
+        for stored in [ERASED_NAME_EN, ERASED_NAME_KO] {
+            let names = [Language::English, Language::Korean].map(|language| sender_name(stored, language));
+            assert_eq!(names, ["a former user", "탈퇴한 회원"]);
+        }
     }
 
     #[test]
