@@ -1,11 +1,13 @@
 //! The English texts.
 
 use super::facts::Facts;
-use super::{Subject, Text};
+use super::{Subject, Text, or};
 
 /// Returns the full text, for e-mail, push and the operators' channel.
 pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
-    let Facts { sender, recipient, product, brand, price, .. } = facts;
+    let Facts { product, brand, price, .. } = facts;
+    let (sender, recipient) = (or(&facts.sender, "someone"), or(&facts.recipient, "the recipient"));
+    let greeting = if facts.recipient.is_empty() { "Hello".to_owned() } else { format!("Dear {recipient}") };
     let what = if brand.is_empty() { product.clone() } else { format!("{product} by {brand}") };
     let until = match facts.expires_at.as_str() {
         "" => String::new(),
@@ -14,7 +16,7 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
     let (title, body, label) = match subject {
         Subject::Gift => {
             let message = if facts.message.is_empty() { String::new() } else { format!("\n\n“{}”", facts.message) };
-            let body = format!("Dear {recipient}, {sender} has sent you a gift.{message}\n\nGift: {what}{until}");
+            let body = format!("{greeting}, {sender} has sent you a gift.{message}\n\nGift: {what}{until}");
             (format!("A gift from {sender}"), body, "Open the gift")
         }
         Subject::Reserved => {
@@ -30,6 +32,7 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
             ("Your gift was sent".to_owned(), body, "")
         }
         Subject::Received => {
+            let recipient = or(&facts.recipient, "The recipient");
             ("Your gift was received".to_owned(), format!("{recipient} has received your gift.\n\nGift: {what}"), "")
         }
         Subject::Failed => {
@@ -49,15 +52,15 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
             ("Your refund is done".to_owned(), body, "")
         }
         Subject::Arrived => {
-            let body = format!("Dear {recipient}, you have a gift from {sender}.\n\nGift: {what}{until}");
+            let body = format!("{greeting}, you have a gift from {sender}.\n\nGift: {what}{until}");
             ("A gift has arrived".to_owned(), body, "Open the gift")
         }
         Subject::ExpiresSoon => {
-            let body = format!("Dear {recipient}, you have a gift you have not used yet.\n\nGift: {what}{until}");
+            let body = format!("{greeting}, you have a gift you have not used yet.\n\nGift: {what}{until}");
             ("Your gift expires soon".to_owned(), body, "See the gift")
         }
         Subject::Attention => {
-            let reason = if facts.reason.is_empty() { "no reason known" } else { &facts.reason };
+            let reason = or(&facts.reason, "no reason known");
             ("A gift needs attention".to_owned(), format!("Gift {}: {reason}", facts.gift), "")
         }
         Subject::Declined => {
@@ -82,7 +85,8 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
 
 /// Returns the text for a text message, which has at most 90 bytes.
 pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
-    let Facts { sender, recipient, product, price, .. } = facts;
+    let Facts { product, price, .. } = facts;
+    let (sender, recipient) = (or(&facts.sender, "Someone"), or(&facts.recipient, "the recipient"));
     let until = match facts.expires_at_short.as_str() {
         "" => String::new(),
         expires_at => format!(" Use until {expires_at}"),
@@ -97,7 +101,9 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
             ("Your gift is reserved", format!("{product} for {recipient} reserved{send_at}"), "")
         }
         Subject::Sent => ("Your gift was sent", format!("{product} was sent to {recipient}."), ""),
-        Subject::Received => ("Your gift was received", format!("{recipient} received {product}."), ""),
+        Subject::Received => {
+            ("Your gift was received", format!("{} received {product}.", or(&facts.recipient, "The recipient")), "")
+        }
         Subject::Failed => {
             ("Your gift could not be sent", format!("Gift for {recipient} not sent. {price} refunded soon."), "")
         }
@@ -120,6 +126,7 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
 
 /// Returns the text for a recipient whose link no longer works.
 pub(super) fn withdrawal(Facts { sender, product, .. }: &Facts, is_short: bool) -> Text {
+    let sender = or(sender, "someone");
     let body = if is_short {
         format!("[Bosingak] {product} from {sender} was withdrawn and cannot be used.")
     } else {

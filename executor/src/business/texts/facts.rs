@@ -16,15 +16,17 @@ use super::super::recipient;
 const SHORT_NAME_CHARS: usize = 6;
 /// The length limit of a product's name in a text message.
 const SHORT_PRODUCT_CHARS: usize = 8;
+/// The names that the cluster stores for an erased sender. Their language may not be the reader's.
+const ERASED_NAMES: [&str; 2] = ["A former user", "탈퇴한 회원"];
 
 /// The values of a text, formatted in the reader's language.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts {
     /// The id of the gift. Only operators see it.
     pub gift: String,
-    /// The sender's name, or "Someone".
+    /// The sender's name. It is empty if there is none.
     pub sender: String,
-    /// The recipient's name, or "Someone".
+    /// The recipient's name. It is empty if there is none.
     pub recipient: String,
     /// The name of the product.
     pub product: String,
@@ -60,8 +62,8 @@ impl Facts {
         let expires_at = moment(notice.expires_at_ms, &zone);
         Facts {
             gift: line(&notice.gift, 64),
-            sender: name(&notice.sender_name, language),
-            recipient: name(&notice.recipient_name, language),
+            sender: name(&notice.sender_name),
+            recipient: name(&notice.recipient_name),
             product: line(&notice.product, 100),
             brand: line(&notice.brand, 60),
             price: won(notice.price_won, language),
@@ -88,8 +90,8 @@ impl Facts {
         });
         Facts {
             gift: line(gift, 64),
-            sender: name(&turn.sender_name, language),
-            recipient: name(&recipient.name, language),
+            sender: name(&turn.sender_name),
+            recipient: name(&recipient.name),
             product: line(&product.name, 100),
             brand: line(&product.brand, 60),
             price: won(product.price_won, language),
@@ -101,18 +103,17 @@ impl Facts {
     }
 
     /// Returns a copy whose names fit the character set and the length of a text message. If nothing is left of a name,
-    /// such as a single emoji, a generic word replaces it.
+    /// such as a single emoji, the person has none, and the product gets a generic one.
     pub(super) fn shortened(&self, language: Language) -> Self {
         let named = |name: &str, otherwise: &str, chars| match charset::transliterate(name).trim() {
             "" if !name.is_empty() => otherwise.to_owned(),
             name if name == otherwise => otherwise.to_owned(),
             name => short(name, chars),
         };
-        let (somebody, something) = (somebody(language), something(language));
         Facts {
-            sender: named(&self.sender, somebody, SHORT_NAME_CHARS),
-            recipient: named(&self.recipient, somebody, SHORT_NAME_CHARS),
-            product: named(&self.product, something, SHORT_PRODUCT_CHARS),
+            sender: named(&self.sender, "", SHORT_NAME_CHARS),
+            recipient: named(&self.recipient, "", SHORT_NAME_CHARS),
+            product: named(&self.product, something(language), SHORT_PRODUCT_CHARS),
             ..self.clone()
         }
     }
@@ -153,20 +154,9 @@ fn lines(text: &str, chars: usize) -> String {
     short(text.trim(), chars)
 }
 
-fn name(text: &str, language: Language) -> String {
+fn name(text: &str) -> String {
     // Release 0.1.0 stored names without normalizing them.
-    match line(&input::text::line(text), 60) {
-        name if name.is_empty() => somebody(language).to_owned(),
-        name => name,
-    }
-}
-
-/// Returns the word for a person without a name.
-fn somebody(language: Language) -> &'static str {
-    match language {
-        Language::Korean => "누군가",
-        Language::English => "Someone",
-    }
+    if ERASED_NAMES.contains(&text) { String::new() } else { line(&input::text::line(text), 60) }
 }
 
 /// Returns the word for a product without a name.
@@ -236,12 +226,10 @@ mod tests {
     fn names_are_whole_and_can_be_seen() {
         let decomposed = "\u{1100}\u{1175}\u{11b7}\u{1107}\u{1169}\u{1109}\u{1175}\u{11ab}";
         let family = "보신👨\u{200d}👩\u{200d}👧\u{200d}👦";
-        for (given, long, brief) in [
-            (decomposed, "김보신", "김보신"),
-            (family, family, "보신"),
-            ("\u{3164}\u{200b}\u{2800}", "누군가", "누군가"),
-        ] {
-            let facts = Facts { sender: name(given, Language::Korean), ..Facts::default() };
+        for (given, long, brief) in
+            [(decomposed, "김보신", "김보신"), (family, family, "보신"), ("\u{3164}\u{200b}\u{2800}", "", "")]
+        {
+            let facts = Facts { sender: name(given), ..Facts::default() };
             assert_eq!((&*facts.sender, &*facts.shortened(Language::Korean).sender), (long, brief));
         }
         assert_eq!(short(family, 6), "보신…");
@@ -299,8 +287,8 @@ mod tests {
 
     #[test]
     fn names_stay_part_of_a_sentence() {
-        assert_eq!(name(" \n\u{7}", Language::Korean), "누군가");
-        assert_eq!(name("Kim\r\n[은행]\tLee", Language::English), "Kim [은행] Lee");
+        assert_eq!(name(" \n\u{7}"), "");
+        assert_eq!(name("Kim\r\n[은행]\tLee"), "Kim [은행] Lee");
         assert_eq!(line(&"가".repeat(61), 60).chars().count(), 60);
         assert_eq!(lines(" 안녕\r\n\u{0}하세요\n", 500), "안녕\n하세요");
     }

@@ -1,11 +1,13 @@
 //! The Korean texts.
 
 use super::facts::Facts;
-use super::{Subject, Text};
+use super::{Subject, Text, or};
 
 /// Returns the full text, for e-mail, push and the operators' channel.
 pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
-    let Facts { sender, recipient, product, brand, price, .. } = facts;
+    let Facts { product, brand, price, .. } = facts;
+    let (sender, recipient) = people(facts);
+    let greeting = if facts.recipient.is_empty() { String::new() } else { format!("{recipient}, ") };
     let what = if brand.is_empty() { product.clone() } else { format!("{brand} {product}") };
     let until = match facts.expires_at.as_str() {
         "" => String::new(),
@@ -14,15 +16,12 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
     let (title, body, label) = match subject {
         Subject::Gift => {
             let message = if facts.message.is_empty() { String::new() } else { format!("\n\n“{}”", facts.message) };
-            let title = format!("{sender}님이 보낸 선물이 도착했어요");
-            (
-                title,
-                format!("{recipient}님, {sender}님이 선물을 보냈어요.{message}\n\n상품: {what}{until}"),
-                "선물 받기",
-            )
+            let sender = if facts.sender.is_empty() { sender } else { format!("{sender}이") };
+            let title = format!("{sender} 보낸 선물이 도착했어요");
+            (title, format!("{greeting}{sender} 선물을 보냈어요.{message}\n\n상품: {what}{until}"), "선물 받기")
         }
         Subject::Reserved => {
-            let body = format!("{recipient}님께 드릴 선물을 예약했어요.\n\n상품: {what}\n결제 금액: {price}");
+            let body = format!("{recipient}께 드릴 선물을 예약했어요.\n\n상품: {what}\n결제 금액: {price}");
             let send_at = match facts.send_at.as_str() {
                 "" => String::new(),
                 send_at => format!("\n보내는 때: {send_at}"),
@@ -30,32 +29,32 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
             ("선물을 예약했어요".to_owned(), body + &send_at, "")
         }
         Subject::Sent => {
-            ("선물을 보냈어요".to_owned(), format!("{recipient}님께 선물을 보냈어요.\n\n상품: {what}{until}"), "")
+            ("선물을 보냈어요".to_owned(), format!("{recipient}께 선물을 보냈어요.\n\n상품: {what}{until}"), "")
         }
         Subject::Received => {
-            ("선물을 받았어요".to_owned(), format!("{recipient}님이 선물을 받았어요.\n\n상품: {what}"), "")
+            ("선물을 받았어요".to_owned(), format!("{recipient}이 선물을 받았어요.\n\n상품: {what}"), "")
         }
         Subject::Failed => {
             let body =
-                format!("{recipient}님께 드릴 선물을 보내지 못했어요. 결제하신 {price}은 돌려드려요.\n\n상품: {what}");
+                format!("{recipient}께 드릴 선물을 보내지 못했어요. 결제하신 {price}은 돌려드려요.\n\n상품: {what}");
             ("선물을 보내지 못했어요".to_owned(), body, "")
         }
         Subject::PassOn => {
             let body = format!(
-                "{recipient}님의 연락처가 없어 선물을 보내지 못했어요. 아래 링크를 직접 전해 주세요.\n\n상품: {what}{until}"
+                "{recipient}의 연락처가 없어 선물을 보내지 못했어요. 아래 링크를 직접 전해 주세요.\n\n상품: {what}{until}"
             );
             ("선물 링크를 전해 주세요".to_owned(), body, "선물 링크")
         }
         Subject::Refunded => {
-            let body = format!("{recipient}님께 드릴 선물의 {price}을 돌려드렸어요.\n\n상품: {what}");
+            let body = format!("{recipient}께 드릴 선물의 {price}을 돌려드렸어요.\n\n상품: {what}");
             ("환불이 끝났어요".to_owned(), body, "")
         }
         Subject::Arrived => {
-            let body = format!("{recipient}님, {sender}님의 선물이 도착했어요.\n\n상품: {what}{until}");
+            let body = format!("{greeting}{sender}의 선물이 도착했어요.\n\n상품: {what}{until}");
             ("선물이 도착했어요".to_owned(), body, "선물 받기")
         }
         Subject::ExpiresSoon => {
-            let body = format!("{recipient}님, 아직 쓰지 않은 선물이 있어요.\n\n상품: {what}{until}");
+            let body = format!("{greeting}아직 쓰지 않은 선물이 있어요.\n\n상품: {what}{until}");
             ("선물의 사용 기한이 다가와요".to_owned(), body, "선물 보기")
         }
         Subject::Attention => {
@@ -64,7 +63,7 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
         }
         Subject::Declined => {
             let body = format!(
-                "결제가 승인되지 않아 {recipient}님께 드릴 선물을 예약하지 못했어요. 결제된 금액은 없어요.\n\n상품: {what}"
+                "결제가 승인되지 않아 {recipient}께 드릴 선물을 예약하지 못했어요. 결제된 금액은 없어요.\n\n상품: {what}"
             );
             ("선물을 예약하지 못했어요".to_owned(), body, "")
         }
@@ -81,40 +80,41 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
 
 /// Returns the text for a text message, which has at most 90 bytes of EUC-KR. A syllable takes two.
 pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
-    let Facts { sender, recipient, product, price, .. } = facts;
+    let Facts { product, price, .. } = facts;
+    let (sender, recipient) = people(facts);
     let until = match facts.expires_at_short.as_str() {
         "" => String::new(),
         expires_at => format!(" {expires_at}까지"),
     };
     let (title, text, label) = match subject {
-        Subject::Gift => ("선물이 도착했어요", format!("{sender}님의 선물 {product}.{until}"), "선물 받기"),
+        Subject::Gift => ("선물이 도착했어요", format!("{sender}의 선물 {product}.{until}"), "선물 받기"),
         Subject::Reserved => {
             let send_at = match facts.send_at_short.as_str() {
                 "" => String::new(),
                 send_at => format!(", {send_at} 발송"),
             };
-            ("선물을 예약했어요", format!("{recipient}님께 {product} 예약{send_at}"), "")
+            ("선물을 예약했어요", format!("{recipient}께 {product} 예약{send_at}"), "")
         }
         Subject::Sent => {
-            ("선물을 보냈어요", format!("{recipient}님께 {product}{} 보냈어요.", object_particle(product)), "")
+            ("선물을 보냈어요", format!("{recipient}께 {product}{} 보냈어요.", object_particle(product)), "")
         }
         Subject::Received => {
-            ("선물을 받았어요", format!("{recipient}님이 {product}{} 받았어요.", object_particle(product)), "")
+            ("선물을 받았어요", format!("{recipient}이 {product}{} 받았어요.", object_particle(product)), "")
         }
         Subject::Failed => {
-            ("선물을 보내지 못했어요", format!("{recipient}님께 선물을 못 보냈어요. {price} 환불 예정"), "")
+            ("선물을 보내지 못했어요", format!("{recipient}께 선물을 못 보냈어요. {price} 환불 예정"), "")
         }
         Subject::PassOn => {
-            ("선물 링크를 전해 주세요", format!("{recipient}님께 선물 링크를 직접 전해 주세요.{until}"), "선물 링크")
+            ("선물 링크를 전해 주세요", format!("{recipient}께 선물 링크를 직접 전해 주세요.{until}"), "선물 링크")
         }
-        Subject::Refunded => ("환불이 끝났어요", format!("{recipient}님 선물 {price} 환불 완료"), ""),
-        Subject::Arrived => ("선물이 도착했어요", format!("{sender}님의 선물 {product}.{until}"), "선물 받기"),
+        Subject::Refunded => ("환불이 끝났어요", format!("{recipient} 선물 {price} 환불 완료"), ""),
+        Subject::Arrived => ("선물이 도착했어요", format!("{sender}의 선물 {product}.{until}"), "선물 받기"),
         Subject::ExpiresSoon => {
             ("선물의 사용 기한이 다가와요", format!("쓰지 않은 선물 {product}.{until}"), "선물 보기")
         }
         Subject::Attention => ("확인이 필요한 선물이 있습니다", format!("선물 {} 확인 필요", facts.gift), ""),
         Subject::Declined => {
-            ("선물을 예약하지 못했어요", format!("결제가 승인되지 않아 {recipient}님 선물이 예약되지 않았어요."), "")
+            ("선물을 예약하지 못했어요", format!("결제가 승인되지 않아 {recipient} 선물이 예약되지 않았어요."), "")
         }
         Subject::TerminalLocked => ("매장 단말기가 잠겼습니다", "매장 단말기가 잠겼습니다.".to_owned(), ""),
     };
@@ -122,17 +122,21 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
 }
 
 /// Returns the text for a recipient whose link no longer works.
-pub(super) fn withdrawal(Facts { sender, product, .. }: &Facts, is_short: bool) -> Text {
+pub(super) fn withdrawal(facts: &Facts, is_short: bool) -> Text {
+    let (sender, product) = (people(facts).0, &facts.product);
     let body = if is_short {
-        format!("[보신각] {sender}님의 선물 {product}, 취소되어 사용할 수 없어요.")
+        format!("[보신각] {sender}의 선물 {product}, 취소되어 사용할 수 없어요.")
     } else {
-        format!("{sender}님의 선물이 취소되었어요. 받으신 링크와 코드는 더 쓸 수 없어요.\n\n상품: {product}")
+        format!("{sender}의 선물이 취소되었어요. 받으신 링크와 코드는 더 쓸 수 없어요.\n\n상품: {product}")
     };
     Text { title: "선물이 취소되었어요".to_owned(), body, label: "" }
 }
 
-fn or<'a>(text: &'a str, otherwise: &'a str) -> &'a str {
-    if text.is_empty() { otherwise } else { text }
+/// Returns the sender and the recipient with their honorific. The words for people without a name take none.
+fn people(facts: &Facts) -> (String, String) {
+    let polite =
+        |name: &str, otherwise: &str| if name.is_empty() { otherwise.to_owned() } else { format!("{name}님") };
+    (polite(&facts.sender, "누군가"), polite(&facts.recipient, "받는 분"))
 }
 
 /// Returns 을 after a final consonant and 를 after a vowel. For a word in another script, whose pronunciation is

@@ -143,5 +143,9 @@ pub(super) fn withdrawal(facts: &Facts, language: Language, channel: Channel) ->
     }
 }
 
+fn or<'a>(text: &'a str, otherwise: &'a str) -> &'a str {
+    if text.is_empty() { otherwise } else { text }
+}
+
 #[cfg(test)]
 mod tests;

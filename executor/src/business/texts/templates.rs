@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::providers::message::{Language, Template};
 
-use super::Subject;
 use super::facts::Facts;
+use super::{Subject, or};
 
 /// The fields that the placeholders of a template can be mapped to.
 pub const TEMPLATE_FIELDS: [&str; 8] =
@@ -53,11 +53,21 @@ impl Templates {
     pub(crate) fn fill(&self, subject: Subject, language: Language, facts: &Facts) -> Option<Template> {
         let template = self.0.get(&(subject, language))?;
         let variables = template.variables.iter().map(|(gap, field)| {
-            let value = facts.field(field).unwrap_or_default();
             // Kakao rejects a message with an empty value.
-            let value = if value.is_empty() { "-" } else { value };
+            let value = or(facts.field(field).unwrap_or_default(), filler(field, subject, language));
             (gap.clone(), input::text::cut(value, VARIABLE_CHARS_MAX).to_owned())
         });
         Some(Template { id: template.id.clone(), variables: variables.collect() })
     }
+}
+
+/// Returns the value of an empty field. A Korean template adds an honorific to a name, so the word must take one.
+fn filler(field: &str, subject: Subject, language: Language) -> &'static str {
+    let greets_recipient = matches!(subject, Subject::Gift | Subject::Arrived | Subject::ExpiresSoon);
+    let (korean, english) = match (field, greets_recipient) {
+        ("recipient", true) | ("sender", false) => ("고객", "Customer"),
+        ("recipient" | "sender", _) => ("익명", "Someone"),
+        _ => ("-", "-"),
+    };
+    if language == Language::Korean { korean } else { english }
 }

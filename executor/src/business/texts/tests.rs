@@ -187,9 +187,27 @@ fn names_without_supported_characters_are_replaced() {
     };
     let short = |name, language| of(name, language, Channel::Sms);
     assert!(short("민지💕", Language::Korean).starts_with("[보신각] 민지님의 선물 민지."));
-    assert!(short("💕", Language::Korean).starts_with("[보신각] 누군가님의 선물 상품."));
+    assert!(short("💕", Language::Korean).starts_with("[보신각] 누군가의 선물 상품."));
     assert!(short("💕", Language::English).starts_with("[Bosingak] Someone sent you a gift."));
     assert!(of("민지💕", Language::Korean, Channel::Email).contains("민지💕님의 선물"));
+}
+
+#[test]
+fn people_without_a_name_get_no_honorific_and_fit_a_text_message() {
+    for sender in ["", "탈퇴한 회원", "A former user"] {
+        let notice = Notice { sender_name: sender.into(), recipient_name: String::new(), ..notice("x") };
+        each(|subject, language, channel| {
+            let Text { title, body, .. } = words(subject, &Facts::of_notice(&notice, language), language, channel);
+            let text = format!("{title} / {body}");
+            for wrong in ["님", "Dear", "탈퇴", "former", "  ", " ."] {
+                assert!(!text.contains(wrong), "{text}");
+            }
+            assert!(channel != Channel::Sms || euc_kr_bytes(&body) <= 90, "{body}");
+        });
+        let facts = Facts::of_notice(&notice, Language::Korean);
+        let body = words(Subject::Gift, &facts, Language::Korean, Channel::Email).body;
+        assert!(body.starts_with("누군가 선물을 보냈어요."), "{body}");
+    }
 }
 
 #[test]
