@@ -6,7 +6,7 @@
 //! # Invariants
 //!
 //! - Every call passes the gateway with the person's key, so the console allows nothing that the API would deny.
-//! - A GET changes nothing in the cluster. A POST has a CSRF token, and a node runs the same POST only once.
+//! - A GET changes nothing in the cluster. A POST has a CSRF token, and is safe to repeat.
 //! - All pages are in one folder and all links are relative, so a proxy may add a path prefix.
 //! - A live page is audited when it is opened, and then once an hour on each node.
 //!

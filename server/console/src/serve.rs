@@ -255,7 +255,8 @@ impl<'a> Exchange<'a> {
         Reply::Done { url, notice: String::new() }
     }
 
-    /// Runs a form in a task of its own, so that it ends even if the tab is closed. A duplicate gets the same reply.
+    /// Runs a form in a task of its own, so that it ends even if the tab is closed. A duplicate gets the same reply,
+    /// unless that reports a state which may have changed since.
     async fn submit_once(&self) -> Result<Reply, Error> {
         let (cx, console) = (self.cx.clone(), &self.cx.console);
         let params = cx.params.iter().flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
@@ -263,7 +264,7 @@ impl<'a> Exchange<'a> {
         let work = async move {
             let result = screens::submit(&cx).await;
             cx.console.panels.clear();
-            if !matches!(result, Ok(Reply::Done { .. })) {
+            if screens::SWITCHES.contains(&cx.screen) || !matches!(result, Ok(Reply::Done { .. })) {
                 cx.console.changes.forget(&key);
             }
             result

@@ -74,7 +74,7 @@ async fn a_repeated_form_never_undoes_a_later_change() {
     assert_eq!(operator.submit(&rate).await.url, "topic?topic=mail");
     operator.submit(&repeated(&rate)).await.assert_shows(&["limited to 10"], &[]);
     shop.api("PATCH topics/mail", json!({ "limits": { "ratePerSecond": 25 } })).await;
-    let rejected = operator.submit(&repeated(&rate)).await;
+    let rejected = operator.submit(&rate).await;
     rejected.assert_shows(&["Its rate is 25 now"], &[]);
     assert_eq!(topic().await["limits"]["ratePerSecond"], 25);
     operator.submit(&rejected.post_form("rate")).await.assert_shows(&["limited to 10"], &[]);
@@ -90,11 +90,13 @@ async fn a_repeated_form_never_undoes_a_later_change() {
         for form in [resume.clone(), repeated(&resume)] {
             operator.submit(&form).await.assert_shows(&["Resumed "], &[]);
         }
-        operator.submit(&repeated(&pause)).await.assert_shows(&["so it was not paused"], &[]);
+        for form in [pause.clone(), repeated(&pause)] {
+            operator.submit(&form).await.assert_shows(&["so it was not paused"], &[]);
+        }
         assert!(topic().await["pause"].is_null());
 
         colleague("pause").await;
-        let rejected = operator.submit(&repeated(&resume)).await;
+        let rejected = operator.submit(&resume).await;
         rejected.assert_shows(&["so it was not resumed"], &[]);
         assert!(!topic().await["pause"].is_null());
         operator.submit(&rejected.post_form("resume")).await.assert_shows(&["Resumed "], &[]);

@@ -60,6 +60,9 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, Answer> {
     }
 }
 
+/// The forms whose reply reports a state that can be switched back. Each checks a repeat against the current state.
+pub const SWITCHES: [&str; 5] = ["pause", "resume", "rate", "series-change", "sale-state"];
+
 pub fn submit(cx: &Cx) -> BoxFuture<'_, Answer> {
     match cx.screen {
         "pause" => delivery::pause(cx).boxed(),
