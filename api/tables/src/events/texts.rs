@@ -149,7 +149,7 @@ pub(super) const TEXTS: &[[&str; 3]] = &[
     ["sent by SENDER", "The sender gets the link to forward", "보낸 사람이 직접 전달하도록 링크 발급됨"],
     ["sent by {channel}", "Sent by {channel}", "발송됨 ({channel})"],
     ["not sent, it is tried again", "Sending failed; retrying", "발송 실패, 재시도 예정"],
-    ["a provider is down, it waits", "A message provider is down; waiting", "발송 업체 장애로 대기 중"],
+    ["a provider is down, it waits", "Not sent; waiting for a message provider", "보내지 못해 발송 업체를 기다리는 중"],
     ["the provider was down for a day", "The message provider was down for a day", "발송 업체 장애가 하루 동안 계속됨"],
     [
         "no channel takes it for this recipient",
