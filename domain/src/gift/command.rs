@@ -88,6 +88,9 @@ pub struct Cancel {
     /// The sender that the gift must belong to; empty: any.
     #[prost(string, tag = "4")]
     pub sender: String,
+    /// True if the seller's staff cancels. Ignored below feature level 4.
+    #[prost(bool, tag = "5")]
+    pub by_seller: bool,
 }
 
 /// Records that an executor is about to send a gift on the next channel that has not rejected it.

@@ -67,8 +67,7 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<Answered<Gift>, Do
             return Err(refusal.decided_by(&receipt).into());
         }
     }
-    let what = if is_by_seller(cx, &command.sender) { "changed by the seller" } else { "changed by the sender" };
-    add_event(cx, &mut gift, what);
+    add_event(cx, &mut gift, "changed by the sender");
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -80,7 +79,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<Answered<Gift>
         return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
-    let by_seller = is_by_seller(cx, &command.sender);
+    let by_seller = command.by_seller && cx.level() >= LEVEL_FOURTH;
     if gift.state() == State::PendingPayment {
         // The result of the payment is not known yet, and may not be for a day, so no refund can start.
         request.remember(cx, &gift.id, &mut gift.requests)?;
@@ -128,11 +127,6 @@ fn cancel_paid(cx: &mut Context, gift: &mut Gift, by_seller: bool) -> Result<Pay
         change_state(cx, gift, State::Cancelled, "taken back by the sender")?;
         start_refund(cx, gift, Account::Held, "the sender took the gift back")
     }
-}
-
-/// Returns whether a command is the seller's own, because it names no sender. Always false below feature level 4.
-fn is_by_seller(cx: &Context, sender: &str) -> bool {
-    cx.level() >= LEVEL_FOURTH && sender.is_empty()
 }
 
 /// Returns the gift, or NOT_FOUND if it belongs to another sender.

@@ -207,6 +207,7 @@ fn commands_of_every_kind(golden: &mut Golden) {
                 request: request.clone(),
                 expected_version: 3,
                 sender: "kim".into(),
+                by_seller: false,
             }),
         ),
         (

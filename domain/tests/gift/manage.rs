@@ -13,7 +13,7 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
 use crate::world::*;
 
 fn cancel(number: u8) -> Kind {
-    Kind::Cancel(Cancel { gift: "g1".into(), request: request(number), expected_version: 0, sender: "kim".into() })
+    Kind::Cancel(Cancel { gift: "g1".into(), request: request(number), sender: "kim".into(), ..Cancel::default() })
 }
 
 #[test]
@@ -34,23 +34,21 @@ fn taken_back_in_time() {
 }
 
 #[test]
-fn the_history_names_the_seller_if_a_command_names_no_sender() {
-    for (level, sender, actor) in [
-        (LEVEL_FOURTH, "", "by the seller"),
-        (LEVEL_FOURTH, "kim", "by the sender"),
-        (LEVEL_CONTROL, "", "by the sender"),
+fn the_history_names_the_seller_if_its_staff_cancels() {
+    for (level, by_seller, actor) in [
+        (LEVEL_FOURTH, true, "by the seller"),
+        (LEVEL_FOURTH, false, "by the sender"),
+        (LEVEL_CONTROL, true, "by the sender"),
     ] {
         let mut world = World::at_level(level);
-        let cancel = |id: &str| Kind::Cancel(Cancel { gift: id.into(), sender: sender.into(), ..Cancel::default() });
+        let cancel = |id: &str| Kind::Cancel(Cancel { gift: id.into(), by_seller, ..Cancel::default() });
         world.paid("g1");
-        let edit = Edit { gift: "g1".into(), sender: sender.into(), message: Some("hi".into()), ..Edit::default() };
-        world.ask(Kind::Edit(edit)).expect("edited");
         world.ask(cancel("g1")).expect("cancelled");
         world.reserved("g2");
         world.ask(cancel("g2")).expect("cancelled during the payment");
         world.provider(Purpose::Pay, Outcome::Captured, PRICE);
-        for events in ["g1", "g2"].map(|id| world.gift(id).events) {
-            assert_eq!(events.iter().filter(|event| event.what.contains(actor)).count(), 2, "{events:?}");
+        for (events, count) in [("g1", 1), ("g2", 2)].map(|(id, count)| (world.gift(id).events, count)) {
+            assert_eq!(events.iter().filter(|event| event.what.contains(actor)).count(), count, "{events:?}");
         }
     }
 }

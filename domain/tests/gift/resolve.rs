@@ -115,7 +115,7 @@ fn a_refund_is_retried_on_every_request() {
         assert!(!world.gift("g1").attention, "it is the provider's turn");
         assert_eq!(world.money(), [0, WON, 0, 0], "it is still on its way");
         let work = RefundWork::decode(world.wait_for(Purpose::Refund).payload).expect("work");
-        assert_eq!((work.amount_won, work.reason.as_str()), (PRICE, "the seller cancelled the gift"));
+        assert_eq!((work.amount_won, work.reason.as_str()), (PRICE, "the sender took the gift back"));
         keys.push(work.idempotency_key);
         world.refund("g1", outcome);
         let news = if outcome == RefundOutcome::Done { News::Refunded } else { News::Attention };

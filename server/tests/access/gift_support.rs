@@ -41,6 +41,7 @@ async fn any_node_finds_gifts_and_the_audit_log_has_the_reasons_but_no_number() 
     for (reason, replayed) in [("case 1", false), ("case 2", true)] {
         let answer = nodes.ok("root.s", &cancel, json!({ "requestId": "r-1", "reason": reason })).await;
         assert_eq!(answer["replayed"], replayed);
+        assert!(answer["gift"]["events"].to_string().contains("cancelled by the seller"), "{answer}");
     }
 
     let correct = format!("POST gifts/{}/resend", ids[2]);

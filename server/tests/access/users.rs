@@ -268,7 +268,8 @@ async fn an_erased_login_is_a_new_user(nodes: &Guarded, kim: &User) {
     };
     reserve(nodes, "app.s", "received", "park", Paid::Captured).await;
     nodes.ok("app.s", "PATCH gifts/received", json!({ "recipient": { "id": kim.id } })).await;
-    nodes.ok("app.s", "POST gifts/received/cancel", json!({})).await;
+    let cancelled = nodes.ok("app.s", "POST gifts/received/cancel", json!({})).await;
+    assert!(cancelled["gift"]["events"].to_string().contains("taken back by the sender"), "{cancelled}");
     nodes.ok("app.s", "POST users/kim@example.com/erase", json!({})).await;
     assert_eq!(statuses(nodes, kim).await, [401; 3]);
     let again = sign_up(nodes, "kim@example.com").await;

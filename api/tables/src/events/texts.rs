@@ -126,7 +126,6 @@ pub(super) const TEXTS: &[[&str; 3]] = &[
         "{method} 결제는 발송일 전에 환불 기한이 끝남",
     ],
     ["changed by the sender", "Changed by the sender", "보낸 사람이 변경함"],
-    ["changed by the seller", "Changed by the seller", "판매자가 변경함"],
     ["cancelled by the seller", "Cancelled by the seller", "판매자가 취소함"],
     [
         "cancelled by the seller during the payment",

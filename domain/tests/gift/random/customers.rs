@@ -91,7 +91,7 @@ impl Run {
         let is_early = |gift: &Gift| matches!(gift.state(), State::PendingPayment | State::Reserved);
         let Some(gift) = self.pick_gift(is_early) else { return };
         let (request, sender) = (self.request(), gift.sender().id.clone());
-        let command = Cancel { gift: gift.id.clone(), request, expected_version: 0, sender };
+        let command = Cancel { gift: gift.id.clone(), request, sender, ..Cancel::default() };
         let is_cancelled = self.ask_with_retry(&gift.id, Kind::Cancel(command));
         assert!(!is_cancelled || self.case(&gift.id).first.is_none(), "a gift that was sent is cancelled");
     }

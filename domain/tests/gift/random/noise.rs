@@ -61,7 +61,13 @@ impl Run {
                 let message = flag.then_some(long);
                 Kind::Edit(Edit { gift, request, recipient: party, message, send_at: number, draw, ..Edit::default() })
             }
-            4 => Kind::Cancel(Cancel { gift, request, expected_version: number, sender: text }),
+            4 => Kind::Cancel(Cancel {
+                gift,
+                request,
+                expected_version: number,
+                by_seller: text.is_empty(),
+                sender: text,
+            }),
             5 | 6 => {
                 let rejected =
                     Attempt { channel: choice, at: number, error: long, account: flag, ..Default::default() };

@@ -105,6 +105,8 @@ impl Lead<v1::CancelGiftRequest> for GiftHandler {
             gift: message.gift_id,
             request,
             expected_version: message.expected_version,
+            // An application may omit the sender's id too, but only staff give a reason for the audit log.
+            by_seller: message.sender_id.is_empty() && !message.reason.is_empty(),
             sender: message.sender_id,
         });
         let reply = at.partition.commit(at.namespace, command).await?;

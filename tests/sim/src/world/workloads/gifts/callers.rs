@@ -144,7 +144,7 @@ impl Gifts {
 
     fn cancel(&mut self, request: Bytes) -> Chosen {
         let gift = self.any()?;
-        let command = Cancel { gift: gift.clone(), request, expected_version: 0, sender: String::new() };
+        let command = Cancel { gift: gift.clone(), request, ..Cancel::default() };
         Some((gift, Request::Cancel, Kind::Cancel(command)))
     }
 
