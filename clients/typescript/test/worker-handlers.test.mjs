@@ -123,10 +123,11 @@ test('a logger or an interceptor that throws affects no other job', async (t) =>
   assert.ok(a.retry && b.retry && c.success);
 });
 
-test('a delivery has bytes and dates, and a change to its token does not reach the report', async (t) => {
+test('a copy of a delivery has its bytes and dates, and a change to its token does not reach the report', async (t) => {
   let seen;
   const { node } = await working(t, (delivery) => {
-    seen = [[...delivery.payload], delivery.due.getTime(), delivery.created.getTime()];
+    const { payload, due, created } = structuredClone(delivery);
+    seen = [[...payload], due.getTime(), created.getTime()];
     delivery.token.epoch = 1n;
   });
   node.give('a', { payload: Buffer.from([0, 255]), due: '1970-01-01T00:00:02Z', created: '1970-01-01T00:00:01Z' });

@@ -22,6 +22,10 @@ export class Delivery<Payload = unknown, Output = unknown> {
   /** The same for all attempts, also after a requeue. Pass it to downstream systems. */
   readonly idempotencyKey!: string;
   readonly token!: FencingToken;
+  readonly due: Date;
+  /** The time at which the id was first scheduled. A restored cluster can reuse an idempotency key, but not this. */
+  readonly created: Date;
+  readonly payload: Uint8Array;
   readonly labels!: Labels;
   readonly shardKey!: string;
   /** The W3C trace context of the call that scheduled the trigger, or empty. */
@@ -30,24 +34,20 @@ export class Delivery<Payload = unknown, Output = unknown> {
   readonly runAlone!: boolean;
   /** The topic's limit for one attempt. */
   readonly maxRunTime?: Duration;
+  readonly dependencies: readonly Dependency[];
   readonly childCounts?: ChildCounts;
   readonly #lease: Lease;
-  #payload: Uint8Array | undefined;
   #checked: { value: Payload } | undefined;
 
   /** @internal */
   constructor(lease: Lease) {
     // Only the declared fields are read, so a field of a later server hides no method.
     for (const name in this) this[name] = lease.polled[name as never];
+    const { due, created, payload, dependencies = [] } = lease.polled;
+    [this.due, this.created, this.payload] = [new Date(due), new Date(created), Buffer.from(payload, 'base64')];
+    this.dependencies = read(dependencies);
     this.#lease = lease;
   }
-
-  // These are decoded on demand, because most handlers read none of them.
-  get payload(): Uint8Array { return (this.#payload ??= Buffer.from(this.#lease.polled.payload, 'base64')); }
-  get dependencies(): readonly Dependency[] { return read(this.#lease.polled.dependencies ?? []); }
-  get due(): Date { return new Date(this.#lease.polled.due); }
-  /** The time at which the id was first scheduled. A restored cluster can reuse an idempotency key, but not this. */
-  get created(): Date { return new Date(this.#lease.polled.created); }
 
   /** Is aborted when the handler should stop. If it returns after that, its trigger is not completed. */
   get signal(): AbortSignal {
