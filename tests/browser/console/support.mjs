@@ -119,6 +119,8 @@ export async function signIn(id, screen = '', { base, ...options } = {}) {
   await page.fill('[name=secret]', secretOf(id));
   await page.press('[name=secret]', 'Enter');
   await page.locator('nav').waitFor();
+  // Otherwise the page's scripts could start while a case installs its clock.
+  await page.waitForLoadState();
   return page;
 }
 

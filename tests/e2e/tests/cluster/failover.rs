@@ -278,6 +278,8 @@ async fn trigger_whose_executor_dies_every_time_reaches_the_dead_letters_across_
             scene.cluster.ready().await.unwrap();
         }
     }
+    // If the leader changes before the last lease expires, that attempt needs an executor again.
+    let _last = scene.worker("victim-4", "poison", |_| Act::Hold).await.unwrap();
     let dead = wait::until("death of the trigger", PATIENCE, || async {
         let trigger = record::get(&scene.caller, "default", "poison-0").await.map_err(|problem| problem.to_string())?;
         if trigger.state() == v1::TriggerState::DeadLettered { Ok(trigger) } else { Err(format!("{trigger:?}")) }
