@@ -158,7 +158,7 @@ async fn interrupt<T>(
     results.collect()
 }
 
-/// Of 20 gifts, 4 have a connection, 12 have a turn and wait for a connection, and 4 wait for a slot.
+/// Of 20 gifts, 4 are being sent, 12 are running and wait for an SMTP connection, and 4 have not started.
 #[tokio::test]
 async fn an_interruption_leaves_only_the_mails_in_doubt_that_the_relay_has_received() {
     let world = World::open().await;
