@@ -108,6 +108,23 @@ async fn callers_with_keys_are_served_at_the_connection_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rejection_before_the_body_announces_that_the_connection_closes() {
+    let nodes = Guarded::start(1, &[]).await;
+    let address = nodes.cluster.servers()[0].addresses().client;
+    for (path, key, status) in [(TRIGGERS, "", "401"), ("/v1/no", "app.s", "404")] {
+        let response = until_closed(sending(address, &post(path, key, 2, "")).await).await;
+        let is_announced = response.contains("connection: close");
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")) && is_announced, "{response}");
+    }
+
+    // After a body that was read, the connection serves the next request.
+    let last = "GET /v1/cluster HTTP/1.1\r\nauthorization: Bearer root.s\r\nconnection: close\r\n\r\n";
+    let responses = until_closed(sending(address, &(post(TRIGGERS, "app.s", 2, "{}") + last)).await).await;
+    assert!(responses.starts_with("HTTP/1.1 400") && responses.contains("HTTP/1.1 200"), "{responses}");
+    nodes.cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_peer_and_admin_ports_limit_their_connections() {
     let one = One::start_with(|config| config.port_limits.first_byte_timeout = HOUR).await;
     let addresses = one.server.addresses().clone();

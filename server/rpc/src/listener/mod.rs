@@ -2,6 +2,7 @@
 //! bytes of a connection tell them apart. The limits are in [`node::ports`].
 
 mod response;
+mod unread;
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -124,9 +125,11 @@ async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, s
             let meter = Meter::new(connection.clone());
             let (mut head, body) = request.into_parts();
             head.extensions.insert(meter.clone());
+            let (body, progress) = unread::track(body, head.version);
             let body = MeteredBody::new(body, head.uri.path(), meter.clone(), node.config().message_bytes_max);
             let answer = router.call(http::Request::from_parts(head, body));
             let mut response = response::count_until_sent(answer.await?, in_flight);
+            progress.announce_close(&mut response);
             if response.status() == http::StatusCode::SWITCHING_PROTOCOLS {
                 connection.mark_upgraded();
             }
