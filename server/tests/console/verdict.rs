@@ -55,7 +55,7 @@ async fn each_problem_is_named_for_its_own_topic_with_its_remedy() {
     assert_eq!(findings(&shop, "problems").await, expected);
     let page = kim.until_shows("tonight", "Not ready: 3 problems").await;
     let texts =
-        ["mall/sms has 1 trigger to run, and no executor", "at least 5 minutes 37 seconds late", "<b>no credit</b>"];
+        ["mall/sms expects 1 trigger, and has no executor", "at least 5 minutes 37 seconds late", "<b>no credit</b>"];
     page.assert_shows(&texts, &[]);
     assert!(page.href("Change rate").contains("topic=sms"));
     kim.open("tonight?lang=ko").await.assert_shows(&["준비되지 않음: 문제 3건", "속도 제한 때문에"], &["will miss"]);

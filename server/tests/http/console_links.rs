@@ -128,7 +128,7 @@ async fn a_strict_dead_letter_is_named_as_the_cause_and_raises_no_lateness_alarm
     assert_eq!(scene.series("bosingak_unserved_triggers", "").await, [0.0; 0]);
     assert_eq!(scene.series("bosingak_topic_triggers", "topic=\"last\"").await, [0.0; 3]);
     let tonight = scene.page("tonight", &[]).await;
-    assert_shows(&tonight, &["triggers?topic=last&#38;blocked=yes"], &["to run, and no executor", "blocked for a day"]);
+    assert_shows(&tonight, &["triggers?topic=last&#38;blocked=yes"], &["and has no executor", "blocked for a day"]);
     assert_eq!(tonight.matches(">No executor<").count(), 1, "only the topic `plain` needs one: {tonight}");
     let delete = v1::DeleteTopicRequest { name: "last".into(), ..Default::default() };
     let refusal = scene.world.one.topics().delete_topic(delete).await.unwrap_err();

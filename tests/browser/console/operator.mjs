@@ -13,7 +13,7 @@ await check('the verdict names a missing executor and a rate that is too low', a
   const page = await signIn('operator');
   await shows(page, '.clock', '23:55');
   await shows(page, '#day .peak', '00:00 · 6,000');
-  await shows(page, '#verdict li', /coupon.issue has 6,000 triggers to run, and no executor/);
+  await shows(page, '#verdict li', /coupon.issue expects 6,000 triggers, and has no executor/);
   await shows(page, '#verdict li', /coupon.issue is limited to 10 a second.*at least 9 minutes/);
   await inspect(page, 'en-not-ready');
   await link(page, 'Change rate').click();

@@ -18,8 +18,8 @@ pub(super) fn of(finding: &Finding, is_sure: bool) -> String {
         (false, None) => format!("{work} from {at} may miss the target of {target}"),
     };
     let text = match finding.kind() {
-        Kind::Paused => format!("it is paused, with {work} to run from {at}"),
-        Kind::NoExecutor => format!("no executor is connected, with {work} to run from {at}"),
+        Kind::Paused => format!("it is paused, with {work} expected from {at}"),
+        Kind::NoExecutor => format!("no executor is connected, with {work} expected from {at}"),
         Kind::RateLimit => format!("at the rate limit of {limit} a second, {late}"),
         Kind::ConcurrencyLimit => format!("at the concurrency limit of {limit}, {late}"),
         Kind::SlowExecutors => format!("at the executors' recent speed of {limit} a second, {late}"),

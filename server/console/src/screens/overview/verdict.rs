@@ -114,18 +114,14 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
     let topic_link = || cx.link(cx.t("토픽 보기", "Show topic"), "topic", &params[..2]);
     let (text, link) = match finding.kind() {
         Kind::Paused => (
-            tr!(
-                cx,
-                "{name}: {work}가 예정되어 있지만 일시 중지 상태입니다.",
-                "{name} has {work} to run, and is paused."
-            ),
+            tr!(cx, "{name}: {work}가 예정되어 있지만 일시 중지 상태입니다.", "{name} expects {work}, and is paused."),
             cx.resume_link(&finding.pause.clone().unwrap_or_default(), namespace, topic),
         ),
         Kind::NoExecutor if is_sure => {
             let text = tr!(
                 cx,
                 "{name}: {work}가 예정되어 있지만 실행기가 없습니다.",
-                "{name} has {work} to run, and no executor."
+                "{name} expects {work}, and has no executor."
             );
             return Line { link: topic_link(), ..cx.start_executor(&text, namespace, topic) };
         }
