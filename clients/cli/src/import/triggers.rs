@@ -1,6 +1,6 @@
 //! Imports rows as triggers.
 
-use client::{Client, Error};
+use client::{Client, Error, Reason};
 use jiff::SignedDuration;
 use proto::v1::{GetRequest, ScheduleRequest, TriggerState};
 use tables::import::due::Due;
@@ -8,8 +8,8 @@ use tables::import::entry::{Entry, Outcome, Verdict};
 use tables::import::triggers::Triggers;
 use tables::message::Audience;
 
-use super::Kind;
 use super::verdicts::{cancelled, taken};
+use super::{Kind, denial};
 use crate::scheduling::trigger::state_name;
 
 impl Kind for Triggers {
@@ -17,7 +17,16 @@ impl Kind for Triggers {
     const AT_ONCE: usize = 1_000;
 
     async fn existing(client: &Client, request: &ScheduleRequest, due: &Due) -> Result<Verdict, Error> {
-        let found = client.get(GetRequest { id: request.id.clone(), ..GetRequest::default() }).await?;
+        let found = match client.get(GetRequest { id: request.id.clone(), ..GetRequest::default() }).await {
+            // The key may use the row's topic, so only this id is out of its reach.
+            Err(error)
+                if error.reason() == Some(&Reason::PermissionDenied)
+                    && matches!(denial(client, &request.topic).await, Ok(None)) =>
+            {
+                return Ok((Outcome::Wrong, format!("the key may not read a trigger with this id: {error}")));
+            }
+            found => found?,
+        };
         let Some(what) = Triggers::difference(&found, request, due) else { return Ok(imported_before(found.state())) };
         let (outcome, mut cause) = taken(what.text(Audience::Cli), "trigger");
         if found.state() == TriggerState::Cancelled {

@@ -105,6 +105,8 @@ async fn setup_and_serve_make_a_cluster_that_can_grow() {
     let import = format!("{marketer} import rows.csv --allow-past --dry-run --topic");
     shell.until(&format!("{import} t"), &["1 ready"]).await;
     shell.run(&format!("{import} other"), 2, &["1 wrong", "limited to"]).await;
+    shell.run("bosingak --access shop/operator.access trigger schedule --topic other --id a --in 1h", 0, &[]).await;
+    shell.run(&format!("{import} t"), 2, &["1 wrong", "may not read"]).await;
     let before = contents(&shop);
     #[rustfmt::skip]
     let cases = [
