@@ -159,7 +159,8 @@ impl Tls {
         let remaining = self.certificates.iter().flat_map(Certificates::remaining);
         let warning = |(file, seconds): (&str, i64)| match seconds.div_euclid(DAY_SECONDS) {
             ..0 => Some(format!("a certificate in {file} has expired; renew it")),
-            days @ 0..WARNING_DAYS => Some(format!("a certificate in {file} expires in {days} days; renew it")),
+            0 | 1 => Some(format!("a certificate in {file} expires in less than two days; renew it")),
+            days @ 2..WARNING_DAYS => Some(format!("a certificate in {file} expires in {days} days; renew it")),
             _ => None,
         };
         remaining.filter_map(warning).collect()
