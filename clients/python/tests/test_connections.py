@@ -43,7 +43,7 @@ class Access(unittest.TestCase):
 
     def test_certificates_are_verified(self):
         unknown_ca = Client(ACCESS["addresses"])
-        self.assertRaisesRegex(ConfigurationError, "not trusted", unknown_ca.get, "none")
+        self.assertRaisesRegex(ConfigurationError, "not trusted.*this cluster's CA", unknown_ca.get, "none")
         plain = Client(ACCESS["addresses"][0].removeprefix("https://"))
         self.assertRaisesRegex(ConfigurationError, "https://", plain.get, "none")
 

@@ -76,9 +76,9 @@ export class Connections {
       (cause: NodeJS.ErrnoException) => {
         // An error for several addresses of one name has only a code.
         const why = cause.message || cause.code;
-        if (!isConnected && (request.socket as TLSSocket | null)?.authorizationError) {
-          throw new ConfigurationError(`the certificate of ${node.origin} is not trusted; use an access file: ${why}`);
-        }
+        const isUntrusted = !isConnected && (request.socket as TLSSocket | null)?.authorizationError;
+        const advice = `the certificate of ${node.origin} is not trusted; use an access file with this cluster's CA`;
+        if (isUntrusted) throw new ConfigurationError(`${advice}: ${why}`);
         const error = new UnavailableError(`${node.origin} did not answer: ${why}`, {}, { cause });
         throw Object.assign(error, { outcomeUnknown: isConnected });
       },

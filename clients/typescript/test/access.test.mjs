@@ -71,7 +71,7 @@ test('the key of the environment is not sent to an address in the options', asyn
 
 test('a certificate that is not trusted fails at once', async () => {
   const error = await probe(new Client({ addresses: `https://${node.address}`, apiKey })).catch((error) => error);
-  assert.ok(error instanceof ConfigurationError && /certificate.*not trusted/.test(error.message), error);
+  assert.ok(error instanceof ConfigurationError && /not trusted.*this cluster's CA/.test(error.message), error);
 });
 
 test('a wrong setting is named, without a secret', () => {

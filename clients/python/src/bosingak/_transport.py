@@ -239,7 +239,8 @@ def backoffs() -> Iterator[float]:
 
 def _not_answered(address: str, cause: HTTPError) -> BosingakError:
     if isinstance(cause, SSLError) and isinstance(cause.args[0], ssl.SSLCertVerificationError):
-        return ConfigurationError(f"the certificate of {address} is not trusted; use an access file: {cause}")
+        advice = "use an access file with this cluster's CA"
+        return ConfigurationError(f"the certificate of {address} is not trusted; {advice}: {cause}")
     error = UnavailableError(f"{address} did not answer: {cause}")
     # A refused connection counts as a ConnectTimeoutError too.
     error.outcome_unknown = not isinstance(cause, ConnectTimeoutError)

@@ -225,7 +225,8 @@ public final class Transport {
         for (Throwable cause = error; cause != null; cause = cause.getCause()) {
             if (cause instanceof CertificateException) {
                 return new ConfigurationException(
-                        "the certificate of " + address + " is not trusted; use an access file: " + cause.getMessage(),
+                        "the certificate of " + address + " is not trusted; use an access file with this cluster's CA: "
+                                + cause.getMessage(),
                         error);
             }
         }

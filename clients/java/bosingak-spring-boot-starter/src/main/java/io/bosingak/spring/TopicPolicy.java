@@ -41,9 +41,11 @@ final class TopicPolicy {
         } catch (PermissionDeniedException | UnauthenticatedException e) {
             // An executor's key cannot read the topic either, so an operator may well have set the policy.
             LOG.warn(
-                    "@TriggerHandler {}: the retry policy is not applied, because that needs a key with the role service."
-                            + " Set bosingak.access, or run: bosingak topic update {} --namespace {}{}",
+                    "@TriggerHandler {}: the retry policy is not applied, because the cluster rejected the call: {}."
+                            + " Set bosingak.access to an access file with a valid key of the role service, or run:"
+                            + " bosingak topic update {} --namespace {}{}",
                     origin,
+                    e.getMessage(),
                     topic,
                     client.namespace(),
                     settings.options());

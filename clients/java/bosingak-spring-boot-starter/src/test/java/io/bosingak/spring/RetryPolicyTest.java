@@ -142,7 +142,8 @@ class RetryPolicyTest {
             assertThat(Apps.health(app).status()).isEqualTo("UP");
             assertThat(output.getOut())
                     .containsOnlyOnce("bosingak topic update pay --namespace default --max-attempts 7"
-                            + " --initial-backoff 10000ms --multiplier 300 --max-backoff 300000ms");
+                            + " --initial-backoff 10000ms --multiplier 300 --max-backoff 300000ms")
+                    .containsPattern("the retry policy is not applied.*the key is not known");
         }
     }
 

@@ -64,7 +64,7 @@ class AccessTest {
             assertContains(
                     assertThrows(ConfigurationException.class, () -> untrusting.get("a"))
                             .getMessage(),
-                    "is not trusted");
+                    "is not trusted; use an access file with this cluster's CA");
 
             Worker worker = Worker.builder(secure.builder().apiKey("wrong.key").build())
                     .handler("t", job -> {})
