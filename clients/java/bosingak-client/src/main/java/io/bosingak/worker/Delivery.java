@@ -47,7 +47,8 @@ public final class Delivery {
             Duration lease,
             @Nullable Duration maxRunTime,
             @Nullable ChildCounts childCounts,
-            List<Trigger.Dependency> dependencies) {
+            List<Trigger.Dependency> dependencies,
+            boolean first) {
         /** Creates a record with the components of release 0.3.0. */
         public Fields(
                 String namespace,
@@ -88,7 +89,8 @@ public final class Delivery {
                     lease,
                     maxRunTime,
                     null,
-                    List.of());
+                    List.of(),
+                    false);
         }
     }
 
@@ -97,6 +99,7 @@ public final class Delivery {
     private final Fields fields;
     private final Lease lease;
     private final Bosingak client;
+    private volatile boolean isInInbox;
 
     Delivery(Lease lease, Bosingak client) {
         fields = lease.job;
@@ -136,6 +139,34 @@ public final class Delivery {
     /** Returns the number of this attempt, counted from 1. */
     public int attempt() {
         return fields.attempt();
+    }
+
+    /**
+     * Returns true only if this generation has certainly not been delivered before. The number of the attempt cannot
+     * show that, because a snooze or a drain keeps it.
+     *
+     * @hidden
+     */
+    public boolean isFirst() {
+        return fields.first();
+    }
+
+    /**
+     * Returns whether an inbox has the key, so that a further delivery would skip the handler.
+     *
+     * @hidden
+     */
+    public boolean isInInbox() {
+        return isInInbox;
+    }
+
+    /**
+     * Records that an inbox has the key.
+     *
+     * @hidden
+     */
+    public void setInInbox() {
+        isInInbox = true;
     }
 
     /** Returns the token that orders the deliveries of the trigger. */

@@ -60,6 +60,7 @@ final class Wire {
         Duration maxRunTime = null;
         ChildCounts childCounts = null;
         List<Trigger.Dependency> dependencies = List.of();
+        boolean first = false;
         for (String name = in.nextName(); name != null; name = in.nextName()) {
             JsonToken value = in.nextToken();
             if (value == JsonToken.VALUE_NULL) {
@@ -86,6 +87,7 @@ final class Wire {
                 case "maxRunTime" -> maxRunTime = Records.duration(in.getString());
                 case "childCounts" -> childCounts = Records.read(ChildCounts.class, Json.read(in));
                 case "dependencies" -> dependencies = readDependencies(in);
+                case "first" -> first = value == JsonToken.VALUE_TRUE;
                 default -> in.skipChildren();
             }
         }
@@ -109,7 +111,8 @@ final class Wire {
                 lease,
                 maxRunTime,
                 childCounts,
-                dependencies);
+                dependencies,
+                first);
     }
 
     private static List<Trigger.Dependency> readDependencies(JsonParser in) {

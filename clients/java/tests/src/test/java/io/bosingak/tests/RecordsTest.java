@@ -74,7 +74,7 @@ class RecordsTest {
             Map.entry(Voucher.class, "forfeitedWon refundedWon"),
             Map.entry(Voucher.Owned.class, "number startsAt"),
             Map.entry(Voucher.Result.class, "receipt"),
-            Map.entry(Delivery.Fields.class, "first noEarlierEffect payloadJson payloadText shard"));
+            Map.entry(Delivery.Fields.class, "noEarlierEffect payloadJson payloadText shard"));
 
     @Test
     void timestampsAndDurationsAreReadAsTheJdkReadsThem() {

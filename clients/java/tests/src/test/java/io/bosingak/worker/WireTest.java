@@ -20,7 +20,7 @@ class WireTest {
     private static final String FULL =
             """
             {"namespace": "n", "id": "선물-\\"1", "topic": "t", "generation": "18446744073709551615", "attempt": 2,
-             "later": {"id": "wrong", "list": [{"id": []}]}, "partition": 3,
+             "later": {"id": "wrong", "list": [{"id": []}]}, "partition": 3, "first": true,
              "token": {"epoch": "4", "later": {"term": "0"}, "term": "5", "counter": 6},
              "due": "2030-01-01T00:00:01Z", "fired": "2030-01-01T00:00:02.500Z", "created": "2030-01-01T00:00:03Z",
              "payload": "+/8=", "payloadText": "other", "labels": {"id": "a", "b": ""}, "shardKey": "s",

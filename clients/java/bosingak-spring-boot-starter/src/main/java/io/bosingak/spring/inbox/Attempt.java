@@ -82,6 +82,8 @@ final class Attempt {
             throw snooze;
         } else if (key == Key.UNKNOWN) {
             LOG.warn("{} is not in the inbox, because advice has skipped its method or changed its thread", delivery);
+        } else {
+            delivery.setInInbox();
         }
     }
 

@@ -42,8 +42,8 @@ public final class OutboxAutoConfiguration {
     }
 
     @Bean
-    Siblings bosingakOutboxSiblings() {
-        return new Siblings();
+    Siblings bosingakOutboxSiblings(Relays relays) {
+        return new Siblings(relays::usedTargets);
     }
 
     @Bean

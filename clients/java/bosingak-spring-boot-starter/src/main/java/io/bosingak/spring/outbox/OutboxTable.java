@@ -103,14 +103,20 @@ final class OutboxTable {
                 session -> session.jdbc().query(sql, (row, n) -> text(row, 1) + "/" + text(row, 2), names));
     }
 
-    /** Returns whether the command's trigger has a waiting row. */
-    boolean hasWaitingRow(Command command) {
-        String sql = "SELECT 1 FROM bosingak_outbox WHERE trigger_id = ? AND namespace = ? AND error IS NULL LIMIT 1";
-        return !database.transaction(session -> session.jdbc()
-                        .queryForList(
-                                sql,
-                                command.id().getBytes(UTF_8),
-                                command.namespace().getBytes(UTF_8)))
+    /** Returns the highest key up to {@code limit} of a waiting row whose body has the text, or 0. It may scan. */
+    long lastWaitingWith(String text, long limit) {
+        String sql = "SELECT COALESCE(MAX(seq), 0) FROM bosingak_outbox WHERE error IS NULL AND seq <= ?"
+                + " AND POSITION(? IN body) > 0";
+        return database.transaction(
+                session -> session.jdbc().queryForObject(sql, Long.class, limit, text.getBytes(UTF_8)));
+    }
+
+    /** Returns whether a schedule of the trigger waits before the row with this key. */
+    boolean hasScheduleBefore(String namespace, String id, long seq) {
+        String sql = "SELECT 1 FROM bosingak_outbox WHERE trigger_id = ? AND namespace = ? AND seq < ?"
+                + " AND operation = 'SCHEDULE' AND error IS NULL LIMIT 1";
+        return !database.transaction(
+                        session -> session.jdbc().queryForList(sql, id.getBytes(UTF_8), namespace.getBytes(UTF_8), seq))
                 .isEmpty();
     }
 

@@ -63,6 +63,11 @@ final class Relays implements SmartLifecycle, Drainable, OutboxHealth, AutoClose
         return database.get().hasTargets();
     }
 
+    /** Returns the databases that have an outbox, or none while the application does not use it. */
+    List<Database> usedTargets() {
+        return used.isDone() ? database.get().targets() : List.of();
+    }
+
     /** Records that the application uses the outbox. That may happen before or after the start. */
     void use() {
         used.complete(null);

@@ -35,8 +35,7 @@ final class Writer {
         }
         database.join("the outbox", session -> {
             Relay relay = coverage.relayOf(session);
-            siblings.record(command, relay == null ? database : relay.target());
-            nested.insert(session, command);
+            nested.insert(session, siblings.mark(command, relay == null ? database : relay.target()));
             return relay != null && progress().relays.add(relay);
         });
     }

@@ -240,7 +240,7 @@ class RoutingTest {
         in(key, instance, outbox -> outbox.schedule("remind", id).at(LATER).send());
     }
 
-    private static void in(String key, Instance instance, Consumer<Outbox> calls) {
+    static void in(String key, Instance instance, Consumer<Outbox> calls) {
         KEY.set(key);
         try {
             instance.commit(calls);
