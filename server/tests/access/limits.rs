@@ -111,7 +111,7 @@ async fn callers_with_keys_are_served_at_the_connection_limit() {
 async fn a_rejection_before_the_body_announces_that_the_connection_closes() {
     let nodes = Guarded::start(1, &[]).await;
     let address = nodes.cluster.servers()[0].addresses().client;
-    for (path, key, status) in [(TRIGGERS, "", "401"), ("/v1/no", "app.s", "404")] {
+    for (path, key, status) in [(TRIGGERS, "", "401"), (TRIGGERS, "monitor.s", "403"), ("/v1/no", "root.s", "404")] {
         let response = until_closed(sending(address, &post(path, key, 2, "")).await).await;
         let is_announced = response.contains("connection: close");
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")) && is_announced, "{response}");

@@ -63,7 +63,7 @@ async fn each_problem_is_named_for_its_own_topic_with_its_remedy() {
         .await
         .assert_shows(&[], &["Show topic"]);
     // Only the series names this topic.
-    kim.until_shows("topic?topic=sms&ns=mall", "and no executor").await.assert_shows(&[], &["Check the name"]);
+    kim.until_shows("topic?topic=sms&ns=mall", "has no executor").await.assert_shows(&[], &["Check the name"]);
     let tenant = shop.person("tenant").await;
     tenant.until_shows("tonight?ns=mall", "Not ready: 1 problem").await.assert_shows(&[], &["no credit"]);
 
