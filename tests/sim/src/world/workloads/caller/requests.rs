@@ -14,6 +14,8 @@ use crate::world::{Rpc, World, wire};
 
 /// A topic with a short retention. Its triggers are left out of the history.
 const FORGOTTEN: &str = "brief";
+/// The retention of the other topics. It outlasts a run, so that the final checks can read their triggers.
+const RETENTION_MS: u64 = 86_400_000;
 /// The number of topics that the first caller configures before its other calls.
 const SETTINGS: u64 = 5;
 
@@ -154,7 +156,7 @@ impl Caller {
             _ if self.rng.coin() => "push",
             _ => "limited",
         };
-        let retention_ms = if topic == FORGOTTEN { 2_000 } else { 86_400_000 };
+        let retention_ms = if topic == FORGOTTEN { 2_000 } else { RETENTION_MS };
         let settings = TopicSettings {
             paused: place >= SETTINGS && topic == "push" && self.rng.coin(),
             lease_ms: 1_000 + 500 * self.rng.below(3),
@@ -184,9 +186,26 @@ impl Caller {
         self.topics_set += 1;
         loop {
             if let Kind::SetTopic(SetTopic { namespace, version, settings: Some(settings), .. }) = self.settings() {
-                let settings = Some(TopicSettings { paused: false, rate_milli_per_second: 0, ..settings });
+                // A caller that was slow is still among its first settings, which may be those of `FORGOTTEN`.
+                let retention_ms = RETENTION_MS;
+                let settings =
+                    Some(TopicSettings { paused: false, rate_milli_per_second: 0, retention_ms, ..settings });
                 return Rpc::Decide(Kind::SetTopic(SetTopic { namespace, topic: "push".into(), version, settings }));
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_resume_never_shortens_the_retention_of_a_checked_topic() {
+        for topics_set in 0..=SETTINGS {
+            let mut caller = Caller { topics_set, ..Caller::new(0, &mut Rng::new(1)) };
+            let Rpc::Decide(Kind::SetTopic(command)) = caller.resume() else { panic!("expected settings") };
+            assert_eq!(command.settings.map(|it| it.retention_ms), Some(RETENTION_MS), "after {topics_set} topics");
         }
     }
 }
