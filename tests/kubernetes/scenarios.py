@@ -220,7 +220,11 @@ def a_lost_volume_is_replaced_with_the_documented_steps(site: Site) -> None:
 def a_majority_returns_after_all_pods_were_deleted(site: Site) -> None:
     """Pod 1 stays away, so this also shows that no pod waits for it, and that the replaced node 3 votes."""
     site.kubectl("cordon machine-1")
-    site.kubectl("delete pods --all")
+    old = {pod.uid for pod in site.kubelet.pods().values()}
+    # kubectl's own wait can mistake a new pod for the deleted one of its name, and then never ends.
+    site.kubectl("delete pods --all --wait=false")
+    pods = f"{CORE}/pods"
+    wait_for("the old pods to go", lambda: old.isdisjoint(pod["metadata"]["uid"] for pod in site.api.items(pods)))
     site.wait_until_ready(PODS[1:])
     site.schedule()
     site.kubectl("uncordon machine-1")
