@@ -158,7 +158,7 @@ async fn interrupt<T>(
     results.collect()
 }
 
-/// Of 20 gifts, 4 are being sent, 12 are running and wait for an SMTP connection, and 4 have not started.
+/// The test interrupts 20 gifts: 4 during sending, 12 while they wait for an SMTP connection, and 4 before they start.
 #[tokio::test]
 async fn an_interruption_leaves_only_the_mails_in_doubt_that_the_relay_has_received() {
     let world = World::open().await;
