@@ -10,7 +10,7 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::record::EVERY_NAMESPACE;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use crate::base::business::{Answered, Business};
 use crate::base::context::Context;
@@ -97,7 +97,7 @@ pub struct Calendars;
 
 impl Business for Calendars {
     const NUMBER: u32 = 10;
-    const LEVEL: u32 = LEVEL_CONTROL;
+    const LEVEL: u32 = LEVEL_0_3;
     type Command = Command;
     type Answer = Calendar;
 

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FOURTH};
+use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_4};
 
 use crate::base::business::{Answered, Business};
 use crate::base::context::Context;
@@ -62,7 +62,7 @@ struct LastBackup {
 
 impl Business for Recovery {
     const NUMBER: u32 = 5;
-    const LEVEL: u32 = LEVEL_CORRECTED;
+    const LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = ();
 
@@ -71,9 +71,9 @@ impl Business for Recovery {
         if at > last_backup(cx)?.map_or(0, Timestamp::as_millis) {
             cx.put(&[keys::LAST_BACKUP], &LastBackup { at })?;
         }
-        if let Some(LostUse { shop, by }) = command.lost_use.filter(|_| cx.level() >= LEVEL_FOURTH) {
+        if let Some(LostUse { shop, by }) = command.lost_use.filter(|_| cx.level() >= LEVEL_0_4) {
             gift::record_use(cx, &command.gift, shop, by)?;
-        } else if command.is_key_lost && cx.level() >= LEVEL_FOURTH {
+        } else if command.is_key_lost && cx.level() >= LEVEL_0_4 {
             gift::mark_key_lost(cx, &command.gift, command.restored_at)?;
         } else if !command.gift.is_empty() {
             gift::mark_restored(cx, &command.gift, command.restored_at, command.former)?;

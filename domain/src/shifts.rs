@@ -7,7 +7,7 @@ use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::business::{Answered, Business};
 use crate::base::context::Context;
@@ -59,7 +59,7 @@ pub struct Shifts;
 
 impl Business for Shifts {
     const NUMBER: u32 = 20;
-    const LEVEL: u32 = LEVEL_FOURTH;
+    const LEVEL: u32 = LEVEL_0_4;
     type Command = Command;
     type Answer = ();
 

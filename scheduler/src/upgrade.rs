@@ -13,15 +13,15 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The lowest level, which is the behaviour of the first release.
-pub const LEVEL_FIRST: u32 = 1;
+pub const LEVEL_0_1: u32 = 1;
 
 /// The level that enables the corrections made after the first release. Search for this name to find them.
 /// `docs/adr/0009-feature-levels.md` lists them too.
-pub const LEVEL_CORRECTED: u32 = 2;
+pub const LEVEL_0_2: u32 = 2;
 
 /// The level of release 0.3.0. It adds control over fired work: abort, retry now, snooze and restart. It also
 /// lets partitions lend each other their shares of a topic's limits.
-pub const LEVEL_CONTROL: u32 = 3;
+pub const LEVEL_0_3: u32 = 3;
 
 /// The level of release 0.4.0. Pauses and resumes have stamps, so that they work without partition 0. An audit entry
 /// that is stored late keeps the time of its call. A retry keeps its priority, may have a minimum delay, and records
@@ -30,16 +30,16 @@ pub const LEVEL_CONTROL: u32 = 3;
 /// deleted, and each namespace has a reserve of topics. Erasures are recorded, and apply at every later write. The
 /// triggers of campaigns are counted. `docs/adr/0009-feature-levels.md` also lists the changes to gifts, payments and
 /// sales.
-pub const LEVEL_FOURTH: u32 = 4;
+pub const LEVEL_0_4: u32 = 4;
 
 /// The highest level of this release. A node uses [`build_level`].
-pub const FEATURE_LEVEL: u32 = LEVEL_FOURTH;
+pub const FEATURE_LEVEL: u32 = LEVEL_0_4;
 
 /// The previous release, which is the only one that a rolling upgrade can start from.
 pub const RELEASE_PREVIOUS: &str = "0.3.0";
 
 /// The level of [`RELEASE_PREVIOUS`]. A handler needs no gate for this level or a lower one.
-pub const LEVEL_PREVIOUS: u32 = LEVEL_CONTROL;
+pub const LEVEL_PREVIOUS: u32 = LEVEL_0_3;
 
 static NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 
@@ -66,7 +66,7 @@ pub fn build_level() -> u32 {
 /// `None` stands for a member that has not reported its level. It may run an older build, so the level then stays
 /// unchanged.
 pub fn level_to_write(in_force: u32, own: u32, others: impl IntoIterator<Item = Option<u32>>) -> u32 {
-    let in_force = in_force.max(LEVEL_FIRST);
+    let in_force = in_force.max(LEVEL_0_1);
     let common = others.into_iter().try_fold(own, |least, other| Some(least.min(other?)));
     common.map_or(in_force, |common| common.max(in_force))
 }

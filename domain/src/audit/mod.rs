@@ -2,7 +2,7 @@
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::business::{Answered, Business};
 use crate::base::context::Context;
@@ -72,7 +72,7 @@ impl Business for Audit {
 
     fn apply(cx: &mut Context, Write { entry, retention_ms }: Write) -> Result<Answered<Entry>, DomainError> {
         let now = cx.now().as_millis();
-        let is_late = entry.number == 0 && entry.time > 0 && cx.level() >= LEVEL_FOURTH;
+        let is_late = entry.number == 0 && entry.time > 0 && cx.level() >= LEVEL_0_4;
         let begun = match entry.number {
             0 if is_late => earlier_copy(cx, &entry)?,
             0 => None,

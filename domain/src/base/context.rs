@@ -10,7 +10,7 @@ use scheduler::lane::Generation;
 use scheduler::reply::{Receipt, Refusal as Refused, Reply};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
+use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
 
 use crate::base::refusal::Refusal;
 use crate::base::stored;
@@ -75,12 +75,12 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     /// Returns whether feature level 2, which corrects rules of the first release, is in force.
     pub(crate) fn is_corrected(&self) -> bool {
-        self.level() >= LEVEL_CORRECTED
+        self.level() >= LEVEL_0_2
     }
 
     /// Returns whether feature level 3 is in force.
     pub(crate) fn has_control_level(&self) -> bool {
-        self.level() >= LEVEL_CONTROL
+        self.level() >= LEVEL_0_3
     }
 
     /// Cuts a name or note to its stored length. A text that passed the server's limit of `chars_max` stays whole.

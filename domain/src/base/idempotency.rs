@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 use sha2::{Digest, Sha256};
 
 use crate::base::business::Answered;
@@ -95,7 +95,7 @@ impl Request {
 
     /// Records that the current entry applies the request.
     pub fn remember(&self, cx: &mut Context, subject: &str, listed: &mut Vec<Bytes>) -> Result<(), DomainError> {
-        let is_limited = cx.level() >= LEVEL_FOURTH && matches!(self.asked, RequestKind::Edit | RequestKind::Cancel);
+        let is_limited = cx.level() >= LEVEL_0_4 && matches!(self.asked, RequestKind::Edit | RequestKind::Cancel);
         let is_full = is_limited && rows(cx, subject, ROWS_MAX)?.len() == ROWS_MAX;
         if is_full || !cx.has_control_level() || self.id.len() != REQUEST_BYTES {
             return Ok(remember(cx, listed, self.asked, &self.id)?);

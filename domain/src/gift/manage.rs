@@ -3,7 +3,7 @@
 use scheduler::command::{Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::business::Answered;
 use crate::base::context::Context;
@@ -79,7 +79,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<Answered<Gift>
         return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
-    let by_seller = command.by_seller && cx.level() >= LEVEL_FOURTH;
+    let by_seller = command.by_seller && cx.level() >= LEVEL_0_4;
     if gift.state() == State::PendingPayment {
         // The result of the payment is not known yet, and may not be for a day, so no refund can start.
         request.remember(cx, &gift.id, &mut gift.requests)?;

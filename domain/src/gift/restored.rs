@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::lists::attention::{LINK_LOST, needs_attention, settle_attention};
 use super::sending::send;
@@ -17,7 +17,7 @@ use crate::ledger::{self, Account};
 pub(crate) fn mark_restored(cx: &mut Context, id: &str, at: u64, former: Option<Draw>) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     gift.restored_at = at;
-    if cx.level() >= LEVEL_FOURTH {
+    if cx.level() >= LEVEL_0_4 {
         let restored = gift.restored.get_or_insert_default();
         if let Some(former) = former.filter(|_| gift.draw.is_none() && restored.former_link.is_empty())
             && let Some((link, code)) = former.whole()
@@ -117,7 +117,7 @@ fn release(cx: &mut Context, hash: &mut Bytes, key: fn(&str, &[u8]) -> Vec<u8>) 
 /// Returns whether a restore found the gift due, and it is paid but still not known to be sent.
 pub(super) fn is_in_doubt(cx: &Context, gift: &Gift) -> bool {
     let is_unsent = matches!(gift.state(), State::Reserved | State::Sending | State::SendUnknown);
-    cx.level() >= LEVEL_FOURTH && is_unsent && (gift.restored_at != 0 || gift.restored.is_some())
+    cx.level() >= LEVEL_0_4 && is_unsent && (gift.restored_at != 0 || gift.restored.is_some())
 }
 
 /// Cancels a gift that is in doubt, although its send trigger may have fired. The lost cluster may have refunded it,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::time::Delay;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::sending::{arrival, redirect, undelivered};
 use super::{
@@ -60,12 +60,12 @@ pub enum SupportKind {
 
 impl Business for Support {
     const NUMBER: u32 = 13;
-    const LEVEL: u32 = LEVEL_CONTROL;
+    const LEVEL: u32 = LEVEL_0_3;
     type Command = SupportCommand;
     type Answer = Gift;
 
     fn apply(cx: &mut Context, command: SupportCommand) -> Result<Answered<Gift>, DomainError> {
-        let is_known = |kind: &SupportKind| cx.level() >= LEVEL_FOURTH || !matches!(kind, SupportKind::Correct(_));
+        let is_known = |kind: &SupportKind| cx.level() >= LEVEL_0_4 || !matches!(kind, SupportKind::Correct(_));
         let Some(kind) = command.kind.filter(is_known) else {
             return Err(DomainError::Halt("a support command that this build does not know".to_owned()));
         };

@@ -3,7 +3,7 @@
 use scheduler::command::{LocalTime, Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::LEVEL_0_2;
 
 use super::lists::time_index;
 use super::{Gift, State, add_event, find, save, validate};
@@ -33,7 +33,7 @@ pub struct Move {
 
 impl Business for Moves {
     const NUMBER: u32 = 8;
-    const LEVEL: u32 = LEVEL_CORRECTED;
+    const LEVEL: u32 = LEVEL_0_2;
     type Command = Move;
     type Answer = bool;
 

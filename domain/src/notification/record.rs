@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::base::text::cut;
@@ -115,7 +115,7 @@ pub(super) fn keep(cx: &mut Context, gift: &str, notification: Notification) -> 
     let key = keys::notifications(cx.namespace(), gift);
     let mut found: Notifications = cx.get("notifications", &key)?.unwrap_or_default();
     // An erasure finds only the triggers of stored notifications.
-    if let Some(dropped) = found.push(notification).filter(|_| cx.level() >= LEVEL_FOURTH) {
+    if let Some(dropped) = found.push(notification).filter(|_| cx.level() >= LEVEL_0_4) {
         end_trigger(cx, &triggers::id(gift, Purpose::Notify, dropped.number))?;
     }
     cx.put(&key, &found)
@@ -230,7 +230,7 @@ pub(crate) fn delete_all(cx: &mut Context, gift: &str) -> Result<(), DomainError
 pub(super) fn end_trigger(cx: &mut Context, trigger: &str) -> Result<(), DomainError> {
     cx.drop_dead_letter(trigger)?;
     cx.abort_trigger(trigger)?;
-    if cx.level() >= LEVEL_FOURTH {
+    if cx.level() >= LEVEL_0_4 {
         // One that was completed without a result may still have its row.
         cx.redact(trigger, Bytes::new())?;
     }

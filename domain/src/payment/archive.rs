@@ -5,7 +5,7 @@
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::resolve::REFUNDED_MANUALLY;
 use super::{Payment, get};
@@ -33,7 +33,7 @@ pub(crate) fn archive<'a>(
         let Payment { provider, amount_won, state, captured_won, captured_at, .. } = payment;
         let Payment { refund, refunded_at, part, parts_won, .. } = payment;
         let refunded_manually = payment.refunded_manually
-            || cx.level() >= LEVEL_FOURTH && events.any(|event| event.contains(REFUNDED_MANUALLY));
+            || cx.level() >= LEVEL_0_4 && events.any(|event| event.contains(REFUNDED_MANUALLY));
         let summary = Payment {
             provider,
             amount_won,

@@ -4,7 +4,7 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::settle::schedule_query;
 use super::{Owner, PayWork, Payment, find, save, work};
@@ -37,7 +37,7 @@ pub(super) fn schedule(cx: &mut Context, payment: &mut Payment, work: &PayWork) 
 
 /// Returns whether a payment that the provider still waits to capture is to be confirmed again.
 pub(super) fn may_repeat(cx: &Context, owner: &impl Owner, payment: &Payment) -> Result<bool, DomainError> {
-    if cx.level() < LEVEL_FOURTH || !payment.waits_for(Purpose::Query) {
+    if cx.level() < LEVEL_0_4 || !payment.waits_for(Purpose::Query) {
         return Ok(false);
     }
     Ok(owner.awaits_payment_since(cx, &payment.id)?.is_some_and(|since| cx.now() < since.after(REPEATED_WITHIN)))

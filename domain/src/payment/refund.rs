@@ -3,7 +3,7 @@
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::{Owner, Payment, RefundState, RefundWork, Settled, find, save};
 use crate::base::business::Answered;
@@ -71,7 +71,7 @@ pub(crate) fn refund_part(cx: &mut Context, payment: &mut Payment, won: u64, rea
 /// Turns the partial refunds that are owed into one full refund, if [that is possible](Payment::can_merge_refunds).
 /// Some payments allow no other. If it returns true, the caller must request that refund.
 fn merge_parts(cx: &Context, payment: &mut Payment) -> bool {
-    let merges = cx.level() >= LEVEL_FOURTH && payment.can_merge_refunds();
+    let merges = cx.level() >= LEVEL_0_4 && payment.can_merge_refunds();
     if merges {
         (payment.part, payment.part_won, payment.next_part_won) = (0, 0, 0);
         payment.whole_refund_only = payment.rejects_parts();
@@ -145,7 +145,7 @@ pub(crate) fn settle_refund<O: Owner>(
         return Err(Refusal::invalid("part", "the number in the work that was done").into());
     }
     // A late report on a part says nothing about the full refund that has replaced it.
-    let is_current = command.part == payment.part || payment.part == 0 && cx.level() < LEVEL_FOURTH;
+    let is_current = command.part == payment.part || payment.part == 0 && cx.level() < LEVEL_0_4;
     let waits = payment.is_refunding() && is_current;
     let record = match (waits, command.outcome()) {
         (_, RefundOutcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),

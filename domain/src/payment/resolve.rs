@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::refund::refund_again;
 use super::settle::{QUERIES_MAX, schedule_query};
@@ -141,7 +141,7 @@ pub(crate) fn resolve_refund<O: Owner>(
     check_not_wallet(&payment)?;
     let (by, note) = (cx.truncate(by, NAME_CHARS_MAX), cx.truncate(note, NOTE_CHARS_MAX));
     owner.decided_by(cx, &id, &request, &format!("{by}{REFUNDED_MANUALLY}{note}"))?;
-    if cx.level() >= LEVEL_FOURTH {
+    if cx.level() >= LEVEL_0_4 {
         payment.refunded_manually = true;
         save(cx, &payment)?;
     }

@@ -4,7 +4,7 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::{Owner, Payment, PaymentState, Settled, confirm, find, refund, save, work};
 use crate::base::business::Answered;
@@ -99,7 +99,7 @@ pub(crate) fn settle<O: Owner>(
         (true, Outcome::Captured) if command.captured_won == payment.amount_won => {
             capture(cx, &mut payment, command.captured_won, command.method, Account::Held)?;
             payment.state = PaymentState::Done.into();
-            if cx.level() >= LEVEL_FOURTH {
+            if cx.level() >= LEVEL_0_4 {
                 payment.whole_refund_only = command.whole_refund_only;
                 payment.refundable_until = command.refundable_until;
             }

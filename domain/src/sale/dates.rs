@@ -5,7 +5,7 @@
 
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::command::Stocked;
 use super::ordering::order_record::Order;
@@ -78,7 +78,7 @@ pub(super) fn remember(cx: &Context, old: Option<&Stocked>, new: &mut Item, vers
     new.former_dates.clone_from(&old.former_dates);
     // Coupons and gift cards take their expiry from the item only once, when their hold ends.
     let affected = if new.dates_changed { counts.taken() } else { counts.held };
-    if cx.level() < LEVEL_FOURTH || !differ || affected == 0 {
+    if cx.level() < LEVEL_0_4 || !differ || affected == 0 {
         return;
     }
     let former = &mut new.former_dates;
@@ -141,7 +141,7 @@ fn latest_start(item: &Item, order: &Order, issued: Timestamp) -> u64 {
 
 /// Removes from an order the part of [`follow`] that nodes below feature level 4 would not store.
 pub(super) fn prepare_to_store(cx: &Context, order: &mut Order) {
-    if let Some(terms) = order.terms.as_mut().filter(|_| cx.level() < LEVEL_FOURTH) {
+    if let Some(terms) = order.terms.as_mut().filter(|_| cx.level() < LEVEL_0_4) {
         terms.latest_start = 0;
     }
 }

@@ -5,7 +5,7 @@
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::command::{Housekeeping, Kind};
 use super::ordering::order_record::{Order, OrderState};
@@ -114,7 +114,7 @@ fn sweep_order(cx: &mut Context, mut order: Order, keep_ms: u64) -> Result<bool,
     // The balance of an expired gift card can still be claimed.
     let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked == 0 && voucher.balance_won() > 0);
     // So can the price of a ticket whose show waits for a new date.
-    let is_postponed = cx.level() >= LEVEL_FOURTH
+    let is_postponed = cx.level() >= LEVEL_0_4
         && order.terms.as_ref().is_some_and(Terms::is_postponed)
         && order.vouchers.iter().any(|voucher| voucher.revoked == 0 && !voucher.is_used());
     let keep_ms = if has_balance || is_postponed { keep_ms.max(u64::from(KEEP_DAYS) * DAY_MS) } else { keep_ms };

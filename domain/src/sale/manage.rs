@@ -1,7 +1,7 @@
 //! Creates and changes sales, and opens and closes them manually.
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::command::{Answer, CloseSale, OpenSale, PutSale};
 use super::record::{Counts, Item, Sale, State};
@@ -20,7 +20,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<Answered<Answer>
     if !cx.has_control_level() && items.iter().flat_map(|item| &item.seats).any(|block| block.has_compound_section()) {
         return Err(Refusal::invalid("sale.items", "sections without spaces and hyphens before feature level 3").into());
     }
-    let is_fourth = cx.level() >= LEVEL_FOURTH;
+    let is_fourth = cx.level() >= LEVEL_0_4;
     if !is_fourth && needs_fourth_level(&sale, &items) {
         return Err(Refusal::invalid("sale", "no settings of release 0.4.0 before feature level 4").into());
     }

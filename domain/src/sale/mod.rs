@@ -58,7 +58,7 @@ pub use waiting_line::line::{LineStatus, line_status, not_admitted, watched_plac
 pub use waiting_line::line_record::{Line, LineTerms, Place, PlaceState, Queue};
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::LEVEL_0_2;
 
 use crate::base::business::{Answered, Business};
 use crate::base::context::Context;
@@ -70,7 +70,7 @@ pub struct Sales;
 
 impl Business for Sales {
     const NUMBER: u32 = 1;
-    const LEVEL: u32 = LEVEL_CORRECTED;
+    const LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 

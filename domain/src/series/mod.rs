@@ -29,7 +29,7 @@ pub use verify::verify;
 pub use work::{LABEL, WORK_PREFIX, work};
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::LEVEL_0_2;
 
 use crate::base::business::{Answered, Business};
 use crate::base::context::Context;
@@ -45,7 +45,7 @@ pub struct Recurring;
 
 impl Business for Recurring {
     const NUMBER: u32 = 6;
-    const LEVEL: u32 = LEVEL_CORRECTED;
+    const LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 

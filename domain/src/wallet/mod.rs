@@ -14,7 +14,7 @@ pub use record::{Answer, Command, Kind, Movement, Wallet};
 use scheduler::domain::DomainError;
 use scheduler::planted::{self, Bug};
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::LEVEL_0_2;
 
 use crate::base::business::{Answered, Business};
 use crate::base::context::Context;
@@ -33,7 +33,7 @@ pub struct Wallets;
 
 impl Business for Wallets {
     const NUMBER: u32 = 2;
-    const LEVEL: u32 = LEVEL_CORRECTED;
+    const LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 

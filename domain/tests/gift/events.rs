@@ -7,7 +7,7 @@ use domain::triggers::Purpose;
 use domain::{Kind, stored};
 use golden::Golden;
 use scheduler::read;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
+use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
 use serde_json::{Value, json};
 
 use crate::world::*;
@@ -144,11 +144,11 @@ fn a_topic_must_be_valid_and_not_reserved() {
 /// Replicas of 0.2.0 do not know the field, so all replicas must ignore it.
 #[test]
 fn the_topic_is_ignored_below_feature_level_3() {
-    let mut world = World::at_level(LEVEL_CORRECTED);
+    let mut world = World::at_level(LEVEL_0_2);
     assert_eq!(put(&mut world, "gift.send").expect("put").topic, "");
     world.topic = "gift-events";
     world.accepted("g1");
-    world.level = LEVEL_CONTROL;
+    world.level = LEVEL_0_3;
     redeem(&mut world);
     assert_eq!((world.state("g1"), world.events()), (State::Used, vec![]));
 }

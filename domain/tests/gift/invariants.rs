@@ -17,7 +17,7 @@ use scheduler::read::{self, TriggerView};
 use scheduler::reply::Outcome;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 use serde_json::{Value, json};
 
 use crate::world::{SHOP, list, list_all};
@@ -264,7 +264,7 @@ fn send_times(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, 
         let day = Day::of(Timestamp::from_millis(send_at)).0;
         assert_eq!(*row, [&day.to_be_bytes()[..], &stored::encode(&send_at)].concat(), "{id}");
     }
-    let has_level = read::status(store).expect("read").feature_level >= LEVEL_CONTROL;
+    let has_level = read::status(store).expect("read").feature_level >= LEVEL_0_3;
     let is_complete = domain::gift::is_indexed(store).expect("read");
     assert!(has_level || index.is_empty());
     for id in gifts.keys().filter(|id| has_level && !index.contains_key(*id)) {
@@ -295,7 +295,7 @@ fn phones(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift
     assert!(newer.is_subset(&all) || domain::gift::is_cleaned(store) == Ok(false), "a term is not indexed");
     let index = &all - &(&newer - &wanted);
     assert!(index.is_subset(&wanted), "a number is indexed that its gift does not have");
-    if read::status(store).expect("read").feature_level < LEVEL_CONTROL {
+    if read::status(store).expect("read").feature_level < LEVEL_0_3 {
         assert!(all.is_empty());
     } else if index != wanted {
         assert_eq!(domain::gift::is_indexed(store), Ok(false), "a number is not indexed");

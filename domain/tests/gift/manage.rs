@@ -8,7 +8,7 @@ use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use scheduler::command::LocalTime;
 use scheduler::reply::Reply as Answer;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use crate::world::*;
 
@@ -35,11 +35,9 @@ fn taken_back_in_time() {
 
 #[test]
 fn the_history_names_the_seller_if_its_staff_cancels() {
-    for (level, by_seller, actor) in [
-        (LEVEL_FOURTH, true, "by the seller"),
-        (LEVEL_FOURTH, false, "by the sender"),
-        (LEVEL_CONTROL, true, "by the sender"),
-    ] {
+    for (level, by_seller, actor) in
+        [(LEVEL_0_4, true, "by the seller"), (LEVEL_0_4, false, "by the sender"), (LEVEL_0_3, true, "by the sender")]
+    {
         let mut world = World::at_level(level);
         let cancel = |id: &str| Kind::Cancel(Cancel { gift: id.into(), by_seller, ..Cancel::default() });
         world.paid("g1");

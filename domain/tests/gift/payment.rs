@@ -7,7 +7,7 @@ use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use prost::Message;
 use scheduler::reply::{Outcome as Ended, Reply as Answer};
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use crate::world::*;
 
@@ -148,7 +148,7 @@ fn a_confirmation_is_not_repeated_for_a_cancelled_gift_or_below_level_4() {
     world.ask(cancel()).expect("cancelled");
     assert_eq!((next(&world), find_uncaptured(&mut world)), (Purpose::Query, Purpose::Query));
 
-    let mut world = World::at_level(LEVEL_CONTROL);
+    let mut world = World::at_level(LEVEL_0_3);
     world.reserved("g1");
     world.provider(Purpose::Pay, Outcome::Unknown, 0);
     assert_eq!(find_uncaptured(&mut world), Purpose::Query);

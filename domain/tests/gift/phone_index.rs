@@ -6,7 +6,7 @@ use domain::gift::{self, Edit, Party, Redeem, Reserve, Transfer};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
 use domain::{Kind, keys};
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
+use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
 
 use crate::privacy::erase;
 use crate::time_index::{backfill, pages};
@@ -44,9 +44,9 @@ fn a_number_has_the_same_gifts_before_during_and_after_the_backfill() {
         _ => PARK,
     };
     let reserve = |number: u32| business(reserve_for(&format!("g{number}"), phone(number)));
-    let mut world = World::at_level(LEVEL_CORRECTED);
+    let mut world = World::at_level(LEVEL_0_2);
     world.entry((0..240).map(reserve).collect());
-    world.level = LEVEL_CONTROL;
+    world.level = LEVEL_0_3;
     world.entry((240..250).map(reserve).collect());
     for is_indexed in [false, false, true] {
         assert_eq!(gift::is_indexed(&world.store), Ok(is_indexed));
@@ -90,10 +90,10 @@ fn a_gift_follows_its_edit_its_transfer_and_the_erasure_of_its_people() {
 
 #[test]
 fn an_old_gift_that_changes_before_the_backfill_is_found_by_its_new_numbers() {
-    let mut world = World::at_level(LEVEL_CORRECTED);
+    let mut world = World::at_level(LEVEL_0_2);
     world.ask(reserve_for("g1", LEE)).expect("reserved");
     world.provider(Purpose::Pay, Outcome::Captured, PRICE);
-    world.level = LEVEL_CONTROL;
+    world.level = LEVEL_0_3;
     world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: person(PARK), ..Edit::default() })).expect("edited");
     assert_eq!(counts(&world), [1, 0, 1]);
     assert!(backfill(&mut world));

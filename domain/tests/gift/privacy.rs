@@ -14,7 +14,7 @@ use domain::{Kind, Own, Reason, Refusal, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use crate::world::*;
 
@@ -100,7 +100,7 @@ fn a_deleted_gift_leaves_only_its_amounts() {
 /// Fails if a comparison with the provider cannot explain the refund once the gift's history is gone.
 #[test]
 fn a_deleted_gift_leaves_the_fact_of_a_refund_by_other_means() {
-    for (level, is_manual) in [(LEVEL_CONTROL, true), (LEVEL_FOURTH, true), (LEVEL_FOURTH, false)] {
+    for (level, is_manual) in [(LEVEL_0_3, true), (LEVEL_0_4, true), (LEVEL_0_4, false)] {
         let mut world = World::at_level(level);
         world.paid("g1");
         cancel(&mut world, "g1");
@@ -108,8 +108,8 @@ fn a_deleted_gift_leaves_the_fact_of_a_refund_by_other_means() {
         if is_manual {
             world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("resolved");
         }
-        assert_eq!(world.payment("g1").refunded_manually, is_manual && level == LEVEL_FOURTH);
-        world.level = LEVEL_FOURTH;
+        assert_eq!(world.payment("g1").refunded_manually, is_manual && level == LEVEL_0_4);
+        world.level = LEVEL_0_4;
         world.pass(7 * DAY);
         assert!(delete(&mut world, "g1"));
         let summary = payment::archived(&world.store, SHOP, "g1").expect("read").expect("a summary");

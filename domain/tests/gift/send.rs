@@ -6,7 +6,7 @@ use domain::payment::RefundOutcome;
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use scheduler::reply::Reply as Answer;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
+use scheduler::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3};
 
 use crate::world::*;
 
@@ -92,7 +92,7 @@ fn a_channel_without_a_provider_gets_no_turn_unless_one_has_begun_on_it() {
     turn_without(&mut world, &[Kakao, Sms, Email]);
     assert_eq!(world.state("g1"), State::Failed);
 
-    assert_eq!(turn_without(&mut due_at(World::at_level(LEVEL_CONTROL)), &[Kakao]), (Kakao, false));
+    assert_eq!(turn_without(&mut due_at(World::at_level(LEVEL_0_3)), &[Kakao]), (Kakao, false));
 }
 
 #[test]
@@ -107,12 +107,12 @@ fn a_duplicate_request_gets_its_turn_again_while_that_is_the_newest() {
     };
     assert_eq!(turns(due(), &[7, 7, 8, 8, 7]), [(1, false), (1, false), (2, true), (2, true), (3, true)]);
     assert_eq!(turns(due(), &[7, 0, 0, 7]), [(1, false), (2, true), (3, true), (4, true)]);
-    assert_eq!(turns(due_at(World::at_level(LEVEL_CONTROL)), &[7, 7]), [(1, false), (2, true)]);
+    assert_eq!(turns(due_at(World::at_level(LEVEL_0_3)), &[7, 7]), [(1, false), (2, true)]);
 }
 
 #[test]
 fn a_gift_in_manual_review_keeps_the_cause_of_its_unknown_result() {
-    for (mut world, cause) in [(due(), ": cut off"), (due_at(World::at_level(LEVEL_CONTROL)), "")] {
+    for (mut world, cause) in [(due(), ": cut off"), (due_at(World::at_level(LEVEL_0_3)), "")] {
         let work = world.work(Purpose::Send);
         world.begin("g1", 1);
         world.done(&work, Some(unknown(1)));
@@ -305,12 +305,12 @@ fn reports_of_an_earlier_round_change_nothing() {
 fn a_report_about_an_earlier_turn_does_not_count() {
     // Executors of the first release report turn 0.
     for (level, turn, counts) in
-        [(LEVEL_CORRECTED, 1, false), (LEVEL_CORRECTED, 2, true), (LEVEL_CORRECTED, 0, true), (LEVEL_FIRST, 1, true)]
+        [(LEVEL_0_2, 1, false), (LEVEL_0_2, 2, true), (LEVEL_0_2, 0, true), (LEVEL_0_1, 1, true)]
     {
         let begun = || {
             let mut world = due_at(World::at_level(level));
             let numbers = [world.begin("g1", 1).number, world.begin("g1", 1).number];
-            assert_eq!(numbers, if level == LEVEL_FIRST { [0, 0] } else { [1, 2] });
+            assert_eq!(numbers, if level == LEVEL_0_1 { [0, 0] } else { [1, 2] });
             world
         };
         let later = SendLater { gift: "g1".into(), round: 1, turn, ..SendLater::default() };

@@ -11,7 +11,7 @@ use domain::{Answered, Detail, Kind, Own, Reason, Refusal, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
+use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
 
 use crate::world::*;
 
@@ -304,7 +304,7 @@ fn a_gift_goes_to_at_most_ten_addresses() {
 
 #[test]
 fn corrections_and_withdrawals_need_feature_level_4() {
-    let mut world = World::at_level(LEVEL_CONTROL);
+    let mut world = World::at_level(LEVEL_0_3);
     world.sent("g1");
     world.told();
     ask(&mut world, refund(1)).expect("refunded");
@@ -315,7 +315,7 @@ fn corrections_and_withdrawals_need_feature_level_4() {
 
 #[test]
 fn the_commands_need_feature_level_3() {
-    let mut world = World::at_level(LEVEL_CORRECTED);
+    let mut world = World::at_level(LEVEL_0_2);
     world.sent("g1");
     assert!(world.try_entry(vec![business(kind(&refund(1)))]).is_err());
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use domain::keys;
 use domain::sale::{self, CancelOrder, Kind, OrderState, ReturnVoucher, ShopKey, UseVoucher};
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
+use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
 
 use crate::paid::{capture, product};
 use crate::refunds::{bought, cancel, card, spend};
@@ -126,13 +126,13 @@ fn a_cancellation_acts_once_and_its_id_takes_no_other_content() {
 
 #[test]
 fn uses_from_before_level_three_are_counted_once_they_change() {
-    let mut world = World::at_level(LEVEL_CORRECTED);
+    let mut world = World::at_level(LEVEL_0_2);
     world.put(vec![coupon(1)]).expect("put");
     world.now = OPENS;
     world.place(order("order-1", "kim")).expect("placed");
     let used = UseVoucher { amount_won: 0, ..use_of(&world, 1) };
     world.ask(Kind::UseVoucher(used.clone())).expect("used");
-    world.level = LEVEL_CONTROL;
+    world.level = LEVEL_0_3;
     world.ask(Kind::ReturnVoucher(ReturnVoucher { code: used.code, ..ReturnVoucher::default() })).expect("returned");
     assert_eq!(world.counts().used, 0);
     world.ask(using(&world.order("order-1"), 2)).expect("used");

@@ -5,7 +5,7 @@ use domain::sale::{CancelOrder, CardTerms, DecideOrder, Item, Kind, PlaceOrder};
 use domain::triggers::Purpose;
 use golden::Golden;
 use scheduler::read;
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::LEVEL_0_2;
 use serde_json::{Value, json};
 
 use crate::adjustments::refund;
@@ -111,7 +111,7 @@ fn the_use_of_a_coupon_has_an_event_if_its_item_has_a_topic() {
 
 #[test]
 fn events_are_those_of_0_2_0_below_feature_level_3() {
-    let mut world = World::at_level(LEVEL_CORRECTED);
+    let mut world = World::at_level(LEVEL_0_2);
     world.put(vec![with_topic(coupon(1))]).expect("put");
     world.now = OPENS;
     world.place(order("order-1", "kim")).expect("placed");

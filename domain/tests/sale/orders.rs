@@ -2,7 +2,7 @@
 
 use domain::Reason;
 use domain::sale::{CloseSale, Item, Kind, OpenSale, Refused, Tally, TallyOfItem};
-use scheduler::upgrade::LEVEL_FIRST;
+use scheduler::upgrade::LEVEL_0_1;
 
 use crate::world::*;
 
@@ -117,7 +117,7 @@ fn a_tally_counts_once() {
 /// Fails if this build applies a command at which the first release halts. Their rows would differ.
 #[test]
 fn before_the_upgrade_is_finished_a_replica_halts() {
-    let mut world = World::at_level(LEVEL_FIRST);
+    let mut world = World::at_level(LEVEL_0_1);
     let halt = world.entry(vec![Kind::Close(CloseSale { sale: "spring".into() })]).expect_err("halted");
     assert!(halt.reason.contains("feature level"), "{}", halt.reason);
 }

@@ -5,7 +5,7 @@ use domain::payment::RefundOutcome;
 use domain::sale::{self, CancelOrder, Item, Kind, ReissueVoucher, ReturnVoucher, UseVoucher};
 use domain::triggers::Purpose;
 use domain::{Reason, Refusal, keys};
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 use serde_json::{Value, json};
 
 use crate::paid::product;
@@ -120,5 +120,5 @@ fn a_rejected_request_changes_nothing() {
         assert_eq!(refused(world.ask(Kind::ReissueVoucher(wrong))), expected);
     }
     assert_eq!(world.order("order-1"), before);
-    assert!(World::at_level(LEVEL_CONTROL).entry(vec![Kind::ReissueVoucher(valid)]).is_err(), "halts below level 4");
+    assert!(World::at_level(LEVEL_0_3).entry(vec![Kind::ReissueVoucher(valid)]).is_err(), "halts below level 4");
 }

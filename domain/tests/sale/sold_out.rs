@@ -8,7 +8,7 @@ use domain::triggers::Purpose;
 use golden::Golden;
 use prost::Message;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 use serde_json::{Value, json};
 
 use crate::paid::{cancel, capture, product};
@@ -173,7 +173,7 @@ fn the_settings_are_validated_and_need_level_4() {
         (spring(), Item { description: "Tea".into(), ..coupon(1) }),
         (spring(), Item { duration_ms: 60_000, ..coupon(1) }),
     ] {
-        assert_eq!(refused(World::at_level(LEVEL_CONTROL).put_sale(sale.clone(), item.clone())), "sale");
+        assert_eq!(refused(World::at_level(LEVEL_0_3).put_sale(sale.clone(), item.clone())), "sale");
         World::default().put_sale(sale, item).expect("put");
     }
     for (sale, field) in [

@@ -12,7 +12,7 @@ use crate::lane::{LaneId, Position};
 use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_CORRECTED;
+use crate::upgrade::LEVEL_0_2;
 
 /// Maximum number of unfinished rows within the range of one Clear command.
 const OPEN_MAX: usize = 64;
@@ -125,7 +125,7 @@ impl Dispatcher {
         } else {
             self.ended_lanes.iter().copied().collect()
         };
-        let (watermark, clears, rows) = (self.watermark, self.level >= LEVEL_CORRECTED, self.config.floor_rows);
+        let (watermark, clears, rows) = (self.watermark, self.level >= LEVEL_0_2, self.config.floor_rows);
         for id in lanes {
             let Some(lane) = self.lane_mut(id) else {
                 continue;

@@ -17,7 +17,7 @@ use crate::command::{Complete, Fail, Kind, Report, Retry, Token};
 use crate::lane::{Generation, LaneId, Position, TopicId};
 use crate::reply::{self, Fired, Receipt, Refusal, Reply};
 use crate::time::{Delay, Now, Timestamp, Uptime};
-use crate::upgrade::LEVEL_CONTROL;
+use crate::upgrade::LEVEL_0_3;
 
 /// Error texts are truncated to this many characters.
 const ERROR_CHARS_MAX: usize = 1_024;
@@ -329,7 +329,7 @@ impl Dispatcher {
                 successes.sort_unstable_by_key(|reported| reported.success.position);
                 let sorted = successes.iter().map(|reported| &reported.success);
                 let mut run = run_codec::encode(id, self.term.epoch, self.term.term, sorted);
-                if self.level >= LEVEL_CONTROL {
+                if self.level >= LEVEL_0_3 {
                     run.ids = run_codec::encode_ids(successes.iter().map(|reported| &*reported.id));
                 }
                 self.propose(Kind::CompleteRun(run), Proposal::Run { lane: id, successes });

@@ -15,7 +15,7 @@ use crate::reply::Outcome;
 use crate::state::trigger_state;
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::LEVEL_FOURTH;
+use crate::upgrade::LEVEL_0_4;
 
 use super::ApplyContext;
 
@@ -147,7 +147,7 @@ impl ApplyContext<'_, '_> {
     /// Deletes up to `max` campaigns that are past their retention. Returns whether none is left.
     pub(super) fn sweep_campaigns(&mut self, max: usize) -> Result<bool, StoreError> {
         let mut passed = Vec::new();
-        if self.level >= LEVEL_FOURTH {
+        if self.level >= LEVEL_0_4 {
             let end = keys::campaign_ended(self.now.after(Delay::from_millis(1)), &[]);
             self.overlay.scan(&[keys::CAMPAIGN_ENDED], &end, &mut |key, _| {
                 passed.push(key.to_vec());

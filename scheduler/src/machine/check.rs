@@ -4,7 +4,7 @@ use crate::command::sealed;
 use crate::command::{Label, Links, LocalTime, Report, RetryPolicy, Schedule, TopicSettings, When};
 use crate::lane::Class;
 use crate::reply::Refusal;
-use crate::upgrade::{LEVEL_CORRECTED, LEVEL_FOURTH};
+use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -23,7 +23,7 @@ fn chars_within(text: &str, max: usize) -> bool {
 /// Validates a Schedule, and returns its class and due time.
 pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), Refusal> {
     names(&command.namespace, &command.id, &command.topic)?;
-    let payload = if level < LEVEL_CORRECTED { command.payload.len() } else { sealed::plain_len(&command.payload) };
+    let payload = if level < LEVEL_0_2 { command.payload.len() } else { sealed::plain_len(&command.payload) };
     sizes(&command.shard_key, payload, command.labels.len())?;
     labels(&command.labels)?;
     let class = Class::first_attempt(command.priority)
@@ -35,7 +35,7 @@ pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), 
     require(skip == 0 || (1_000..=30 * DAY_MS).contains(&skip), "late.skip_when_later_than", "1 s..30 d")?;
     local(command.local.as_ref())?;
     traceparent(&command.traceparent)?;
-    if let Some(given) = command.links.as_deref().filter(|_| level >= LEVEL_FOURTH) {
+    if let Some(given) = command.links.as_deref().filter(|_| level >= LEVEL_0_4) {
         links(&command.id, given)?;
     }
     Ok((class, when(command.when)?))

@@ -13,7 +13,7 @@ use crate::record::encode_erased;
 use crate::reply::{Effect, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_FOURTH;
+use crate::upgrade::LEVEL_0_4;
 
 /// A business domain, or several composed into one.
 ///
@@ -148,7 +148,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     /// Records that this entry has removed personal data, so that nodes remove it from their files too
     /// ([`crate::read::erasure`]). Does nothing below feature level 4.
     pub fn erased(&mut self) {
-        if self.level() >= LEVEL_FOURTH {
+        if self.level() >= LEVEL_0_4 {
             self.context.overlay.put(&keys::erased(self.context.index), encode_erased(self.context.now));
         }
     }

@@ -12,14 +12,14 @@ use crate::record::{IdRecord, Remembered, StoredReceipt, Tail, corrupt};
 use crate::reply::{Receipt, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_CORRECTED;
+use crate::upgrade::LEVEL_0_2;
 
 use super::{ApplyContext, REQUEST_WINDOW, Stop};
 
 /// Maximum number of requests remembered per id. They take about 3 KiB.
 pub(crate) const REMEMBERED_MAX: usize = 32;
 
-/// The same limit below [`LEVEL_CORRECTED`].
+/// The same limit below [`LEVEL_0_2`].
 const REMEMBERED_MAX_FIRST: usize = 4;
 
 const REQUEST_BYTES: usize = 16;
@@ -104,7 +104,7 @@ impl ApplyContext<'_, '_> {
             _ if request.is_empty() => Ok(()),
             Some(time) if self.now.since(time) > REQUEST_WINDOW => Err(too_old()),
             Some(_) => Ok(()),
-            None if self.level < LEVEL_CORRECTED => {
+            None if self.level < LEVEL_0_2 => {
                 let expected = "a UUIDv7; others are taken once every node of the cluster runs the newer version";
                 Err(Refusal::Invalid { field: "request_id", expected }.into())
             }
@@ -175,7 +175,7 @@ impl ApplyContext<'_, '_> {
             return;
         }
         tail.requests.retain(|remembered| !self.is_over(remembered));
-        let corrected = self.level >= LEVEL_CORRECTED;
+        let corrected = self.level >= LEVEL_0_2;
         let max = if corrected { REMEMBERED_MAX } else { REMEMBERED_MAX_FIRST };
         if tail.requests.len() >= max {
             let forgotten = tail.requests.remove(0);
@@ -193,6 +193,6 @@ impl ApplyContext<'_, '_> {
 
     /// Returns whether the deduplication window of this request has passed.
     fn is_over(&self, remembered: &Remembered) -> bool {
-        self.level >= LEVEL_CORRECTED && is_past_window(remembered, self.now)
+        self.level >= LEVEL_0_2 && is_past_window(remembered, self.now)
     }
 }

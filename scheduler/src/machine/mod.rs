@@ -36,7 +36,7 @@ use crate::state::cache::Cache;
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST, LEVEL_FOURTH, build_level, is_next_release};
+use crate::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, build_level, is_next_release};
 
 pub use crate::time::HORIZON;
 pub use crate::upgrade::FEATURE_LEVEL;
@@ -174,9 +174,9 @@ impl<D: Domain> Machine<D> {
         self.meta.applied
     }
 
-    /// Returns the feature level in force: the highest of any applied entry, and at least [`LEVEL_FIRST`].
+    /// Returns the feature level in force: the highest of any applied entry, and at least [`LEVEL_0_1`].
     pub fn level(&self) -> u32 {
-        self.meta.feature_level.max(LEVEL_FIRST)
+        self.meta.feature_level.max(LEVEL_0_1)
     }
 
     /// Returns the cluster epoch, which is part of every fencing token.
@@ -219,7 +219,7 @@ impl<D: Domain> Machine<D> {
             self.cache.record_firing(Fired { time: now, index });
         }
         // Earlier levels did not record their erasures.
-        if (before.feature_level + 1..=entry.level).contains(&LEVEL_FOURTH)
+        if (before.feature_level + 1..=entry.level).contains(&LEVEL_0_4)
             && erasure::is_possible(&*overlay).map_err(|error| error.to_string())?
         {
             overlay.put(&keys::erased(index), encode_erased(now));
@@ -406,20 +406,20 @@ fn run(
         Kind::Requeue(command) => context.requeue(command),
         Kind::Drop(command) => context.drop_dead(command),
         Kind::RaiseFloor(command) => context.raise_floor(command),
-        Kind::Clear(command) if context.level >= LEVEL_CORRECTED => context.clear(command),
-        Kind::SetNamespace(command) if context.level >= LEVEL_CORRECTED => context.set_namespace(command),
-        Kind::Skip(command) if context.level >= LEVEL_CORRECTED => {
+        Kind::Clear(command) if context.level >= LEVEL_0_2 => context.clear(command),
+        Kind::SetNamespace(command) if context.level >= LEVEL_0_2 => context.set_namespace(command),
+        Kind::Skip(command) if context.level >= LEVEL_0_2 => {
             let of = Some((command.namespace.clone(), command.id.clone()));
             let reply = context.skip(command)?;
             notify_if_dead_lettered(domain, context, of, reply)
         }
-        Kind::Transact(command) if context.level >= LEVEL_CORRECTED => context.transact(command),
-        Kind::Abort(command) if context.level >= LEVEL_CONTROL => context.abort(command),
-        Kind::RetryNow(command) if context.level >= LEVEL_CONTROL => context.retry_now(command),
-        Kind::SetShare(command) if context.level >= LEVEL_CONTROL => context.set_share(command),
-        Kind::SetPause(command) if context.level >= LEVEL_FOURTH => context.set_pause(&command),
-        Kind::DeleteTopic(command) if context.level >= LEVEL_FOURTH => context.delete_topic(&command),
-        Kind::CloseChildren(command) if context.level >= LEVEL_FOURTH => context.close_children(&command),
+        Kind::Transact(command) if context.level >= LEVEL_0_2 => context.transact(command),
+        Kind::Abort(command) if context.level >= LEVEL_0_3 => context.abort(command),
+        Kind::RetryNow(command) if context.level >= LEVEL_0_3 => context.retry_now(command),
+        Kind::SetShare(command) if context.level >= LEVEL_0_3 => context.set_share(command),
+        Kind::SetPause(command) if context.level >= LEVEL_0_4 => context.set_pause(&command),
+        Kind::DeleteTopic(command) if context.level >= LEVEL_0_4 => context.delete_topic(&command),
+        Kind::CloseChildren(command) if context.level >= LEVEL_0_4 => context.close_children(&command),
         // Halt, as a build that supports only this level would.
         Kind::Clear(_)
         | Kind::SetNamespace(_)

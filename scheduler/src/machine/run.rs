@@ -15,7 +15,7 @@ use crate::reply::{Effect, Fired, Refusal, Reply};
 use crate::state::trigger_state::{self, FireRecords};
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+use crate::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::{ApplyContext, Stop, check};
 
@@ -36,7 +36,7 @@ impl ApplyContext<'_, '_> {
     /// Returns the lane with this number and its marks. Rejects the command if the topic does not exist.
     fn known_lane(&self, number: u32) -> Result<(LaneId, Lane), Stop> {
         let lane = LaneId::from_number(number).filter(|lane| self.topics.topic(lane.topic()).is_some());
-        let lane = lane.filter(|lane| self.level >= LEVEL_FOURTH || !lane.class().needs_fourth_level());
+        let lane = lane.filter(|lane| self.level >= LEVEL_0_4 || !lane.class().needs_fourth_level());
         let lane = lane.filter(|lane| lane.class() != Class::Blocked);
         let lane = lane.ok_or_else(|| invalid("lane", "of a topic of this partition"))?;
         Ok((lane, self.topics.lane(lane)))
@@ -54,7 +54,7 @@ impl ApplyContext<'_, '_> {
         }
         let items: Vec<_> = run_codec::decode(command).map_err(malformed)?.collect();
         let given =
-            if self.level >= LEVEL_CONTROL { run_codec::decode_ids(command).map_err(malformed)? } else { Vec::new() };
+            if self.level >= LEVEL_0_3 { run_codec::decode_ids(command).map_err(malformed)? } else { Vec::new() };
         // The items are in order, so those between the floor and the last fired position are adjacent.
         let from = items.partition_point(|success| success.position < marks.floor);
         let to = items.partition_point(|success| marks.has_fired(success.position, self.now)).max(from);

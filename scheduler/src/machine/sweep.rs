@@ -11,7 +11,7 @@ use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::{IdRecord, Lane, Meta, Stage, Sweep, corrupt, run_visible_until};
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::LEVEL_CORRECTED;
+use crate::upgrade::LEVEL_0_2;
 
 use super::ApplyContext;
 
@@ -40,7 +40,7 @@ impl ApplyContext<'_, '_> {
             meta.sweep.get_or_insert(Sweep { lane: 0, oldest_due_ms: self.now.as_millis() });
         }
         let Some(sweep) = &mut meta.sweep else { return Ok(()) };
-        let of_commands = if self.level >= LEVEL_CORRECTED { IDS_PER_COMMAND * commands } else { 0 };
+        let of_commands = if self.level >= LEVEL_0_2 { IDS_PER_COMMAND * commands } else { 0 };
         let ids_done = self.sweep_ids(IDS_MAX.max(of_commands))?;
         let campaigns_done = self.sweep_campaigns(IDS_MAX.max(of_commands))?;
         let lanes_done = self.sweep_lanes(sweep)?;
@@ -48,7 +48,7 @@ impl ApplyContext<'_, '_> {
             let oldest_due = Timestamp::from_millis(sweep.oldest_due_ms);
             self.overlay.delete_range(&keys::fired(Timestamp::MIN), &keys::fired(oldest_due));
             meta.sweep = None;
-            if self.level >= LEVEL_CORRECTED {
+            if self.level >= LEVEL_0_2 {
                 let from = oldest_due.max(Timestamp::from_millis(meta.thinned_ms));
                 meta.thinned_ms = self.prune_fire_records(from)?.as_millis();
             }

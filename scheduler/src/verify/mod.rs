@@ -36,7 +36,7 @@ use crate::read;
 use crate::record::{Lane, Meta, Topic, decode_erased};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
-use crate::upgrade::{LEVEL_CORRECTED, build_level};
+use crate::upgrade::{LEVEL_0_2, build_level};
 
 /// An inconsistency in a row, or between rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -197,7 +197,7 @@ impl Check<'_> {
 
     /// Returns whether completed rows above a floor may have been removed.
     fn may_be_cleared(&self) -> bool {
-        self.meta.feature_level >= LEVEL_CORRECTED
+        self.meta.feature_level >= LEVEL_0_2
     }
 
     fn watermark(&self) -> Timestamp {

@@ -8,7 +8,7 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::record::{IdRecord, Run, Stage, trigger_id};
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_CONTROL;
+use crate::upgrade::LEVEL_0_3;
 
 impl Check<'_> {
     pub(super) fn runs(&mut self) -> Result<(), StoreError> {
@@ -103,7 +103,7 @@ impl Check<'_> {
 
     /// Returns whether the id of a run's item was restarted, and so no longer refers to that item.
     pub(super) fn is_retired(&self, lane: LaneId, position: Position) -> Result<bool, StoreError> {
-        Ok(self.meta.feature_level >= LEVEL_CONTROL && self.store.get(&keys::history(lane, position))?.is_some())
+        Ok(self.meta.feature_level >= LEVEL_0_3 && self.store.get(&keys::history(lane, position))?.is_some())
     }
 
     /// Checks one success. Its id must refer to it while it is visible. Above the floor its row must exist, unless it

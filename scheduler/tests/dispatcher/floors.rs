@@ -4,7 +4,7 @@ use super::store::REMOVED_MAX;
 use super::world::*;
 use scheduler::dispatcher::{Config, Delivery, SessionId};
 use scheduler::lane::{Class, LaneId};
-use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};
+use scheduler::upgrade::{LEVEL_0_1, LEVEL_0_2};
 
 /// Fails if `ended_before` ignores ready rows. Apply would be asked to remove a row that was never delivered.
 #[test]
@@ -33,7 +33,7 @@ fn the_floor_stops_at_the_first_unfinished_row() {
 /// Fails if the floor is raised in one step. The log would reject that, and the floor would never rise again.
 #[test]
 fn a_floor_catches_up_however_far_it_is_behind() {
-    let (mut w, lane, a, slow) = behind_a_slow_one(LEVEL_FIRST);
+    let (mut w, lane, a, slow) = behind_a_slow_one(LEVEL_0_1);
     assert!(w.store.ended.len() > 2 * REMOVED_MAX, "{} rows", w.store.ended.len());
     w.complete(a, &slow);
     w.settle();
@@ -46,7 +46,7 @@ fn a_floor_catches_up_however_far_it_is_behind() {
 /// Fails if only raising the floor removes rows. Every new leader would read all ended rows behind one slow attempt.
 #[test]
 fn a_new_leader_reads_few_ended_rows_behind_a_slow_attempt() {
-    let (mut w, _, _, slow) = behind_a_slow_one(LEVEL_CORRECTED);
+    let (mut w, _, _, slow) = behind_a_slow_one(LEVEL_0_2);
     w.d.raise_floors();
     w.settle();
     w.store.passed.set(0);
@@ -96,7 +96,7 @@ fn in_a_burst_removal_waits_up_to_a_bound() {
 #[test]
 fn removal_keeps_up_behind_many_slow_attempts() {
     let mut w = World::new(Config { floor_rows: 1_000, ..Config::default() });
-    w.d.set_level(LEVEL_CORRECTED);
+    w.d.set_level(LEVEL_0_2);
     let topic = w.topic("shop", "send");
     for n in 0..40_000 {
         w.schedule(topic, Class::Normal, 2_000, &format!("{n}"), "");

@@ -10,7 +10,7 @@ use scheduler::read::{self, CampaignQuery};
 use scheduler::record::campaign::Campaign;
 use scheduler::record::default_settings;
 use scheduler::reply::Reply;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use crate::machine::harness::*;
 use crate::machine::split::divide;
@@ -61,7 +61,7 @@ fn triggers_of_an_earlier_level_are_counted_only_when_they_are_replaced() {
     let mut replica = Partition::default();
     let old = [("ran", 1_000), ("dead", 1_000), ("cancelled", 9_000), ("replaced", 9_000)];
     let old = old.map(|(id, due)| Kind::Schedule(member(id, "spring", due)));
-    replica.apply_bytes(1, entry_at_level(LEVEL_CONTROL, 1_000, old.into())).unwrap();
+    replica.apply_bytes(1, entry_at_level(LEVEL_0_3, 1_000, old.into())).unwrap();
     replica.at(1_001, Vec::new());
     assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_ENDED, keys::IN_CAMPAIGNS]), 0);
 

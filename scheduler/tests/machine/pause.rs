@@ -4,7 +4,7 @@ use scheduler::command::*;
 use scheduler::record::default_settings;
 use scheduler::reply::Outcome::{self, DeadLettered, Fired, Scheduled};
 use scheduler::reply::Reply;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
+use scheduler::upgrade::{LEVEL_0_1, LEVEL_0_3};
 
 use crate::machine::harness::{NAMESPACE, Partition, entry_at_level, retry, schedule};
 
@@ -75,10 +75,10 @@ fn skip_takes_the_due_triggers_of_a_paused_topic() {
 #[test]
 fn at_the_first_level_rows_are_those_of_the_first_release() {
     let mut replica = Partition::default();
-    replica.apply_bytes(1, entry_at_level(LEVEL_FIRST, 1_000, vec![topic("mail", 1, true)])).unwrap();
+    replica.apply_bytes(1, entry_at_level(LEVEL_0_1, 1_000, vec![topic("mail", 1, true)])).unwrap();
     let stored = &replica.machine.topics().find(NAMESPACE, "mail").unwrap().settings;
     assert_eq!(*stored, TopicSettings { paused: true, ..default_settings() });
-    assert!(replica.apply_bytes(2, entry_at_level(LEVEL_FIRST, 1_000, vec![namespace("*", 1, true)])).is_err());
+    assert!(replica.apply_bytes(2, entry_at_level(LEVEL_0_1, 1_000, vec![namespace("*", 1, true)])).is_err());
 }
 
 /// Returns a pause for an odd stamp, and a resume for an even one.
@@ -130,10 +130,10 @@ fn the_highest_stamp_decides_a_pause_and_the_highest_version_all_other_settings(
 fn below_level_4_rows_have_no_stamps() {
     let mut replica = Partition::default();
     let versions = ["mail", ""].map(|name| versioned(&stamped(name, 11), 1));
-    replica.apply_bytes(1, entry_at_level(LEVEL_CONTROL, 1_000, versions.into())).unwrap();
+    replica.apply_bytes(1, entry_at_level(LEVEL_0_3, 1_000, versions.into())).unwrap();
     let topic = &replica.machine.topics().find(NAMESPACE, "mail").unwrap().settings;
     let row = scheduler::read::namespace(&replica.store, NAMESPACE).unwrap();
     assert_eq!((topic.paused, topic.pause_stamp, row.pause.is_some(), row.pause_stamp), (true, 0, true, 0));
     let resume = vec![Kind::SetPause(stamped("mail", 12))];
-    assert!(replica.apply_bytes(2, entry_at_level(LEVEL_CONTROL, 1_000, resume)).is_err());
+    assert!(replica.apply_bytes(2, entry_at_level(LEVEL_0_3, 1_000, resume)).is_err());
 }

@@ -12,7 +12,7 @@ use scheduler::record::retention;
 use scheduler::reply::{Outcome, Refusal, Reply};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};
+use scheduler::upgrade::{LEVEL_0_1, LEVEL_0_2};
 
 use crate::machine::harness::{
     NAMESPACE, Partition, at, cancel, complete, entry, entry_at_level, receipt, report, request, retry, run, schedule,
@@ -408,7 +408,7 @@ fn topics_are_bounded() {
     let topic = |number: u32| {
         Kind::Schedule(Schedule { topic: format!("t{number}"), ..schedule(&format!("id-{number}"), 90_000) })
     };
-    for (level, max) in [(LEVEL_FIRST, 4_096), (LEVEL_CORRECTED, 1_024)] {
+    for (level, max) in [(LEVEL_0_1, 4_096), (LEVEL_0_2, 1_024)] {
         let mut replica = Partition::default();
         let mut one = |time, commands| {
             let index = replica.machine.applied() + 1;

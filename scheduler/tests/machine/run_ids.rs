@@ -4,7 +4,7 @@ use scheduler::command::run_codec::encode_ids;
 use scheduler::command::{Clear, Kind};
 use scheduler::lane::{Generation, Position};
 use scheduler::reply::{Refusal, Reply};
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::LEVEL_0_2;
 
 use crate::machine::harness::{Partition, at, complete, entry_at_level, retry, run, schedule};
 use crate::machine::regressions::normal;
@@ -52,8 +52,8 @@ fn a_row_that_ended_meanwhile_is_rejected() {
 #[test]
 fn ids_count_from_feature_level_3_on() {
     let mut replica = Partition::default();
-    replica.apply_bytes(1, entry_at_level(LEVEL_CORRECTED, 1_000, schedules())).unwrap();
-    let applied = replica.apply_bytes(2, entry_at_level(LEVEL_CORRECTED, 2_000, vec![run_of_all(&["x"])])).unwrap();
+    replica.apply_bytes(1, entry_at_level(LEVEL_0_2, 1_000, schedules())).unwrap();
+    let applied = replica.apply_bytes(2, entry_at_level(LEVEL_0_2, 2_000, vec![run_of_all(&["x"])])).unwrap();
     assert_eq!(applied.replies, [Reply::RunDecided { rejected: Vec::new() }]);
     let reply = replica.one(2_001, run_of_all(&["x"]));
     assert!(matches!(reply, Reply::Refused(Refusal::Invalid { field: "ids", .. })), "{reply:?}");

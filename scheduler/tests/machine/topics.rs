@@ -8,7 +8,7 @@ use scheduler::read;
 use scheduler::record::{Topic, default_settings};
 use scheduler::reply::{Outcome, Refusal, Reply};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use crate::machine::harness::{NAMESPACE, Partition, cancel, entry, entry_at_level, schedule};
 
@@ -72,7 +72,7 @@ fn a_deleted_namespace_makes_room_for_another() {
 #[test]
 fn the_previous_level_keeps_its_limit() {
     let mut replica = Partition::default();
-    let mut apply = |index, commands| replica.apply_bytes(index, entry_at_level(LEVEL_CONTROL, 1_000, commands));
+    let mut apply = |index, commands| replica.apply_bytes(index, entry_at_level(LEVEL_0_3, 1_000, commands));
     for index in 1..=4 {
         assert_eq!(refusals(apply(index, triggers(&format!("n{index}"), 0..1_024)).unwrap().replies), []);
     }

@@ -13,7 +13,7 @@ use scheduler::record::ALERT_TOPIC;
 use scheduler::reply::Outcome;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::cluster::quota::{self, Admission};
 use crate::error::Error;
@@ -70,7 +70,7 @@ impl<'a> Intake<'a> {
     /// It also rejects links until the upgrade is finished, because apply would ignore them.
     pub async fn check_schedule(&self, prefix: &str, command: &Schedule) -> Result<(), Error> {
         if command.links.is_some() {
-            require_level(self.partition, LEVEL_FOURTH)?;
+            require_level(self.partition, LEVEL_0_4)?;
         }
         if !self.is_reserved(&command.topic).await {
             return Ok(());

@@ -6,7 +6,7 @@ use node::health::report::{self, PATIENT, Report};
 use node::health::{alarms, forwarding};
 use node::partition::Partition;
 use raft::{CallError, ChangeError, Member};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::AdminHandler;
 use super::cluster::change_error;
@@ -92,7 +92,7 @@ impl AdminHandler {
 
     /// Writes the addresses into every group, even if they seem unchanged: an earlier call may have been interrupted.
     async fn correct_addresses(&self, known: &Member, wanted: &Member) -> Result<(), Error> {
-        if self.node.levels().has_build_below(LEVEL_FOURTH) {
+        if self.node.levels().has_build_below(LEVEL_0_4) {
             let Member { node, endpoint, peer_endpoint } = known;
             let reason = format!(
                 "node {node} is a member at {endpoint} and {peer_endpoint}. Its addresses can be changed once all \

@@ -14,7 +14,7 @@ use scheduler::command::{DeleteTopic, Kind, Pause, SetPause, SetTopic};
 use scheduler::read;
 use scheduler::record::Topic;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::Error;
 use super::replica::Restored;
@@ -61,7 +61,7 @@ pub(super) fn align_topics(replicas: &mut [Restored]) -> Result<(), Error> {
             let Topic { namespace, name: topic, version, settings, deleted, .. } = topic;
             if deleted {
                 let command = DeleteTopic { namespace, topic, version, pause_stamp: settings.pause_stamp };
-                first.run_at(LEVEL_FOURTH, Kind::DeleteTopic(command))?;
+                first.run_at(LEVEL_0_4, Kind::DeleteTopic(command))?;
             } else {
                 let settings = Some(share_of(&settings, 0, partitions));
                 first.run(Kind::SetTopic(SetTopic { namespace, topic, version, settings }))?;
@@ -79,7 +79,7 @@ pub(super) fn align_calendars(replicas: &mut [Restored]) -> Result<(), Error> {
             for copy in calendar::rows(&replica.rows(), &namespace)? {
                 if copy.version > calendar::row(&first.rows(), &namespace, &copy.id)?.version {
                     let command = calendar::Command { id: copy.id.clone(), kind: Some(calendar::Kind::Copy(copy)) };
-                    first.run_at(LEVEL_CONTROL, wrapped::<Calendars>(&namespace, &command))?;
+                    first.run_at(LEVEL_0_3, wrapped::<Calendars>(&namespace, &command))?;
                 }
             }
         }
@@ -122,7 +122,7 @@ pub(super) fn mark_gifts(
         let former = former.transpose()?.flatten();
         let command =
             recovery::Command { gift: gift.clone(), restored_at: now.as_millis(), former, ..Default::default() };
-        replica.run_at(LEVEL_FOURTH, wrapped::<Recovery>(namespace, &command))?;
+        replica.run_at(LEVEL_0_4, wrapped::<Recovery>(namespace, &command))?;
     }
     Ok(gifts.len())
 }
@@ -134,10 +134,10 @@ pub(super) fn mark_key_lost(replica: &mut Restored, now: Timestamp, lost: &mut L
     lost.gifts_for_review += sent.len();
     for (namespace, gift) in unsent.into_iter().chain(sent) {
         let command = recovery::Command { gift, restored_at: now.as_millis(), is_key_lost: true, ..Default::default() };
-        replica.run_at(LEVEL_FOURTH, wrapped::<Recovery>(&namespace, &command))?;
+        replica.run_at(LEVEL_0_4, wrapped::<Recovery>(&namespace, &command))?;
     }
     Ok(recovery::each(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {
-        let states = order.vouchers.iter().map(|one| order.voucher_state(one, now, LEVEL_FOURTH));
+        let states = order.vouchers.iter().map(|one| order.voucher_state(one, now, LEVEL_0_4));
         let issued = states.filter(|state| *state == VoucherState::Issued).count();
         if issued > 0 {
             *lost.vouchers.entry(namespace).or_default().entry(order.sale).or_default() += issued;

@@ -12,7 +12,7 @@ use scheduler::overlay::Overlay;
 use scheduler::record::Meta;
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_CORRECTED, build_level};
+use scheduler::upgrade::{LEVEL_0_2, build_level};
 
 use super::Error;
 
@@ -87,7 +87,7 @@ impl Restored {
 
     /// Applies a command in its own entry. Time stays at the watermark, so nothing fires.
     pub fn run(&mut self, kind: Kind) -> Result<(), Error> {
-        self.run_at(LEVEL_CORRECTED, kind)
+        self.run_at(LEVEL_0_2, kind)
     }
 
     /// Works like [`run`](Self::run), for a command of a later feature level. That level is then in force.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::{phone_index, time_index};
 use crate::base::business::{Answered, Business};
@@ -43,7 +43,7 @@ struct Progress {
 
 impl Business for Backfill {
     const NUMBER: u32 = 11;
-    const LEVEL: u32 = LEVEL_CONTROL;
+    const LEVEL: u32 = LEVEL_0_3;
     type Command = ();
     type Answer = bool;
 
@@ -57,7 +57,7 @@ impl Business for Backfill {
 
 impl Business for Cleanup {
     const NUMBER: u32 = 19;
-    const LEVEL: u32 = LEVEL_FOURTH;
+    const LEVEL: u32 = LEVEL_0_4;
     type Command = ();
     type Answer = bool;
 

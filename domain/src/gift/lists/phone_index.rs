@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::base::keys;
@@ -52,7 +52,7 @@ fn maintained(cx: &Context, gift: &Gift) -> Vec<Vec<u8>> {
     }
     let mut terms: Vec<String> = [gift.sender(), gift.recipient()].into_iter().filter_map(own_phone).collect();
     terms.dedup();
-    if cx.level() >= LEVEL_FOURTH {
+    if cx.level() >= LEVEL_0_4 {
         terms.extend(newer_terms(gift));
     }
     terms.iter().map(|term| keys::gift_of_phone(cx.namespace(), term, &gift.id)).collect()

@@ -2,7 +2,7 @@
 //! erasure marks them, and every write of a marked gift overwrites what it no longer needs ([`scrub`](super::scrub)).
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
@@ -74,7 +74,7 @@ pub(crate) fn erase_of_sender(cx: &mut Context, sender: &str, before: u64) -> Re
 fn mark_sender(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     gift.erased = true;
     // From feature level 4 on, every write does this.
-    if gift.state().is_held() && cx.level() < LEVEL_FOURTH {
+    if gift.state().is_held() && cx.level() < LEVEL_0_4 {
         phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
     Ok(())

@@ -3,7 +3,7 @@
 //! The leader searches for the gifts outside the log and proposes their ids, so no entry holds an address.
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use super::erase::{self, Erase};
 use super::retention::{self, Delete};
@@ -37,7 +37,7 @@ pub enum PrivacyKind {
 
 impl Business for Privacy {
     const NUMBER: u32 = 9;
-    const LEVEL: u32 = LEVEL_CONTROL;
+    const LEVEL: u32 = LEVEL_0_3;
     type Command = PrivacyCommand;
     type Answer = bool;
 

@@ -8,7 +8,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
@@ -156,7 +156,7 @@ fn delete_rows(cx: &mut Context, gift: &Gift, first_link: &[u8]) -> Result<(), D
         }
     }
     notification::delete_all(cx, &gift.id)?;
-    if cx.level() >= LEVEL_FOURTH {
+    if cx.level() >= LEVEL_0_4 {
         // Its error may quote the recipient's address, and no later erasure could find it.
         cx.drop_dead_letter(&gift.send_trigger)?;
         cx.abort_trigger(&gift.send_trigger)?;

@@ -2,7 +2,7 @@
 //! recipient as soon as another replaces them. So a search needs to look only at a gift's current people.
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::gift::lists::phone_index;
@@ -107,7 +107,7 @@ impl Gift {
 
 /// Overwrites the erased people whom a gift no longer needs, in `gift` and in its other rows. The caller writes it.
 pub(crate) fn erased_people(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if cx.level() < LEVEL_FOURTH {
+    if cx.level() < LEVEL_0_4 {
         return erased_people_before_level_4(cx, gift);
     }
     let before = gift.clone();
@@ -138,7 +138,7 @@ fn erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Result<(),
 pub(crate) fn replace_recipient(cx: &mut Context, gift: &mut Gift, to: Party) -> Result<(), DomainError> {
     let (is_replaced, is_same) = (*gift.recipient() != to, may_be_same_person(gift.recipient(), &to));
     phone_index::change_parties(cx, gift, |gift| gift.recipient = Some(to))?;
-    if !is_replaced || cx.level() < LEVEL_FOURTH {
+    if !is_replaced || cx.level() < LEVEL_0_4 {
         return Ok(());
     }
     gift.clear_send_errors();
@@ -177,7 +177,7 @@ pub(crate) fn catch_up(cx: &mut Context, gift: &mut Gift) -> Result<bool, Domain
 
 /// Keeps a new dead letter of a gift from preserving a person whom the gift no longer has.
 pub(crate) fn after_dead_letter(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    if cx.level() >= LEVEL_FOURTH
+    if cx.level() >= LEVEL_0_4
         && let Some(gift) = get(cx, cx.namespace(), id)?
         && other_rows(cx, &gift)?
         && gift.has_erasure()
@@ -189,7 +189,7 @@ pub(crate) fn after_dead_letter(cx: &mut Context, id: &str) -> Result<(), Domain
 
 /// Removes the notifications of a gift that is about to be withdrawn. No later erasure can find it.
 pub(crate) fn before_withdrawal(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    if cx.level() >= LEVEL_FOURTH {
+    if cx.level() >= LEVEL_0_4 {
         notification::delete_all(cx, id)?;
     }
     cx.erased()

@@ -15,7 +15,7 @@ mod search;
 mod steps;
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 pub use record::Prepared;
 pub use search::{Unsettled, busy_minutes, due_gifts, first, unsettled};
@@ -113,7 +113,7 @@ impl Granted {
 
 impl Business for Preparation {
     const NUMBER: u32 = 12;
-    const LEVEL: u32 = LEVEL_CONTROL;
+    const LEVEL: u32 = LEVEL_0_3;
     type Command = Command;
     type Answer = Answer;
 

@@ -2,7 +2,7 @@
 
 use scheduler::domain::DomainError;
 use scheduler::planted::{self, Bug};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::record::{Logged, Prepared};
 use super::{Begin, Prepare, Unsettled};
@@ -43,7 +43,7 @@ pub(super) fn begin(cx: &mut Context, command: Begin) -> Result<Option<Prepared>
     if !is_ready || send::check_validity(cx, command.expires_at, &command.remind_at).is_err() {
         return Ok(None);
     }
-    if cx.level() >= LEVEL_FOURTH {
+    if cx.level() >= LEVEL_0_4 {
         row.nonce = command.nonce;
         if !command.passed_over.is_empty() {
             (row.channel, row.passed_over) = (command.channel, command.passed_over);

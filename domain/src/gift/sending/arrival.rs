@@ -5,7 +5,7 @@
 //! because scanners and previews fetch links too. Instead, every message that has not failed may have been opened.
 
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::context::Context;
 use crate::gift::{Event, Gift, State};
@@ -20,7 +20,7 @@ pub(crate) const CORRECTED_EVENT: &str = "the recipient's number was corrected b
 
 /// Records that the current holder has the link.
 pub(crate) fn record(cx: &Context, gift: &mut Gift) {
-    gift.arrived = cx.level() >= LEVEL_FOURTH;
+    gift.arrived = cx.level() >= LEVEL_0_4;
 }
 
 /// Returns whether the current holder is known to have the link. Always false below feature level 4.
@@ -30,7 +30,7 @@ pub(crate) fn is_proven(cx: &Context, gift: &Gift) -> bool {
         gift.state() == State::Accepted
             && (gift.holder == 1 || events_of_holder(gift).any(|event| event.what == ACCEPTED_EVENT))
     };
-    cx.level() >= LEVEL_FOURTH && (gift.arrived || has_accepted())
+    cx.level() >= LEVEL_0_4 && (gift.arrived || has_accepted())
 }
 
 /// Returns whether the link has arrived, or is in a message that has neither failed nor stayed unconfirmed for a day.
@@ -47,7 +47,7 @@ pub(crate) fn is_possible(cx: &Context, gift: &Gift) -> Result<bool, DomainError
 
 /// Counts the messages with the current link that a provider accepted and has not reported as failed.
 fn messages_not_failed(cx: &Context, gift: &Gift) -> Result<usize, DomainError> {
-    if cx.level() < LEVEL_FOURTH {
+    if cx.level() < LEVEL_0_4 {
         return Ok(0);
     }
     let own = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| gift.holder == 1);

@@ -9,7 +9,7 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::business::Answered;
 use crate::base::context::Context;
@@ -91,7 +91,7 @@ pub(crate) fn apply_report(
     if cx.has_control_level() && command.found() == Found::Nothing {
         return unconfirmed(cx, gift, &command.provider_id);
     }
-    if cx.level() >= LEVEL_FOURTH && command.found() == Found::Sent {
+    if cx.level() >= LEVEL_0_4 && command.found() == Found::Sent {
         return delivered(cx, gift, &command.provider_id);
     }
     let has_failed = command.found() == Found::NotSent && !command.provider_id.is_empty();

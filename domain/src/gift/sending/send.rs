@@ -17,7 +17,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::planted::{self, Bug};
 use scheduler::time::{Delay, Timestamp};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::business::Answered;
 use crate::base::context::Context;
@@ -80,14 +80,14 @@ pub(crate) fn begin_send(cx: &mut Context, command: BeginSend) -> Result<Answere
     let Some(mut sending) = gift.sending.clone().filter(|sending| sending.round == command.round) else {
         return Ok(over(gift));
     };
-    let nonce = if cx.level() >= LEVEL_FOURTH { command.nonce } else { 0 };
+    let nonce = if cx.level() >= LEVEL_0_4 { command.nonce } else { 0 };
     if let Some(begun) = sending.begun.as_ref().filter(|_| nonce != 0 && nonce == sending.nonce) {
         let (channel, begun_at, resumed) = (begun.channel, begun.at, sending.was_resumed);
         let turn = Turn { channel, begun_at, resumed, number: sending.turns, ..Turn::default() };
         return Ok(Answered::again((gift, turn)));
     }
     let channels = gift.recipient().gift_channels();
-    let without_provider: Vec<Channel> = command.without_provider().filter(|_| cx.level() >= LEVEL_FOURTH).collect();
+    let without_provider: Vec<Channel> = command.without_provider().filter(|_| cx.level() >= LEVEL_0_4).collect();
     // Ignore rejections from an earlier turn. That executor gets the attempt that has begun since, and checks it.
     let refused = if is_of_last_turn(cx, &sending, command.turn) { command.rejected } else { Vec::new() };
     for rejected in refused {
@@ -205,7 +205,7 @@ fn in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, Answe
         State::Sending => gift.sending.as_ref().is_some_and(|sending| sending.round < round),
         _ => false,
     };
-    if is_ahead && cx.level() >= LEVEL_FOURTH {
+    if is_ahead && cx.level() >= LEVEL_0_4 {
         return Err(Refusal::invalid("round", "one in which sending has begun").into());
     }
     let current = gift.sending.as_ref().is_some_and(|sending| sending.round == round);
@@ -377,7 +377,7 @@ pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<Ans
             const WHY: &str = "nobody knows whether it was sent";
             let cause = gift.trouble;
             gift = crate::gift::needs_attention(cx, &command.gift, WHY)?;
-            if cx.level() >= LEVEL_FOURTH && !cause.is_empty() {
+            if cx.level() >= LEVEL_0_4 && !cause.is_empty() {
                 // The operator needs to know where to look.
                 gift.trouble = if cause.starts_with(WHY) { cause } else { cut(format!("{WHY}: {cause}"), 256) };
                 save(cx, &mut gift)?;

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::base::secret::Secret;
 use crate::base::subject;
@@ -175,7 +175,7 @@ impl Order {
 
     /// Returns whether its show waits for a new date. Always false below feature level 4.
     pub fn is_postponed(&self, level: u32) -> bool {
-        level >= LEVEL_FOURTH && self.terms.as_ref().is_some_and(Terms::is_postponed)
+        level >= LEVEL_0_4 && self.terms.as_ref().is_some_and(Terms::is_postponed)
     }
 
     /// Returns the state of one of its vouchers at `now`. The tickets of a postponed show do not expire.

@@ -1,7 +1,7 @@
 //! Calculates which units a cancellation takes and how much it refunds.
 
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::order_record::{Order, OrderState, VoucherState};
 use super::transition::wrong_state;
@@ -51,11 +51,11 @@ fn price(order: &Order, units: &[usize], in_full: bool, now: Timestamp, level: u
     // An operator may have refunded a part of the price already.
     let mut left_won = order.price_won - order.refund_won;
     let terms = order.terms.clone().unwrap_or_default();
-    let terms = if level >= LEVEL_FOURTH { terms.with_latest_start() } else { Terms { latest_start: 0, ..terms } };
+    let terms = if level >= LEVEL_0_4 { terms.with_latest_start() } else { Terms { latest_start: 0, ..terms } };
     let mut quote = Quote::default();
     for &unit in units {
         let voucher = &order.vouchers[unit];
-        let is_card = voucher.value_won > 0 && level >= LEVEL_CONTROL;
+        let is_card = voucher.value_won > 0 && level >= LEVEL_0_3;
         // A gift card that an operator gave manually has a balance, but no price.
         let full_won = price_won.min(left_won).min(if is_card { voucher.balance_won() } else { price_won });
         let won = if in_full { full_won } else { refund(order, &terms, unit, price_won, now)?.min(full_won) };

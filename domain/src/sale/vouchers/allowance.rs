@@ -6,7 +6,7 @@
 
 use prost::Message;
 use scheduler::domain::DomainError;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 use sha2::{Digest, Sha256};
 
 use crate::base::context::Context;
@@ -37,7 +37,7 @@ struct Calls {
 
 impl Allowance {
     pub fn of(cx: &Context, found: &Found, caller: Option<&ShopKey>) -> Result<Self, DomainError> {
-        let Some(caller) = caller.filter(|_| cx.level() >= LEVEL_FOURTH) else {
+        let Some(caller) = caller.filter(|_| cx.level() >= LEVEL_0_4) else {
             return Ok(Allowance { key: None, calls: Calls::default() });
         };
         let id = if caller.shop.is_empty() { caller.id.clone() } else { String::new() };

@@ -5,7 +5,7 @@
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::voucher;
 use crate::base::business::Answered;
@@ -20,7 +20,7 @@ use crate::sale::ordering::order_record::{Order, OrderPlace, OrderState, Voucher
 use crate::sale::ordering::transition::{self, wrong_state};
 
 pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<Answered<Answer>, DomainError> {
-    if cx.level() < LEVEL_FOURTH {
+    if cx.level() < LEVEL_0_4 {
         return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
     }
     if command.request.len() != 16 {

@@ -11,7 +11,7 @@ use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
 use scheduler::read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::model::{Case, markers};
 use super::run::Run;
@@ -34,7 +34,7 @@ impl Run {
             nothing_is_sent_twice(&gift.id, case);
         }
         self.money_adds_up();
-        if self.world.level >= LEVEL_FOURTH {
+        if self.world.level >= LEVEL_0_4 {
             self.erased_data_is_gone(&gifts);
         }
     }
@@ -123,7 +123,7 @@ fn links_work(world: &World, gift: &Gift, case: &Case) {
     }
     // A restored cluster knows of the link only from its next turn on. Before feature level 4, it refunded a gift
     // that got no turn.
-    let may_be_refunded = |level| level < LEVEL_FOURTH && !gift.state().is_held() && case.expires_at == 0;
+    let may_be_refunded = |level| level < LEVEL_0_4 && !gift.state().is_held() && case.expires_at == 0;
     let is_forgotten =
         case.forgotten_at_level.is_some_and(|level| gift.state() == State::Reserved || may_be_refunded(level));
     if case.holder.has_link() && !case.is_over(world.now) && !is_forgotten {

@@ -6,7 +6,7 @@ use domain::gift::{Accept, Cancel, Edit, Gift, Party, Redeem, Reserve, State, Tr
 use domain::product::PutProduct;
 use domain::shop::{AddTerminal, Count, Forget, PutShop, RevokeTerminal, Unlock};
 use scheduler::command::LocalTime;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::model::{Case, Holder};
 use super::run::Run;
@@ -78,7 +78,7 @@ impl Run {
         let level = self.world.level;
         let case = self.case(&gift.id);
         if is_held {
-            assert!(level < LEVEL_FOURTH || !case.holder.must_keep_link(), "an edit took the gift away: {case:?}");
+            assert!(level < LEVEL_0_4 || !case.holder.must_keep_link(), "an edit took the gift away: {case:?}");
             case.hand_over(to, draw, level);
             self.reached.insert("a redirect");
         } else {
@@ -110,7 +110,7 @@ impl Run {
         let is_accepted = self.ask_with_retry(&gift.id, Kind::Accept(Accept { link, request: self.request() }));
         if gift.state() != State::Accepted {
             assert_eq!(is_accepted, is_usable);
-            let has_level = self.world.level >= LEVEL_FOURTH;
+            let has_level = self.world.level >= LEVEL_0_4;
             let case = self.case(&gift.id);
             case.is_accepted |= is_accepted;
             case.holder.has_accepted |= is_accepted;

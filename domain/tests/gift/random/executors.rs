@@ -8,7 +8,7 @@ use domain::triggers::{self, Purpose};
 use domain::{Command, Kind};
 use prost::Message as _;
 use scheduler::command::{Fail, Kind as Asked, Retry};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::model::{Message, error_about};
 use super::run::Run;
@@ -205,7 +205,7 @@ impl Run {
 
     /// Records a provider's report in the model, and returns its command. `is_check` is true for a delivery check.
     fn report(&mut self, id: &str, found: Found, provider_id: String, is_check: bool) -> Kind {
-        let can_prove = is_check && self.world.level >= LEVEL_FOURTH && self.world.state(id).is_held();
+        let can_prove = is_check && self.world.level >= LEVEL_0_4 && self.world.state(id).is_held();
         let holder = &mut self.case(id).holder;
         let message = holder.messages.iter_mut().find(|message| message.id == provider_id);
         // The first report of a failure stands.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use domain::gift::{Draw, Found, Party};
 use domain::notification::{Channel, News};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 /// The model of one gift.
 #[derive(Debug, Default)]
@@ -75,7 +75,7 @@ impl Case {
         let old = &self.recipient;
         let names = [(&old.id, &to.id), (&old.phone, &to.phone), (&old.email, &to.email), (&old.kakao, &to.kakao)];
         let is_same = names.iter().any(|(old, new)| !old.is_empty() && old == new);
-        if self.is_recipient_erased && !is_same && level >= LEVEL_FOURTH {
+        if self.is_recipient_erased && !is_same && level >= LEVEL_0_4 {
             (self.is_recipient_erased, self.is_former_recipient_erased) = (false, true);
         }
         self.recipient = to;

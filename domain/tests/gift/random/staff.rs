@@ -9,7 +9,7 @@ use domain::triggers::{self, Purpose};
 use domain::{Kind, Own};
 use scheduler::command::{Kind as Asked, Requeue};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::run::Run;
 use crate::world::*;
@@ -28,7 +28,7 @@ impl Run {
 
     pub fn correct(&mut self) {
         let gift = self.pick_gift(|gift| matches!(gift.state(), State::Reserved | State::Sent) || gift.untold);
-        let Some(gift) = gift.filter(|_| self.world.level >= LEVEL_FOURTH) else { return };
+        let Some(gift) = gift.filter(|_| self.world.level >= LEVEL_0_4) else { return };
         let (phone, draw) = (self.people.add(1).phone, self.world.draw());
         let correction = Correction { phone: phone.clone(), draw: Some(draw.clone()), checksum: 0 };
         if !self.support(&gift, SupportKind::Correct(correction)) {
@@ -42,14 +42,14 @@ impl Run {
         let Party { id, name, .. } = case.recipient.clone();
         let to = Party { id, name, phone, ..Party::default() };
         if gift.state().is_held() {
-            case.hand_over(to, draw, LEVEL_FOURTH);
+            case.hand_over(to, draw, LEVEL_0_4);
         } else if gift.restored_at != 0 {
             // The gift is sent anew, with another link than the lost cluster may have sent.
-            case.hand_over(to, draw, LEVEL_FOURTH);
+            case.hand_over(to, draw, LEVEL_0_4);
             case.first = None;
         } else {
             assert!(case.first.is_none(), "the stranger keeps a link that works");
-            case.replace_recipient(to, LEVEL_FOURTH);
+            case.replace_recipient(to, LEVEL_0_4);
         }
     }
 
@@ -68,7 +68,7 @@ impl Run {
         let case = &self.cases[&gift.id];
         let to = &case.recipient;
         let has_address = [&to.phone, &to.email, &to.push_token].iter().any(|address| !address.is_empty());
-        if case.is_recipient_erased || case.holder.messages.is_empty() || self.world.level < LEVEL_FOURTH {
+        if case.is_recipient_erased || case.holder.messages.is_empty() || self.world.level < LEVEL_0_4 {
             assert_eq!(news, []);
         } else if case.holder.must_keep_link() && has_address {
             let numbers: Vec<_> = news.iter().filter_map(|one| Some(&one.to.as_ref()?.phone)).collect();

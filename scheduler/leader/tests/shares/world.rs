@@ -21,7 +21,7 @@ use scheduler::record::{Topic, default_settings};
 use scheduler::reply::Reply;
 use scheduler::shares::{Assignment, Coordinator, Report, rate_units};
 use scheduler::time::{Now, Timestamp, Uptime};
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_CONTROL};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 /// The length of one step. A commit and a message each take at least one.
 const STEP_MS: u64 = 2;
@@ -411,7 +411,7 @@ impl World {
         if let Some(session) = poll {
             dispatcher.close(session);
         }
-        if self.level >= LEVEL_CONTROL {
+        if self.level >= LEVEL_0_3 {
             let reports = dispatcher.share_reports(std::mem::take(&mut partition.reports_all));
             let terms: Vec<u64> = self.coordinators.iter().map(Coordinator::term).collect();
             for report in reports {

@@ -24,7 +24,7 @@ use crate::record::links::{Dependency, TriggerLinks};
 use crate::record::{IdRecord, Stage, Trigger, corrupt, decode_links, trigger_id};
 use crate::reply::{Outcome, Refusal};
 use crate::store::{Read, StoreError};
-use crate::upgrade::LEVEL_FOURTH;
+use crate::upgrade::LEVEL_0_4;
 
 use super::{ApplyContext, Stop};
 use children::Child;
@@ -36,7 +36,7 @@ impl ApplyContext<'_, '_> {
     /// Attaches a new trigger to its parent and dependencies, and returns the links for its row.
     #[inline]
     pub(super) fn link(&mut self, command: &mut Schedule, payload: &[u8]) -> Result<Option<Box<TriggerLinks>>, Stop> {
-        match command.links.take().filter(|_| self.level >= LEVEL_FOURTH) {
+        match command.links.take().filter(|_| self.level >= LEVEL_0_4) {
             Some(links) => self.attach(&command.namespace, &command.id, *links, payload).map(Some),
             None => Ok(None),
         }
@@ -72,7 +72,7 @@ impl ApplyContext<'_, '_> {
         command: &mut Schedule,
         payload: &[u8],
     ) -> Result<Option<Box<TriggerLinks>>, Stop> {
-        let given = command.links.take().filter(|_| self.level >= LEVEL_FOURTH).unwrap_or_default();
+        let given = command.links.take().filter(|_| self.level >= LEVEL_0_4).unwrap_or_default();
         let stored = self.links_of(record)?;
         if let Some(field) = first_difference(stored.as_deref().unwrap_or(&TriggerLinks::default()), &given) {
             let expected = "expected the same value as in the trigger that is replaced";

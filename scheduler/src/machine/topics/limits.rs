@@ -6,7 +6,7 @@
 use crate::record::is_built_in;
 use crate::reply::Refusal;
 use crate::state::topics::Topics;
-use crate::upgrade::LEVEL_FOURTH;
+use crate::upgrade::LEVEL_0_4;
 
 /// Maximum number of topics of one namespace.
 pub const TOPICS_PER_NAMESPACE_MAX: u32 = 1_024;
@@ -26,7 +26,7 @@ pub(crate) const TOPICS_MAX: u32 = 4_096;
 /// Returns how many topic numbers exist. From feature level 4 on, they cover all reserves, built-in topics, and deleted
 /// topics that still retain triggers.
 pub(crate) fn topic_numbers_max(level: u32) -> u32 {
-    if level >= LEVEL_FOURTH { 1 << 19 } else { TOPICS_MAX }
+    if level >= LEVEL_0_4 { 1 << 19 } else { TOPICS_MAX }
 }
 
 /// Rejects a topic for which a caller's trigger would find no room, at feature level 4.

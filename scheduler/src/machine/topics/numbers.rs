@@ -10,7 +10,7 @@ use crate::read;
 use crate::record::{Lane, Topic, encode_topic_number};
 use crate::reply::{Effect, Refusal};
 use crate::store::StoreError;
-use crate::upgrade::{LEVEL_CORRECTED, LEVEL_FOURTH};
+use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
 
 use super::limits as topic_limits;
 use super::limits::TOPICS_MAX;
@@ -27,7 +27,7 @@ impl ApplyContext<'_, '_> {
         if let Some(topic) = found.filter(|topic| !topic.deleted) {
             return Ok(topic.id);
         }
-        let id = if self.level >= LEVEL_FOURTH {
+        let id = if self.level >= LEVEL_0_4 {
             topic_limits::check(self.topics, namespace, name, of_domain)?;
             if let Some(deleted) = found {
                 let topic = Topic { deleted: false, idle: false, ..deleted.clone() };
@@ -37,7 +37,7 @@ impl ApplyContext<'_, '_> {
         } else {
             self.number_below_fourth_level(namespace, of_domain)?
         };
-        let (number, corrected) = (self.topics.len() as u32, self.level >= LEVEL_CORRECTED);
+        let (number, corrected) = (self.topics.len() as u32, self.level >= LEVEL_0_2);
         let namespace_paused = corrected && read::paused_namespace(self.overlay, namespace, name)?.is_some();
         let mut settings = crate::record::default_settings();
         if corrected && name == crate::record::SERIES_TOPIC {
@@ -84,7 +84,7 @@ impl ApplyContext<'_, '_> {
     /// Returns an unused number, or at a limit that of an empty topic.
     fn number_below_fourth_level(&self, namespace: &str, of_domain: bool) -> Result<TopicId, Stop> {
         let number = self.topics.len() as u32;
-        let corrected = self.level >= LEVEL_CORRECTED;
+        let corrected = self.level >= LEVEL_0_2;
         let tenant_full = self.topics.len_of(namespace) >= TOPICS_PER_NAMESPACE_MAX as usize && !of_domain;
         match (corrected && tenant_full, number >= TOPICS_MAX) {
             (false, false) => Ok(TopicId(number)),
@@ -113,11 +113,11 @@ impl ApplyContext<'_, '_> {
         let scarce = self.topics.len() >= half(TOPICS_MAX)
             || self.topics.len_of(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
         // A topic with explicit settings is kept even if it is empty.
-        if self.level < LEVEL_CORRECTED || !scarce || topic.has_settings() {
+        if self.level < LEVEL_0_2 || !scarce || topic.has_settings() {
             return Ok(0);
         }
         let idle = read::is_topic_empty(self.overlay, id, self.now)?;
-        let deleted = topic.deleted || idle && self.level >= LEVEL_FOURTH;
+        let deleted = topic.deleted || idle && self.level >= LEVEL_0_4;
         if (idle, deleted) != (topic.idle, topic.deleted) {
             let topic = Topic { idle, deleted, ..topic.clone() };
             self.rewrite_topic(topic);

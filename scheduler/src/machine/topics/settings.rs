@@ -6,7 +6,7 @@ use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::read;
 use crate::record::{EVERY_NAMESPACE, Lane, Namespace};
 use crate::reply::{Effect, Refusal, Reply};
-use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FOURTH};
+use crate::upgrade::{LEVEL_0_2, LEVEL_0_3, LEVEL_0_4};
 
 use super::share;
 use crate::machine::{ApplyContext, Stop, check};
@@ -20,14 +20,14 @@ impl ApplyContext<'_, '_> {
         check::namespace(&command.namespace)?;
         check::topic_name(&command.topic)?;
         let mut settings = command.settings.ok_or(Refusal::Invalid { field: "settings", expected: "present" })?;
-        if self.level < LEVEL_CORRECTED {
+        if self.level < LEVEL_0_2 {
             // The first release does not know these fields, and stores the row without them.
             (settings.pause, settings.target_ms) = (None, 0);
         }
-        if self.level < LEVEL_CONTROL {
+        if self.level < LEVEL_0_3 {
             settings.max_run_ms = 0;
         }
-        if self.level < LEVEL_FOURTH {
+        if self.level < LEVEL_0_4 {
             settings.pause_stamp = 0;
         }
         check::settings(&settings)?;
@@ -46,10 +46,10 @@ impl ApplyContext<'_, '_> {
         let id = self.topic_for_settings(&command.namespace, &command.topic)?;
         let (level, now) = (self.level, self.now);
         self.topics.change(id, |topic| {
-            if level >= LEVEL_CONTROL {
+            if level >= LEVEL_0_3 {
                 share::adapt(topic, &settings, now);
             }
-            if level >= LEVEL_FOURTH {
+            if level >= LEVEL_0_4 {
                 topic.former_leases.record(topic.settings.lease_ms, settings.lease_ms, now);
             }
             SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings).update_topic(&mut settings);
@@ -67,7 +67,7 @@ impl ApplyContext<'_, '_> {
         if version <= stored.version {
             return Ok(Reply::Done);
         }
-        let pause_stamp = if self.level < LEVEL_FOURTH { 0 } else { pause_stamp };
+        let pause_stamp = if self.level < LEVEL_0_4 { 0 } else { pause_stamp };
         let mut row = Namespace { namespace, version, pause, settings, pause_stamp };
         row.update_pause(&stored.stamped_pause());
         self.store_namespace(row)
@@ -95,7 +95,7 @@ impl ApplyContext<'_, '_> {
     /// Returns the topic that gets settings or a pause. Every partition must store them, also one that is full. So from
     /// feature level 4 on the wider limits apply, and the leader of partition 0 checks the others for a new topic.
     fn topic_for_settings(&mut self, namespace: &str, name: &str) -> Result<TopicId, Stop> {
-        self.topic_named(namespace, name, self.level >= LEVEL_FOURTH)
+        self.topic_named(namespace, name, self.level >= LEVEL_0_4)
     }
 
     fn namespace_named(&self, name: &str) -> Result<Namespace, Stop> {
@@ -137,7 +137,7 @@ impl ApplyContext<'_, '_> {
         let Some(topic) = self.topics.topic(id) else { return };
         let held = topic.is_held();
         self.overlay.put(&keys::topic(id), topic.encode());
-        let has_all_lanes = self.level >= LEVEL_FOURTH;
+        let has_all_lanes = self.level >= LEVEL_0_4;
         for class in Class::DELIVERED.into_iter().filter(|class| has_all_lanes || !class.needs_fourth_level()) {
             let lane = LaneId::new(id, class);
             let marks = self.topics.lane(lane);

@@ -10,7 +10,7 @@ use crate::lane::{LaneId, Position};
 use crate::record::{Remembered, StoredReceipt};
 use crate::reply::{Refusal, Reply};
 use crate::state::trigger_state::{TriggerState, scheduled_receipt};
-use crate::upgrade::LEVEL_CONTROL;
+use crate::upgrade::LEVEL_0_3;
 
 use crate::machine::campaigns::Count;
 use crate::machine::context::{Found, keep_origin};
@@ -22,9 +22,7 @@ impl ApplyContext<'_, '_> {
     pub(crate) fn schedule_if(&mut self, found: Option<Found>, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         match (IfExists::try_from(command.if_exists), found) {
             (Ok(IfExists::Replace), found) => self.create_or_replace(found, command, hash),
-            (Ok(IfExists::Restart), found) if self.level >= LEVEL_CONTROL => {
-                self.create_or_replace(found, command, hash)
-            }
+            (Ok(IfExists::Restart), found) if self.level >= LEVEL_0_3 => self.create_or_replace(found, command, hash),
             (Ok(IfExists::Keep), Some(found)) => self.keep(&found, &command),
             (Ok(IfExists::Keep | IfExists::Same), found) => self.create_or_replay(found, command, hash, false),
             (Ok(IfExists::Restart) | Err(_), _) => {
@@ -68,7 +66,7 @@ impl ApplyContext<'_, '_> {
     fn replace_found(&mut self, found: Found, mut command: Schedule) -> Result<Reply, Stop> {
         let (class, when) = check::schedule(&command, self.level)?;
         let has_ended = matches!(found.state, TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended);
-        let restarts = has_ended && command.if_exists() == IfExists::Restart && self.level >= LEVEL_CONTROL;
+        let restarts = has_ended && command.if_exists() == IfExists::Restart && self.level >= LEVEL_0_3;
         let hash = found.hash;
         let mut record = if restarts { self.retire(&command.id, found)? } else { self.waiting(found)?.record };
         let due = self.resolve(when)?;

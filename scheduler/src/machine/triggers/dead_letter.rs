@@ -7,7 +7,7 @@ use crate::lane::{Class, LaneId};
 use crate::record::{History, Progress, Trigger, corrupt};
 use crate::reply::{Outcome, Receipt, Refusal, Reply};
 use crate::state::trigger_state::{self, TriggerState};
-use crate::upgrade::LEVEL_CONTROL;
+use crate::upgrade::LEVEL_0_3;
 
 use super::cancel::expect;
 use super::schedule::Due;
@@ -41,7 +41,7 @@ impl ApplyContext<'_, '_> {
         };
         let DeadLetter { found, id, mut trigger, lane, .. } = letter;
         trigger.local = None;
-        if self.level >= LEVEL_CONTROL && trigger.key_generation == 0 {
+        if self.level >= LEVEL_0_3 && trigger.key_generation == 0 {
             trigger.key_generation = found.record.position.generation.number();
         }
         if let Some(links) = &mut trigger.links {

@@ -14,7 +14,7 @@ use crate::planted::{self, Bug};
 use crate::record::{Trigger, begin_trigger, campaign};
 use crate::reply::Reply;
 use crate::state::trigger_state::scheduled_receipt;
-use crate::upgrade::{LEVEL_CORRECTED, LEVEL_FOURTH};
+use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
 
 use crate::machine::campaigns::Count;
 use crate::machine::{ApplyContext, check};
@@ -106,8 +106,8 @@ impl ApplyContext<'_, '_> {
             retry: plain.retry,
             requested_due_plus_one: due.requested_plus_one,
             created: self.now.as_millis(),
-            traceparent: if self.level >= LEVEL_CORRECTED { plain.traceparent.to_owned() } else { String::new() },
-            in_campaign: self.level >= LEVEL_FOURTH && !plain.campaign.is_empty(),
+            traceparent: if self.level >= LEVEL_0_2 { plain.traceparent.to_owned() } else { String::new() },
+            in_campaign: self.level >= LEVEL_0_4 && !plain.campaign.is_empty(),
             ..Trigger::default()
         };
         if rest.in_campaign {
@@ -177,7 +177,7 @@ mod tests {
     use crate::memory::MemoryStore;
     use crate::overlay::Overlay;
     use crate::store::Write;
-    use crate::upgrade::{FEATURE_LEVEL, LEVEL_FIRST};
+    use crate::upgrade::{FEATURE_LEVEL, LEVEL_0_1};
 
     const NOW: u64 = 1_800_000_000_000;
 
@@ -291,7 +291,7 @@ mod tests {
         #[test]
         fn both_paths_write_the_same_rows_and_give_the_same_replies(
             entries in vec(vec(command(), 1..8), 1..4),
-            level in LEVEL_FIRST..=FEATURE_LEVEL,
+            level in LEVEL_0_1..=FEATURE_LEVEL,
         ) {
             // An unknown field 99 forces the general path, where prost skips it.
             let general = applied(&entries, level, &[0x98, 0x06, 0]);

@@ -12,7 +12,7 @@ use crate::record::{History, IdRecord, Progress, Stage, Trigger, corrupt};
 use crate::reply::{Fired, Outcome, Receipt, Refusal, Reply};
 use crate::state::trigger_state::{self, TriggerState, first_fired};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_CONTROL, LEVEL_FOURTH};
+use crate::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use crate::machine::campaigns::Count;
 use crate::machine::context::{Found, keep_origin};
@@ -66,7 +66,7 @@ impl ApplyContext<'_, '_> {
     /// Completes one trigger. The first success of a generation wins, regardless of its token.
     pub(crate) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, Stop> {
         let report = check::report(command.report)?;
-        let output = if self.level >= LEVEL_FOURTH { command.output } else { Bytes::new() };
+        let output = if self.level >= LEVEL_0_4 { command.output } else { Bytes::new() };
         check::output(&output)?;
         let hash = hash.unwrap_or_else(|| IdHash::of(&report.namespace, &report.id));
         let found = self.lookup(hash)?.ok_or(Refusal::NotFound)?;
@@ -120,9 +120,9 @@ impl ApplyContext<'_, '_> {
             Err(reply) => return Ok(reply),
         };
         let mut attempted = self.attempted(&found)?;
-        let snoozes = command.snooze && self.level >= LEVEL_CONTROL && attempted.snoozes < SNOOZES_MAX;
+        let snoozes = command.snooze && self.level >= LEVEL_0_3 && attempted.snoozes < SNOOZES_MAX;
         attempted.snoozes += u32::from(snoozes);
-        attempted.expired_leases += u32::from(command.lease_expired && self.level >= LEVEL_CONTROL);
+        attempted.expired_leases += u32::from(command.lease_expired && self.level >= LEVEL_0_3);
         let topic = self.topic_of(attempted.first.lane)?;
         let policy = topic.settings.retry.as_ref().ok_or_else(|| corrupt("topic"))?;
         let policy = retry::effective(attempted.trigger.retry.as_ref(), policy);
@@ -130,7 +130,7 @@ impl ApplyContext<'_, '_> {
             (true, true) => "lease expired".to_owned(),
             _ => check::kept_error(command.error),
         };
-        let no_effect = command.no_effect && self.level >= LEVEL_FOURTH;
+        let no_effect = command.no_effect && self.level >= LEVEL_0_4;
         let attempt = if snoozes && !planted::is(Bug::SnoozeUsesAttempt) { attempted.failed } else { report.attempt };
         let failure = Failure { error, executor: report.executor, token: report.token, attempt, no_effect };
         if !snoozes && report.attempt >= policy.max_attempts {
@@ -138,14 +138,14 @@ impl ApplyContext<'_, '_> {
         }
         let (generation, asked) = (found.record.position.generation, Delay::from_millis(command.retry_after_ms));
         let delay = match command.retry_after_ms {
-            _ if command.at_least && self.level >= LEVEL_FOURTH => {
+            _ if command.at_least && self.level >= LEVEL_0_4 => {
                 let throttles = if snoozes { attempted.snoozes } else { 0 };
                 retry::backoff(&policy, generation, retry::step(report.attempt, throttles)).max(asked)
             }
             0 => retry::backoff(&policy, generation, report.attempt),
             _ => asked,
         };
-        let not_before = if command.at_once && snoozes && self.level >= LEVEL_FOURTH {
+        let not_before = if command.at_once && snoozes && self.level >= LEVEL_0_4 {
             let lane = attempted.first.lane;
             self.earliest_retry(LaneId::new(lane.topic(), lane.class().of_retries()), generation)
         } else {
@@ -324,7 +324,7 @@ impl ApplyContext<'_, '_> {
         };
         let (class, outcome) = match stage {
             Stage::Dead => (Class::Dead, Outcome::DeadLettered),
-            _ if self.level >= LEVEL_FOURTH => (lane.class().of_retries(), Outcome::Retrying),
+            _ if self.level >= LEVEL_0_4 => (lane.class().of_retries(), Outcome::Retrying),
             _ => (Class::Retry, Outcome::Retrying),
         };
         record.stage = stage;

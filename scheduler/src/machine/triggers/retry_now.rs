@@ -5,7 +5,7 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::reply::{Refusal, Reply};
 use crate::state::trigger_state::TriggerState;
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::LEVEL_FOURTH;
+use crate::upgrade::LEVEL_0_4;
 
 use super::cancel::expect;
 use crate::machine::idempotency::RequestKind;
@@ -48,6 +48,6 @@ impl ApplyContext<'_, '_> {
     /// raises it that far, so the row is delivered even on a virtual clock that stands still.
     pub(crate) fn earliest_retry(&self, lane: LaneId, generation: Generation) -> Timestamp {
         let is_above_floor = Position { due: self.now, generation } >= self.topics.lane(lane).floor;
-        if is_above_floor && self.level >= LEVEL_FOURTH { self.now } else { self.now.after(Delay::from_millis(1)) }
+        if is_above_floor && self.level >= LEVEL_0_4 { self.now } else { self.now.after(Delay::from_millis(1)) }
     }
 }

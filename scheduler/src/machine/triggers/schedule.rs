@@ -10,7 +10,7 @@ use crate::record::{IdRecord, Stage, Tail, Trigger, campaign};
 use crate::reply::{Refusal, Reply};
 use crate::state::trigger_state::{first_receipt, scheduled_receipt};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_CORRECTED, LEVEL_FOURTH};
+use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
 
 use crate::machine::campaigns::Count;
 use crate::machine::context::Found;
@@ -29,7 +29,7 @@ impl ApplyContext<'_, '_> {
     /// Creates a trigger. A duplicate request gets the reply of the first one.
     pub(crate) fn schedule(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         let found = self.lookup(hash)?;
-        if command.if_exists != IfExists::Same as i32 && self.level >= LEVEL_CORRECTED {
+        if command.if_exists != IfExists::Same as i32 && self.level >= LEVEL_0_2 {
             return self.schedule_if(found, command, hash);
         }
         self.create_or_replay(found, command, hash, false)
@@ -100,7 +100,7 @@ impl ApplyContext<'_, '_> {
     /// Builds a trigger's row, moving the content out of the command.
     pub(crate) fn content(&self, command: &mut Schedule, due: &Due, created: Timestamp) -> Trigger {
         let mut trigger = Trigger {
-            in_campaign: self.level >= LEVEL_FOURTH && campaign::named_by(&command.labels).is_some(),
+            in_campaign: self.level >= LEVEL_0_4 && campaign::named_by(&command.labels).is_some(),
             shard_key: take(&mut command.shard_key),
             payload: take(&mut command.payload),
             labels: take(&mut command.labels),
@@ -114,7 +114,7 @@ impl ApplyContext<'_, '_> {
             key_generation: 0,
             links: None,
             blocked_ms: 0,
-            traceparent: if self.level >= LEVEL_CORRECTED { take(&mut command.traceparent) } else { String::new() },
+            traceparent: if self.level >= LEVEL_0_2 { take(&mut command.traceparent) } else { String::new() },
         };
         planted::shuffle(&mut trigger.labels);
         trigger

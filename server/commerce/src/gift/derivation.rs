@@ -5,7 +5,7 @@ use domain::gift::{Draw, Gift};
 use node::replica::routing;
 use node::security::vault::Vault;
 use rpc::codes;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::link;
 
@@ -19,7 +19,7 @@ pub(super) fn first_draw(vault: &Vault, namespace: &str, gift: &Gift, level: u32
 /// always counts as 0. The exception is a gift that a restore at an earlier level has marked.
 pub(super) fn fingerprint_in_seed(gift: &Gift, level: u32) -> u64 {
     let was_marked_earlier = gift.restored_at != 0 && gift.restored.is_none();
-    if level < LEVEL_FOURTH || was_marked_earlier { gift.fingerprint } else { 0 }
+    if level < LEVEL_0_4 || was_marked_earlier { gift.fingerprint } else { 0 }
 }
 
 pub(super) fn derive(vault: &Vault, namespace: &str, gift: &Gift, fingerprint: u64, number: usize) -> Draw {
@@ -59,7 +59,7 @@ pub(super) fn key_prefix(namespace: &str, gift: &Gift, channel: &str) -> String 
 
 #[cfg(test)]
 mod tests {
-    use scheduler::upgrade::LEVEL_CONTROL;
+    use scheduler::upgrade::LEVEL_0_3;
 
     use super::*;
 
@@ -76,9 +76,9 @@ mod tests {
     /// Later builds must derive the same values. Otherwise a restore would break the links that were sent before it.
     #[test]
     fn the_derivation_never_changes() {
-        assert!(token(&reserved(), LEVEL_CONTROL, 1).ends_with("iJSShz_ly-sH0p9WOVUSY"));
-        assert!(token(&reserved(), LEVEL_FOURTH, 1).ends_with("kCyctJbgqj2u3HJsIkZHS"));
-        assert_ne!(token(&reserved(), LEVEL_FOURTH, 1), token(&reserved(), LEVEL_FOURTH, 2));
+        assert!(token(&reserved(), LEVEL_0_3, 1).ends_with("iJSShz_ly-sH0p9WOVUSY"));
+        assert!(token(&reserved(), LEVEL_0_4, 1).ends_with("kCyctJbgqj2u3HJsIkZHS"));
+        assert_ne!(token(&reserved(), LEVEL_0_4, 1), token(&reserved(), LEVEL_0_4, 2));
         assert_eq!(
             hex::encode(keyed_bytes::<8>(&Vault::new([0x77; 32]), "code", "shop g 1 2 3 1")()),
             "f1e050e8db29873d"
@@ -90,7 +90,7 @@ mod tests {
         let erased = Gift { fingerprint: 0, ..reserved() };
         let marked = Gift { restored_at: 1, restored: Some(Box::default()), ..reserved() };
         for gift in [&erased, &marked, &reserved()] {
-            assert_eq!(token(gift, LEVEL_FOURTH, 1), token(&erased, LEVEL_CONTROL, 1));
+            assert_eq!(token(gift, LEVEL_0_4, 1), token(&erased, LEVEL_0_3, 1));
         }
     }
 
@@ -98,7 +98,7 @@ mod tests {
     fn a_gift_that_is_sent_anew_has_another_link_and_other_keys() {
         let restored = Some(Box::new(domain::gift::Restored { sent_anew_at: 9, ..Default::default() }));
         let anew = Gift { restored, ..reserved() };
-        assert_ne!(token(&anew, LEVEL_FOURTH, 1), token(&reserved(), LEVEL_FOURTH, 1));
+        assert_ne!(token(&anew, LEVEL_0_4, 1), token(&reserved(), LEVEL_0_4, 1));
         let keys = [&reserved(), &anew].map(|gift| key_prefix("shop", gift, "SMS"));
         assert_eq!(keys, ["shop/g/1/send/SMS/", "shop/g/1-9/send/SMS/"]);
     }
@@ -106,6 +106,6 @@ mod tests {
     #[test]
     fn an_upgrade_keeps_the_link_of_a_gift_that_an_earlier_restore_has_marked() {
         let marked = Gift { restored_at: 1, ..reserved() };
-        assert_eq!(token(&marked, LEVEL_FOURTH, 1), token(&reserved(), LEVEL_CONTROL, 1));
+        assert_eq!(token(&marked, LEVEL_0_4, 1), token(&reserved(), LEVEL_0_3, 1));
     }
 }

@@ -9,7 +9,7 @@ use node::wire::moment;
 use proto::gift::v1;
 use rpc::calls::{At, Lead};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::manage::check_id;
 use super::receive::drawn;
@@ -46,7 +46,7 @@ impl GiftHandler {
 
     /// Commits `command` as a correction of the recipient's number.
     async fn correct(&self, at: At<'_>, command: SupportCommand, phone: String) -> Result<Committed, Error> {
-        require_level(at.partition, LEVEL_FOURTH)?;
+        require_level(at.partition, LEVEL_0_4)?;
         let vault = self.node.gift_vault()?;
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &command.gift)).await?;
         let gift = found.ok_or_else(|| not_found(at.partition.number(), "gift"))?;

@@ -31,7 +31,7 @@ use rpc::calls::{Anywhere, At, Lead};
 use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 pub use convert::names_of_code;
 pub use metrics::{attention, payments, write_gauges};
@@ -92,7 +92,7 @@ impl Lead<v1::PutSaleRequest> for SaleHandler {
             Violations::check(|v| settings::stored(v, message.sale.unwrap_or_default(), self.node.zones()))?;
         sale::check_sale(&sale, &items).map_err(invalid)?;
         if sale::needs_fourth_level(&sale, &items) {
-            commands::require_level(at.partition, LEVEL_FOURTH)?;
+            commands::require_level(at.partition, LEVEL_0_4)?;
         }
         let v1::PutSaleRequest { expected_version, create_only, .. } = message;
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };

@@ -11,7 +11,7 @@ use futures::future::{BoxFuture, join_all};
 use scheduler::command::{Kind, SetPause, SetTopic};
 use scheduler::read;
 use scheduler::record::default_settings;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::call::Call;
 use crate::cluster::at::{NodeQuery, Query};
@@ -35,7 +35,7 @@ pub(crate) fn serve(node: &Node) {
 
 /// Returns whether the cluster has reached the feature level at which pauses have stamps.
 pub fn is_enabled(node: &Node) -> bool {
-    node.partitions().iter().any(|partition| partition.writes_at() >= LEVEL_FOURTH)
+    node.partitions().iter().any(|partition| partition.writes_at() >= LEVEL_0_4)
 }
 
 /// Keeps this node and the partitions that it leads up to date, until dropped.
@@ -51,7 +51,7 @@ pub(crate) async fn run(node: Node) {
 /// Finds the pauses that a partition of this leader has [missed](crate::leadership::proposer::Missed). It waits for
 /// other nodes only if this node has just started, was cut off, or was frozen.
 pub(crate) fn missed(node: &Node, partition: &Partition, is_new_term: bool) -> Option<BoxFuture<'static, Vec<Kind>>> {
-    if !(is_new_term || node.pauses().woke_at().is_some()) || partition.writes_at() < LEVEL_FOURTH {
+    if !(is_new_term || node.pauses().woke_at().is_some()) || partition.writes_at() < LEVEL_0_4 {
         return None;
     }
     let (node, partition) = (node.clone(), partition.clone());
@@ -143,7 +143,7 @@ async fn store(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(), Error
     wanted.sort_by_key(|newest| newest.pause.is_none());
     let mut replies = Vec::new();
     for pause in wanted {
-        require_level(replica, LEVEL_FOURTH)?;
+        require_level(replica, LEVEL_0_4)?;
         replies.push(replica.proposer().propose_internal(command(replica, pause)?)?.answer());
     }
     join_all(replies).await.into_iter().try_for_each(|reply| reply?.accepted(replica.number()).map(drop))

@@ -9,7 +9,7 @@ use scheduler::command::{DeleteTopic, Kind, SetNamespace, SetTopic};
 use scheduler::read;
 use scheduler::record::{Namespace, Topic};
 use scheduler::reply::Refusal;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::call::Call;
 use crate::cluster::at::Query;
@@ -59,7 +59,7 @@ impl Change {
             Change::Topic(command) => Kind::SetTopic(command),
             Change::Namespace(command) => Kind::SetNamespace(command),
             Change::Deletion(command) => {
-                require_level(partition, LEVEL_FOURTH)?;
+                require_level(partition, LEVEL_0_4)?;
                 Kind::DeleteTopic(command)
             }
         })

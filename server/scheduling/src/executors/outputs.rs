@@ -12,7 +12,7 @@ use node::error::Error;
 use node::partition::commands::require_level;
 use proto::v1;
 use scheduler::dispatcher::{Done, HeldLease, Outcome};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::ExecutorHandler;
@@ -77,7 +77,7 @@ impl ExecutorHandler {
     async fn admit_output(&self, partition: u32, lease: &HeldLease, output: &mut Bytes) -> Result<(), Error> {
         let replica = self.node.partition(partition)?.replica()?;
         let intake = Intake::of(&self.node, &replica, &lease.namespace).await?;
-        require_level(&replica, LEVEL_FOURTH)?;
+        require_level(&replica, LEVEL_0_4)?;
         intake.seal(&lease.id, output)?;
         *output = self.outputs.count(partition, output)?;
         Ok(())
@@ -85,7 +85,7 @@ impl ExecutorHandler {
 
     /// Returns whether a leader may run the previous release, which would ignore a forwarded output.
     pub(super) fn may_lose_outputs(&self) -> bool {
-        self.node.levels().has_build_below(LEVEL_FOURTH)
+        self.node.levels().has_build_below(LEVEL_0_4)
     }
 
     /// Rejects an outcome whose output [may be lost](Self::may_lose_outputs).

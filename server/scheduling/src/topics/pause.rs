@@ -24,7 +24,7 @@ use scheduler::read;
 use scheduler::record::{Namespace, Topic, pauses_with_namespace};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use super::{TopicHandler, settings};
 
@@ -225,7 +225,7 @@ impl TopicHandler {
         let Wanted { namespace, topic, call, .. } = *wanted;
         let (at, known) = (At { partition: &first.replica()?, namespace, call }, self.node.pauses());
         pause_sync::compare(&self.node, COMPARE_WITHIN.min(call.left() / 4)).await;
-        let has_stamps = || first.writes_at() >= LEVEL_FOURTH;
+        let has_stamps = || first.writes_at() >= LEVEL_0_4;
         if !has_stamps() && known.stamp(namespace, topic) > 0 {
             // The other partitions have reached the level first, and would ignore a version without a stamp.
             return self.decide_alone(wanted);

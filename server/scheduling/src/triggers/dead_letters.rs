@@ -12,7 +12,7 @@ use scheduler::lane::{Generation, Position};
 use scheduler::read::{self, ListQuery};
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_FOURTH, LEVEL_PREVIOUS};
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_PREVIOUS};
 
 use super::TriggerHandler;
 use super::by_time::{ROWS_MAX, Selection};
@@ -75,7 +75,7 @@ impl Anywhere<v1::ListDeadLettersRequest> for TriggerHandler {
                         position_of,
                     );
                     v.finish(())?;
-                    let level = if options_applied { LEVEL_FOURTH } else { LEVEL_PREVIOUS };
+                    let level = if options_applied { LEVEL_0_4 } else { LEVEL_PREVIOUS };
                     let part = |page_size, page_token| {
                         let message =
                             v1::ListDeadLettersRequest { page_size, page_token, with_total: false, ..message.clone() };

@@ -10,7 +10,7 @@ use rpc::calls::Anywhere;
 use rpc::response_size::{LISTED_BYTES_MAX, Room};
 use scheduler::command::Label;
 use scheduler::read::{self, Cursor, DeadLetterFilter, ListQuery};
-use scheduler::upgrade::{LEVEL_FOURTH, LEVEL_PREVIOUS};
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_PREVIOUS};
 
 use super::TriggerHandler;
 use super::by_time::Selection;
@@ -148,7 +148,7 @@ pub(super) fn dead_letter_filter(v: &mut Violations, prefix: &str, filter: v1::D
 /// Returns the feature level that a query needs. An older node would ignore `blocked` and `dead_letters`, and select
 /// too much.
 pub(crate) fn level_of(query: &ListQuery) -> u32 {
-    if query.blocked || query.dead_letters.is_some() { LEVEL_FOURTH } else { LEVEL_PREVIOUS }
+    if query.blocked || query.dead_letters.is_some() { LEVEL_0_4 } else { LEVEL_PREVIOUS }
 }
 
 /// The start of a page: a partition, and a cursor in it. It is opaque to clients.

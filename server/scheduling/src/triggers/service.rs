@@ -21,7 +21,7 @@ use rpc::calls::{self, Answers, At, Lead};
 use scheduler::command::Kind;
 use scheduler::read;
 use scheduler::reply::{Outcome, Reply};
-use scheduler::upgrade::{LEVEL_FOURTH, LEVEL_PREVIOUS};
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_PREVIOUS};
 use tonic::{Request, Response, Status};
 
 use super::TriggerHandler;
@@ -260,12 +260,12 @@ impl Lead<v1::RunNowRequest> for TriggerHandler {
 
 impl Lead<v1::CloseChildrenRequest> for TriggerHandler {
     fn level_needed(_: &v1::CloseChildrenRequest) -> u32 {
-        LEVEL_FOURTH
+        LEVEL_0_4
     }
 
     async fn lead(&self, at: At<'_>, message: v1::CloseChildrenRequest) -> Result<v1::CloseChildrenResponse, Error> {
         let command = convert::close_children(message)?;
-        require_level(at.partition, LEVEL_FOURTH)?;
+        require_level(at.partition, LEVEL_0_4)?;
         match at.partition.decide(Kind::CloseChildren(command)).await? {
             Reply::Closed(counts) => Ok(v1::CloseChildrenResponse { child_counts: counts.map(wire::child_counts) }),
             other => Err(unexpected("CloseChildren", other)),
@@ -289,7 +289,7 @@ impl Lead<v1::GetRequest> for TriggerHandler {
 
 /// Returns the feature level that a request needs.
 pub(super) fn level_of(message: &v1::ScheduleRequest) -> u32 {
-    if message.has_links() { LEVEL_FOURTH } else { LEVEL_PREVIOUS }
+    if message.has_links() { LEVEL_0_4 } else { LEVEL_PREVIOUS }
 }
 
 /// Converts the result of one item of a batch.

@@ -6,7 +6,7 @@ use node::replica::machine::Rows;
 use node::time::clock::machine_time;
 use scheduler::read::erasure;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 /// The erased data on this node.
 #[derive(Default)]
@@ -69,9 +69,9 @@ impl Pending {
         }
         let may_lack_entries = is_behind || group.behind().is_some() || !group.is_led();
         // The log of a replica that is behind may have rows that it has yet to apply.
-        if (level >= LEVEL_FOURTH && !may_lack_entries) || (!is_behind && erasure::is_possible(&rows) == Ok(false)) {
+        if (level >= LEVEL_0_4 && !may_lack_entries) || (!is_behind && erasure::is_possible(&rows) == Ok(false)) {
             Ok(())
-        } else if level < LEVEL_FOURTH {
+        } else if level < LEVEL_0_4 {
             Err("erasures are not recorded until all nodes are upgraded".into())
         } else {
             Err(format!("its replica of partition {number} may have missed an erasure"))

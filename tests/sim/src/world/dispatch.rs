@@ -19,7 +19,7 @@ use scheduler::planted::{self, Bug};
 use scheduler::read;
 use scheduler::reply::{Effect, Reply};
 use scheduler::time::{Now, Timestamp, Uptime};
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use crate::delivery_rate::DeliveryRates;
 use crate::events::{MS, Micros};
@@ -330,7 +330,7 @@ impl World {
 
     fn open_session(&mut self, number: usize, desk: &mut Desk, stream: u64, mut hello: v1::Hello, now: Now) {
         // An older build is simulated by the current dispatcher, without the newer parts of the protocol.
-        let accepts_release = self.nodes[number].build >= LEVEL_CONTROL;
+        let accepts_release = self.nodes[number].build >= LEVEL_0_3;
         if !accepts_release {
             hello.instance = 0;
         }

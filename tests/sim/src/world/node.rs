@@ -18,7 +18,7 @@ use scheduler::overlay::Overlay;
 use scheduler::planted::{self, Bug};
 use scheduler::record::retention;
 use scheduler::reply::{Effect, Outcome as State, Receipt, Refusal, Reply};
-use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_PREVIOUS};
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_PREVIOUS};
 
 use crate::clock::Clock;
 use crate::digest;
@@ -397,7 +397,7 @@ impl World {
                 let (generation, attempt) = (generation.number(), *attempt);
                 let token = convert::token(token.map(wire::token).as_ref());
                 let asks_snooze = is_snooze(payload, place);
-                let is_snooze = asks_snooze && applied.level >= LEVEL_CONTROL;
+                let is_snooze = asks_snooze && applied.level >= LEVEL_0_3;
                 coverage.snoozes += u64::from(is_snooze);
                 coverage.snoozes_as_retries += u64::from(asks_snooze && !is_snooze);
                 self.counted.push(attempts::Counted { index, place, generation, attempt, token, is_snooze });

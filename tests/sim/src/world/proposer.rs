@@ -13,7 +13,7 @@ use scheduler::command::Kind;
 use scheduler::planted::{self, Bug};
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use crate::events::{MS, Micros};
 use crate::swarm::NODES;
@@ -394,11 +394,11 @@ impl World {
         }
         match call.ask.clone() {
             // Callers wait for the level, so only a new leader that has not applied it yet gets here.
-            Rpc::Decide(Kind::Abort(_) | Kind::RetryNow(_)) if self.nodes[number].machine.level() < LEVEL_CONTROL => {
+            Rpc::Decide(Kind::Abort(_) | Kind::RetryNow(_)) if self.nodes[number].machine.level() < LEVEL_0_3 => {
                 self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
             }
             Rpc::Decide(Kind::Business(command))
-                if self.nodes[number].machine.level() < LEVEL_CONTROL && is_support(&command) =>
+                if self.nodes[number].machine.level() < LEVEL_0_3 && is_support(&command) =>
             {
                 self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
             }

@@ -6,7 +6,7 @@ use node::error::Error;
 use node::partition::Replica;
 use node::wire::channel_of;
 use proto::gift::v1::BeginSendRequest;
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 /// The maximum number of channels in each list of a request.
 const CHANNELS_MAX: usize = 8;
@@ -30,7 +30,7 @@ pub(crate) fn check(request: &BeginSendRequest) -> Result<(), Error> {
 pub(crate) fn without_provider(partition: &Replica, request: &BeginSendRequest, gift: &Gift) -> Vec<Channel> {
     let channels = unconfigured(request);
     let is_in_doubt = gift.restored_at != 0 && gift.next_channel(&channels).channel.is_none();
-    if is_in_doubt || partition.writes_at() < LEVEL_FOURTH { Vec::new() } else { channels }
+    if is_in_doubt || partition.writes_at() < LEVEL_0_4 { Vec::new() } else { channels }
 }
 
 fn unconfigured(request: &BeginSendRequest) -> Vec<Channel> {
@@ -39,7 +39,7 @@ fn unconfigured(request: &BeginSendRequest) -> Vec<Channel> {
 
 /// Returns the nonce of the request, or 0 below feature level 4.
 pub(crate) fn nonce(partition: &Replica, request: &BeginSendRequest) -> u64 {
-    if partition.writes_at() < LEVEL_FOURTH { 0 } else { request.nonce }
+    if partition.writes_at() < LEVEL_0_4 { 0 } else { request.nonce }
 }
 
 /// Returns the channel of the turn, if the executor has no capacity on it or leaves it to others. A stale `gift` can

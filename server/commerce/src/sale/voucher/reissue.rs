@@ -9,7 +9,7 @@ use node::validate::Violations;
 use proto::sale::v1;
 use rpc::auth::session_token::slot_of_id;
 use rpc::calls::{At, Lead};
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::sale::{SaleHandler, convert};
 
@@ -29,7 +29,7 @@ impl Lead<v1::ReissueVoucherRequest> for SaleHandler {
         });
         let request = v.request_id("request_id", &message.request_id);
         let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request })?;
-        require_level(at.partition, LEVEL_FOURTH)?;
+        require_level(at.partition, LEVEL_0_4)?;
         self.check_holder(at, &command).await?;
         let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
         let order = self.with_codes(at, vault, (&command.sale, &command.order), 1, reissue).await?.answer;

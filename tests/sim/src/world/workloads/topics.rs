@@ -99,15 +99,15 @@ impl Topics {
 
     fn change_any(&mut self, level: u32) -> Rpc {
         // Every pair of a pause and a resume, with and without a version, occurs in turn.
-        if level >= scheduler::upgrade::LEVEL_FOURTH && matches!(self.version % 32, 6 | 15 | 22 | 23) {
+        if level >= scheduler::upgrade::LEVEL_0_4 && matches!(self.version % 32, 6 | 15 | 22 | 23) {
             return Rpc::Decide(Kind::SetPause(self.next_pause(self.version % 8 == 6)));
         }
-        if level >= scheduler::upgrade::LEVEL_CORRECTED && self.version % 8 >= 6 {
+        if level >= scheduler::upgrade::LEVEL_0_2 && self.version % 8 >= 6 {
             return self.set_namespace(self.version % 8 == 6);
         }
         let topic = TOPICS[self.rng.below(TOPICS.len() as u64) as usize];
         let settings = self.settings();
-        if level >= scheduler::upgrade::LEVEL_FOURTH && self.version % 16 == 3 {
+        if level >= scheduler::upgrade::LEVEL_0_4 && self.version % 16 == 3 {
             self.version += 1;
             let (namespace, topic, version) = (NAMESPACE.to_owned(), topic.to_owned(), self.version);
             return Rpc::Decide(Kind::DeleteTopic(DeleteTopic { namespace, topic, version, pause_stamp: 0 }));

@@ -2,7 +2,7 @@
 
 use checkers::history::{Answer, Key, Outcome, Report, Request};
 use scheduler::command::{Abort, Kind, RetryNow};
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use super::NAMESPACE;
 use crate::world::{Rpc, World};
@@ -13,7 +13,7 @@ const RECENT: usize = 40;
 impl World {
     /// Returns such a call now and then, once the cluster has feature level 3.
     pub(super) fn invent_control(&mut self, number: usize) -> Option<(Rpc, Option<(Key, Request)>)> {
-        let is_available = self.nodes.iter().any(|node| node.machine.level() >= LEVEL_CONTROL);
+        let is_available = self.nodes.iter().any(|node| node.machine.level() >= LEVEL_0_3);
         if !is_available || !self.callers[number].rng.chance(self.swarm.control_ppm) {
             return None;
         }

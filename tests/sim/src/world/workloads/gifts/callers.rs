@@ -11,7 +11,7 @@ use domain::{Business as _, Command, Kind, Own, Refusal, Reply};
 use prost::Message as _;
 use scheduler::command::{Business, Kind as Proposed};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use super::{Gifts, MIDNIGHT_MS};
 use crate::world::{About, Response, Rpc, World};
@@ -25,7 +25,7 @@ impl World {
     /// Returns a caller's next gift call and its form in the history, or `None` if the caller does something else.
     pub fn invent_gift(&mut self, number: usize) -> Option<(Rpc, About)> {
         let now_ms = self.true_ms();
-        let has_support = self.nodes.iter().any(|node| node.machine.level() >= LEVEL_CONTROL);
+        let has_support = self.nodes.iter().any(|node| node.machine.level() >= LEVEL_0_3);
         let request = {
             let gifts = self.gifts.as_mut()?;
             gifts.rng.chance(550_000).then(|| request_id(gifts))?

@@ -7,7 +7,7 @@ use ::domain::gift::prepared::{self, Command, GIFTS_MAX, Preparation, Prepare, P
 use ::domain::gift::{self, State};
 use ::domain::{Kind, Own};
 use scheduler::command::{Business, Kind as Proposed};
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use super::NAMESPACE;
 use crate::events::SECOND;
@@ -29,7 +29,7 @@ impl World {
     pub fn tend_gifts(&mut self) {
         for number in 0..NODES {
             let node = &self.nodes[number];
-            if node.up && node.office.is_some() && node.machine.level() >= LEVEL_CONTROL {
+            if node.up && node.office.is_some() && node.machine.level() >= LEVEL_0_3 {
                 self.tend_gifts_at(number);
             }
         }

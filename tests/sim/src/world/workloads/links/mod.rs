@@ -13,7 +13,7 @@ use scheduler::command::{
     self, Abort, Cancel, Change, Children, CloseChildren, Concurrency, IfExists, Kind, Operation, Requeue, Reschedule,
     RunNow, Schedule, Skip, Transact, When,
 };
-use scheduler::upgrade::LEVEL_FOURTH;
+use scheduler::upgrade::LEVEL_0_4;
 
 use crate::digest;
 use crate::rng::Rng;
@@ -190,13 +190,13 @@ impl World {
         if links.rng.coin() {
             return None;
         }
-        if self.nodes.iter().all(|node| node.machine.level() < LEVEL_FOURTH) {
+        if self.nodes.iter().all(|node| node.machine.level() < LEVEL_0_4) {
             let command = Kind::Schedule(links.plain(now_ms, false));
             return links.rng.chance(300_000).then_some((Rpc::Decide(command), About::Nothing));
         }
         let command = links.command(now_ms);
         // Callers seldom share an entry, so the leader sometimes adds several commands at once, as for a bulk change.
-        let leader = self.nodes.iter().position(|node| node.office.is_some() && node.machine.level() >= LEVEL_FOURTH);
+        let leader = self.nodes.iter().position(|node| node.office.is_some() && node.machine.level() >= LEVEL_0_4);
         if let Some(leader) = leader.filter(|_| links.rng.chance(100_000)) {
             let together: Vec<Kind> = (0..6).map(|_| links.command(now_ms)).collect();
             for kind in together.into_iter().filter(|kind| !matches!(kind, Kind::Abort(_))) {

@@ -10,7 +10,7 @@ use domain::secret::Secret;
 use domain::{Own, payment, wallet};
 use scheduler::command::{Business, Kind as Proposed};
 use scheduler::store::Read;
-use scheduler::upgrade::LEVEL_CONTROL;
+use scheduler::upgrade::LEVEL_0_3;
 
 use super::shop::{BUYERS, buyer};
 use super::{Asked, CHARGE_WON, SALE, Sales, USERS, user};
@@ -30,7 +30,7 @@ impl World {
         let (sales, began_ms) = (self.sales.as_mut()?, self.gifts.as_ref()?.began_ms);
         let node = &self.nodes[sales.rng.below(NODES as u64) as usize];
         // Like the server, propose the shop's commands and fields only at this feature level.
-        let at_shop = sales.rng.coin() && node.machine.level() >= LEVEL_CONTROL;
+        let at_shop = sales.rng.coin() && node.machine.level() >= LEVEL_0_3;
         let (own, about) = if sales.rng.chance(80_000) {
             if self.link.is_some() {
                 return self.invent_top_up();
