@@ -5,6 +5,7 @@ It needs no cluster. To record a release, run this file with that release instal
 
 import dataclasses
 import inspect
+import re
 import socket
 import typing
 import unittest
@@ -13,6 +14,7 @@ from inspect import Parameter, Signature
 from pathlib import Path
 
 import bosingak
+import bosingak.otel
 
 # A name or a statement about one, such as `Retry extends Exception`, and the signature if it can be called.
 Entry = tuple[str, Signature | None]
@@ -92,8 +94,9 @@ def public_api() -> Iterator[Entry]:
         address = f"127.0.0.1:{unused.getsockname()[1]}"
         clients = [bosingak.Client(address), bosingak.AsyncClient(address)]
     instances = [*clients, bosingak.BosingakError(""), bosingak.Retry(), bosingak.Snooze(after=1)]
-    for name in bosingak.__all__:
-        value = getattr(bosingak, name)
+    exports = {name: getattr(bosingak, name) for name in bosingak.__all__}
+    exports |= {f"otel.{name}": getattr(bosingak.otel, name) for name in bosingak.otel.__all__}
+    for name, value in exports.items():
         if typing.get_origin(value) is typing.Literal:
             yield from ((f"{name} includes {one!r}", None) for one in typing.get_args(value))
         elif typing.is_typeddict(value):
@@ -159,4 +162,4 @@ def keys_of(dictionary: typing.Any) -> list[Parameter]:
 if __name__ == "__main__":
     for entry, signature in public_api():
         # Three dots mark an optional parameter whose default is not a constant.
-        print(entry + str(signature or "").replace("=Ellipsis", "=...").replace("=<factory>", "=..."))
+        print(entry + re.sub(r"=(Ellipsis|<[^>]+>)", "=...", str(signature or "")))
