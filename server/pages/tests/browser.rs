@@ -6,6 +6,7 @@ mod tools;
 use tools::Tools;
 
 #[test]
+#[ignore = "needs a browser: ./dev test --slow"]
 fn every_page_works_on_a_phone_in_a_browser() {
     let tools = Tools::find();
     let runtime = tokio::runtime::Runtime::new().unwrap();

@@ -10,6 +10,7 @@ use crate::world::{World, reservation};
 
 /// Fails if a recipient's browser cannot use a page that the node serves, or if a form does not work.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a browser: ./dev test --slow"]
 async fn a_gift_is_opened_accepted_and_transferred_in_a_browser() {
     let tools = Tools::find();
     let (world, http) = World::start().await.with_http().await;

@@ -92,6 +92,7 @@ async fn a_wallet_pays_for_fifty_of_a_hundred_orders_and_gets_a_refund() {
 
 /// Fails if a user with a phone cannot get from the line to a ticket, in either language.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a browser: ./dev test --slow"]
 async fn the_trial_page_sells_a_ticket_in_a_browser() {
     let tools = Tools::find();
     let mut over = open(1);

@@ -35,6 +35,7 @@ async fn the_waiting_room_allows_no_return_address_by_default() {
 
 /// Fails if a user loses a place to a reload or a dead node, is not sent to the shop, or sees a broken state.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a browser: ./dev test --slow"]
 async fn the_waiting_room_admits_a_user_in_a_browser() {
     let tools = Tools::find();
     let dir = tempfile::tempdir().expect("a directory");
