@@ -13,8 +13,14 @@ from pathlib import Path
 from bosingak import Client
 from support import PATIENCE, in_state
 
-README = (Path(__file__).parent.parent / "README.md").read_text(encoding="utf-8")
-EXAMPLES = re.findall(r"```python\n(.*?)```", README, re.DOTALL)
+REPOSITORY = Path(__file__).resolve().parents[3]
+
+
+def examples(page: str) -> list[str]:
+    return re.findall(r"```python\n(.*?)```", (REPOSITORY / page).read_text(encoding="utf-8"), re.DOTALL)
+
+
+EXAMPLES = examples("clients/python/README.md")
 
 
 class Readme(unittest.TestCase):
@@ -28,17 +34,25 @@ class Readme(unittest.TestCase):
         names = {}
         for example in EXAMPLES:
             if example.startswith("# worker.py"):
-                printed = self.run_worker(example)
+                printed = self.run_worker(example, "welcome-42")
             else:
                 with contextlib.redirect_stdout(io.StringIO()) as output:
                     exec(example, names)
                 printed = output.getvalue()
             self.assertEqual(printed.splitlines(), re.findall(r"print\(.*\)  # (.*)", example), example)
 
-    def run_worker(self, example):
+    def test_the_worker_of_the_front_page(self) -> None:
+        Client().schedule("mail", id="welcome-1", after=0, payload="kim@example.com")
+        self.assertIn("mail to kim@example.com\n", self.run_worker(examples("README.md")[0], "welcome-1"))
+
+    def test_the_first_example_of_the_workflows_guide_is_a_whole_program(self) -> None:
+        command = [sys.executable, "-c", examples("docs/guides/workflows.md")[0]]
+        self.assertEqual(subprocess.check_output(command, text=True, timeout=PATIENCE), "completed {'rows': 42}\n")
+
+    def run_worker(self, example: str, trigger_id: str) -> str:
         with subprocess.Popen([sys.executable, "-c", example], stdout=subprocess.PIPE, text=True) as process:
             try:
-                in_state(Client(), "welcome-42", "completed")
+                in_state(Client(), trigger_id, "completed")
             finally:
                 process.terminate()
             printed, _ = process.communicate(timeout=PATIENCE)

@@ -93,6 +93,7 @@ async fn the_manual_works_as_written() {
     let terminal = Terminal { directory, addresses };
     readme(&terminal).await;
     first_trigger(&terminal).await;
+    linked_pages(&terminal).await;
     recipes(&terminal).await;
     schedules(&terminal).await;
     coupons(&terminal).await;
@@ -105,10 +106,10 @@ async fn the_manual_works_as_written() {
 }
 
 async fn readme(terminal: &Terminal) {
-    for line in block("README.md", "--id welcome-42").iter().filter(|line| line.starts_with("bosingak ")) {
+    for line in block("README.md", "--id welcome-1").iter().filter(|line| line.starts_with("bosingak ")) {
         terminal.run(line).await;
     }
-    assert_eq!(terminal.json("bosingak trigger get welcome-42").await["topic"], "mail");
+    assert_eq!(terminal.json("bosingak trigger get welcome-1").await["topic"], "mail");
 }
 
 /// Skips `bosingak top`, which needs a real terminal and has its own tests.
@@ -129,6 +130,14 @@ async fn first_trigger(terminal: &Terminal) {
         if trigger["state"] == "TRIGGER_STATE_COMPLETED" { Ok(()) } else { Err(trigger.to_string()) }
     };
     wait::until("completion of hello-1", PATIENCE, is_done).await.unwrap();
+}
+
+/// Runs the first example of further pages that the README links to.
+async fn linked_pages(terminal: &Terminal) {
+    for page in ["docs/operations/scaling.md", "docs/guides/cron.md", "docs/guides/lunar-dates.md"] {
+        std::fs::write(terminal.directory.path().join("example.sh"), &code_blocks(page)[0].text).unwrap();
+        terminal.run("bash -e example.sh").await;
+    }
 }
 
 async fn recipes(terminal: &Terminal) {

@@ -40,6 +40,9 @@ fn the_tutorial_works_as_written() {
     }
     assert!(steps.len() >= 10, "the page has only {} steps", steps.len());
 
+    // The examples of other pages must reach the default address again.
+    steps.push(Step { commands: "echo ${BOSINGAK_ADDRESS-unset}\n".to_owned(), expected: "unset".to_owned() });
+
     let directory = tempfile::tempdir().unwrap();
     let transcript = run(&steps, directory.path());
     let outputs: Vec<&str> = transcript.split(SEPARATOR).collect();
