@@ -1,4 +1,4 @@
-//! The fields and variants of every exhaustive type that release 0.3.0 exports.
+//! The fields and variants of every exhaustive type that release 0.4.0 exports.
 //!
 //! Callers may construct these structs and match these enums without a wildcard. A new, removed or retyped field or
 //! variant breaks such callers, and it breaks this file too. The non-exhaustive structs at the end may gain
@@ -18,7 +18,7 @@ use executor::engine::{StreamId, WorkId};
 use executor::providers::EndpointConfig;
 use executor::providers::address::Address;
 use executor::providers::message::{Language, Link, Template};
-use executor::providers::payment::{CancelOutcome, Captured, Mismatch, QueryOutcome};
+use executor::providers::payment::{CancelOutcome, Captured, ConfirmOutcome, Mismatch, QueryOutcome};
 use executor::providers::smtp::Tls;
 use executor::{Outcome, Settled};
 use proto::v1::{Delivery, OutcomeResult, OutcomeVerdict, Receipt, WorkRequest, WorkResponse};
@@ -183,8 +183,18 @@ macro_rules! released_fields {
     };
 }
 
-released_fields!(executor::providers::payment::Balance { outcome: QueryOutcome, tax_free_won: u64 });
-released_fields!(executor::providers::payment::RefundResponse { outcome: CancelOutcome, is_stored: bool });
+released_fields!(executor::options::WorkerOptions { run: executor::options::RunOptions });
+released_fields!(executor::providers::message::Search<'static> {
+    keys: &'static [String], to: &'static Address, not_before: SystemTime, as_of: tokio::time::Instant,
+    listing_delay: Duration,
+});
+released_fields!(executor::providers::payment::Balance {
+    outcome: QueryOutcome, tax_free_won: u64, retry_after: Option<Duration>, whole_refund_only: bool,
+});
+released_fields!(executor::providers::payment::CaptureResponse { outcome: ConfirmOutcome, whole_refund_only: bool });
+released_fields!(executor::providers::payment::RefundResponse {
+    outcome: CancelOutcome, is_stored: bool, retry_after: Option<Duration>,
+});
 released_fields!(executor::providers::solapi::Limits { send_calls_per_5s: u32, read_calls_per_5s: u32 });
 released_fields!(executor::providers::toss::Transaction {
     transaction_key: String,

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use client::coalescing::CoalescingStream;
 use client::gathered::Gathered;
 use client::leaders::{self, Leaders};
 use client::proto::RpcStatus;
@@ -157,7 +158,12 @@ released! {
     Client::work(&Client, &str, Empty<WorkRequest>).await -> Result<WorkStream>;
     Client::poll(&Client, PollRequest).await -> Result<PollResponse>;
     Client::complete(&Client, CompleteRequest).await -> Result<CompleteResponse>;
+    Client::close_children(&Client, CloseChildrenRequest).await -> Result<CloseChildrenResponse>;
+    Client::wait(&Client, WaitRequest, Duration).await -> Result<Trigger>;
+    Client::delete_topic(&Client, DeleteTopicRequest).await -> Result<bool>;
     client::new_id() -> String;
+    client::id_for(&ScheduleRequest, String) -> String;
+    CoalescingStream::new(TcpStream) -> CoalescingStream;
     Error::is_retryable(&Error) -> bool;
     Error::repeat(&Error) -> Repeat;
     Error::reason(&Error) -> Option<&Reason>;
@@ -205,6 +211,13 @@ released! {
     Schedule::traceparent(Schedule<'_>, &str) -> Schedule<'_>;
     Schedule::into_request(Schedule<'_>) -> Result<ScheduleRequest>;
     Schedule::send(Schedule<'_>).await -> Result<ScheduleResponse>;
+    Schedule::depends_on(Schedule<'_>, [&str; 1]) -> Schedule<'_>;
+    Schedule::ignore_failed_dependencies(Schedule<'_>) -> Schedule<'_>;
+    Schedule::parent(Schedule<'_>, &str) -> Schedule<'_>;
+    Schedule::children(Schedule<'_>) -> Schedule<'_>;
+    Schedule::wait_for_dead_letters(Schedule<'_>) -> Schedule<'_>;
+    Schedule::concurrency(Schedule<'_>, &str, u32) -> Schedule<'_>;
+    Schedule::strict(Schedule<'_>) -> Schedule<'_>;
     StreamScheduler::schedule(&StreamScheduler, &str, &str) -> Schedule<'_>;
     StreamScheduler::schedule_request(&StreamScheduler, ScheduleRequest).await -> Result<ScheduleResponse>;
     Watch::cursor(&Watch) -> &str;
