@@ -37,6 +37,12 @@ READS = {
     "review": ["attention"],
     "theatre": ["sales/musical/shows", "sales/musical/items/adult/seats", "vouchers?userId=kim"],
     "office": ["series"],
+    "flows": [
+        *("verdict", "topics/load", "topics/retry/activity", "dead-letter-summary"),
+        *("triggers?order=time&withTotal=true", "dead-letters?order=time&withTotal=true"),
+    ],
+    "marketing": ["campaigns"],
+    "festival": ["orders?orderId=whole-only", "sales/queue/line?userId=kim"],
 }
 OTHER_CALLS = [
     ("GET", "/v1/namespaces", None),
@@ -44,12 +50,17 @@ OTHER_CALLS = [
     ("GET", "/v1/cluster", None),
     ("POST", "/v1/namespaces/support/gift-search", {"phone": "010-5555-0001"}),
     ("POST", "/v1/namespaces/jobs/work/poll", {"executor": "idle", "topics": ["none"], "max": 1, "wait": "300ms"}),
-    # A calendar that is in use, and a namespace that is at its quota.
+    ("POST", "/v1/namespaces/marketing/bulk/preview", {"change": record.UNFINISHED_SHIFT}),
+    ("GET", "/v1/cluster/rebalance?replicas=2", None),
+    # A topic and a calendar that are in use, and a namespace that is at its quota.
+    ("DELETE", "/v1/namespaces/marketing/topics/texts", None),
     ("DELETE", "/v1/namespaces/office/calendars/closed", None),
     ("POST", "/v1/namespaces/limited/triggers", {"id": "second", "topic": "mail", "when": {"after": "1h"}}),
 ]
 # The fields of a Frame in raft/proto/peer.proto.
 SEQUENCE, CALL, CALL_REPLY = 5, 18, 19
+# The field of a health report.
+ALARMS = 1
 
 # The bytes of each connection: its node, what the node received, and what it sent.
 Connection = tuple[int, bytearray, bytearray]
@@ -110,9 +121,11 @@ def exchanges(received: bytes, sent: bytes) -> Iterator[tuple[str, str, bytes, b
                 yield "call", chr(request[0]), request, protobuf.field(reply, CALL_REPLY, 1)
 
 
-def make_calls(programs: Path, port: int) -> None:
+def make_calls(programs: Path, port: int, values: dict[str, str]) -> None:
     reads = [("GET", f"/v1/namespaces/{name}/{path}", None) for name, paths in READS.items() for path in paths]
-    for method, path, body in reads + OTHER_CALLS:
+    links = [f"https://gift.test/g/{values[name]}" for name in ("redeemedLink", "resentLink")]
+    searches = [("POST", "/v1/namespaces/support/gift-search", {"link": link}) for link in links]
+    for method, path, body in reads + searches + OTHER_CALLS:
         data = json.dumps(body).encode() if body else None
         url, headers = f"http://127.0.0.1:{port}{path}", {"content-type": "application/json"}
         try:
@@ -136,14 +149,19 @@ def main(programs: Path, out: Path) -> None:
             arguments += [*release.settings(out), *(f"--set={option}" for option in options)]
             nodes.enter_context(release.running(programs, arguments, record.END, out / "LOG"))
         release.until(lambda: all((out / f"ready-{node}").exists() for node in ports))
+        # The leader settles the last gift in real time, which adds triggers.
+        release.until(lambda: "NEWS_SENT" in str(record.call("GET", "gifts/unsettled-2/notifications", None, "burst")))
         for port in ports.values():
-            make_calls(programs, port)
+            make_calls(programs, port, json.loads((out / "values.json").read_text()))
     # Of each name, keep the longest exchange, which has the most fields.
     longest: dict[tuple[str, str], str] = {}
     for node, received, sent in connections:
         for kind, name, request, response in exchanges(bytes(received), bytes(sent)):
+            # A health report has alarms only while its node starts.
+            if name == "s" and ALARMS in protobuf.decode(response):
+                continue
             line = f"{kind} {node} {name} 0x{request.hex()} 0x{response.hex()}"
-            longest[kind, name] = max(longest.get((kind, name), ""), line, key=len)
+            longest[kind, name] = max(line, longest.get((kind, name), ""), key=len)
     print(*(line for _, line in sorted(longest.items(), reverse=True)), sep="\n")
 
 

@@ -15,6 +15,11 @@ def encode(*values: Value) -> bytes:
     return data
 
 
+def fixed64(number: int, value: int) -> bytes:
+    """Encodes one field of this type, which can be appended to a message."""
+    return varint(number << 3 | 1) + value.to_bytes(8, "little")
+
+
 def varint(number: int) -> bytes:
     return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
 

@@ -24,6 +24,7 @@ import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +35,7 @@ from release import until  # noqa: E402
 
 START = "2030-01-01T00:00:00Z"
 NOW = "2031-03-03T03:00:00Z"
+LAST_HOUR = "2031-03-05T02:00:00Z"
 BEFORE_BURST = "2031-03-05T02:30:00Z"
 END = "2031-03-05T03:00:00Z"
 OPEN = {"opensAt": "2031-03-01T12:00 Asia/Seoul", "closesAt": "2031-04-30T12:00 Asia/Seoul"}
@@ -43,6 +45,10 @@ PASSWORD = "종이 울리면 열어요"
 BURST = ("settled-5", "begun-2", "unsettled-2", "prepared-1")
 CAPTURED, DECLINED, NOT_REACHED, UNKNOWN = 1, 2, 3, 4
 REFUNDED, REFUND_REJECTED = 1, 2
+SHIFT = 2
+# The nonce of every BeginSendRequest.
+NONCE = 4711
+UNFINISHED_SHIFT = {"action": "shift", "by": "30m", "filter": {"topic": "texts"}}
 
 address = f"127.0.0.1:{release.PORT}"
 namespaces = ["default"]
@@ -73,6 +79,14 @@ def call(method, path, body=None, namespace=None, status=(200, 201)):
 
 def post(path, body=None, **options):
     return call("POST", path, body, **options)
+
+
+def grpc(method: str, message: bytes, *headers: str) -> bytes:
+    """Makes a unary call. Returns its response, which is empty after a rejection."""
+    curl = ["curl", "-sS", "--noproxy", "*", "--http2-prior-knowledge", "--data-binary", "@-"]
+    curl += [f"-H{header}" for header in ("content-type: application/grpc", *headers)]
+    frame = struct.pack(">BI", 0, len(message)) + message
+    return subprocess.check_output([*curl, f"http://{address}/{method}"], input=frame)[5:]
 
 
 def cli(*arguments):
@@ -108,16 +122,16 @@ def work(topic, outcome=None, **options):
     report(take(topic, **options), outcome, **options)
 
 
-def payment_outcome(payment, kind, won):
+def payment_outcome(payment, kind, won, *further_fields):
     error = "REJECT_CARD_PAYMENT" if kind == DECLINED else ""
-    return result("PaymentOutcome", payment, kind, won if kind == CAPTURED else 0, "카드", error)
+    return result("PaymentOutcome", payment, kind, won if kind == CAPTURED else 0, "카드", error, *further_fields)
 
 
-def with_payment(path, body, payment, kind, won):
+def with_payment(path, body, payment, kind, won, *further_fields):
     """Makes a call that waits for the payment provider, and answers for the provider."""
     with ThreadPoolExecutor() as pool:
         answer = pool.submit(post, path, body, status=(503,) if kind == NOT_REACHED else (200, 201))
-        work("payment.confirm", payment_outcome(payment, kind, won))
+        work("payment.confirm", payment_outcome(payment, kind, won, *further_fields))
         return answer.result()
 
 
@@ -130,10 +144,11 @@ def order(sale, name, item, user, **fields):
     return post(f"sales/{sale}/orders", {"id": name, "itemId": item, "userId": user, **fields})["order"]
 
 
-def pay(placed, kind=CAPTURED):
+def pay(placed, kind=CAPTURED, *further_fields):
     payment, won = placed["paymentOrderId"], placed["priceWon"]
     path = f"sales/{placed['saleId']}/orders/{placed['id']}/pay"
-    return with_payment(path, {"paymentKey": f"key-of-{payment}", "amountWon": won}, payment, kind, won).get("order")
+    body = {"paymentKey": f"key-of-{payment}", "amountWon": won}
+    return with_payment(path, body, payment, kind, won, *further_fields).get("order")
 
 
 def pay_from_wallet(placed):
@@ -174,11 +189,9 @@ def reserve(gift: str, at: str, sender: str = "lee", phone: str = "010-3333-4444
 
 def begin_send(gift: str) -> bytes:
     """Begins the first attempt to send a gift, which only gRPC can do. Returns the BeginSendResponse."""
-    message = protobuf.encode(protobuf.encode(namespaces[-1], gift, 1))
-    curl = ["curl", "-sS", "--noproxy", "*", "--http2-prior-knowledge", "-H", "content-type: application/grpc"]
-    curl += ["--data-binary", "@-", f"http://{address}/bosingak.gift.v1.GiftDeliveryService/BatchBeginSend"]
-    answer = subprocess.check_output(curl, input=struct.pack(">BI", 0, len(message)) + message)
-    turn = protobuf.field(answer[5:], 1, 1)
+    message = protobuf.encode(protobuf.encode(namespaces[-1], gift, 1) + protobuf.fixed64(9, NONCE))
+    answer = grpc("bosingak.gift.v1.GiftDeliveryService/BatchBeginSend", message)
+    turn = protobuf.field(answer, 1, 1)
     assert turn, (gift, answer)
     return turn
 
@@ -451,7 +464,8 @@ def fired_work() -> None:
 @in_namespace("jobs")
 def parked_debounce() -> None:
     """The second round becomes due a minute before END, and must wait for the first."""
-    post("debounce/parked", {"topic": "parked", "quiet": "10s", "payloadText": "first round"})
+    first = post("debounce/parked", {"topic": "parked", "quiet": "10s", "payloadText": "first round"})
+    values["firstRound"] = first["triggerId"]
     advance("1m")
     post("debounce/parked", {"topic": "parked", "quiet": "28m", "payloadText": "second round"})
 
@@ -497,6 +511,143 @@ def begin_burst() -> dict[str, Any]:
     until(lambda: len(call("GET", f"gifts/{settled}/notifications")["notifications"]) == 2)
     begin_send(begun)
     return deliveries[unsettled]
+
+
+@in_namespace("archive")
+def long_chain() -> None:
+    """A cancellation that needs more than the 1,024 moves of one entry, so that a follow-up is stored."""
+    schedule("{a}0", "c", "1h")
+    link = {"topic": "c", "when": {"after": "1h"}}
+    chain = [link | {"id": f"{{a}}{number + 1}", "dependsOn": [f"{{a}}{number}"]} for number in range(1030)]
+    for items in (chain[:500], chain[500:]):
+        post("batch/schedule", {"items": items})
+    post("triggers/{a}0/cancel")
+    until(lambda: call("GET", "triggers/{a}1030")["state"] == "TRIGGER_STATE_CANCELLED")
+
+
+@in_namespace("flows")
+def dependencies() -> None:
+    """Leaves `load` with the output of one dependency, and waiting for the other."""
+    for name in ("extract", "clean"):
+        schedule(f"{name}-{{etl}}", name, "0s")
+    schedule("load-{etl}", "load", "0s", dependsOn=["extract-{etl}", "clean-{etl}"])
+    work("extract", {"success": {"outputText": '{"rows":42}'}})
+    schedule("orphan-{etl}", "load", "0s", dependsOn=["none-{etl}"], status=(400, 404, 409))
+    schedule("cancelled-{etl}", "optional", "1d")
+    schedule("skipped-{etl}", "optional", "0s", dependsOn=["cancelled-{etl}"])
+    schedule("anyway-{etl}", "optional", "0s", dependsOn=["cancelled-{etl}"], ignoreFailedDependencies=True)
+    post("triggers/cancelled-{etl}/cancel")
+    with in_namespace("vault"):
+        schedule("with-output", "export", "0s")
+        work("export", {"success": {"outputText": "secret of an output"}})
+
+
+@in_namespace("flows")
+def parents() -> None:
+    """Leaves a parent that has fired, one that is open, and one that waits for a dead letter."""
+    for tag, outcome in [("done", None), ("open", None), ("stuck", {"fail": {"error": "HTTP 503 for order 1000042"}})]:
+        parent = f"report-{{{tag}}}"
+        schedule(parent, "report", "0s", children={"waitForDeadLetters": tag == "stuck"})
+        schedule(f"part-{{{tag}}}", "part", "0s", parent=parent)
+        if tag != "open":
+            post(f"triggers/{parent}/close-children", {"requestId": "close-1"})
+        work("part", outcome)
+
+
+@in_namespace("flows")
+def concurrency_keys() -> None:
+    """Leaves a key with a holder and a queue, and a strict key that a dead letter holds."""
+    for number in (1, 2, 3):
+        schedule(f"sync-{number}-{{shop}}", "sync", "0s", concurrency={"key": "shop", "limit": 1})
+    work("sync")
+    for number in (1, 2):
+        schedule(f"post-{number}-{{books}}", "post", "0s", concurrency={"key": "books", "strict": True})
+    work("post", {"fail": {"error": "the books are closed"}})
+
+
+@in_namespace("flows")
+def retries() -> None:
+    for priority in ("low", "high"):
+        schedule(f"retry-{priority}", "retry", "0s", priority=priority)
+        work("retry", {"retry": {"error": "busy", "retryAfter": "2h", "atLeast": True, "noEffect": True}})
+    for cause in ("throttled", "interrupted"):
+        schedule(cause, cause, "0s")
+        work(cause, {"snooze": {"after": "2h", "reason": cause, "cause": cause}})
+    for lease in ("10m", "1m"):
+        call("PATCH", "topics/retry", {"limits": {"lease": lease}})
+
+
+@in_namespace("marketing")
+def campaigns() -> None:
+    """Leaves an ended campaign whose topic is deleted, and a running one whose shift is unfinished."""
+    schedule("winter-1", "letters", "0s", labels={"campaign": "winter"})
+    work("letters")
+    call("PATCH", "topics/letters", {"limits": {"lease": "2m"}})
+    call("DELETE", "topics/letters")
+    labels = {"campaign": "spring"}
+    for name, outcome in [("sent", None), ("failed", {"fail": {"error": "no such number"}})]:
+        schedule(f"spring-{name}", "texts", "0s", labels=labels)
+        work("texts", outcome)
+    for days, name in enumerate(("kim", "lee", "park", "choi"), 3):
+        schedule(f"spring-{name}", "texts", f"{days}d", labels=labels)
+    post("triggers/spring-choi/cancel")
+    values["shiftToken"] = post("bulk/preview", {"change": UNFINISHED_SHIFT})["token"]
+    # A forwarded call changes only the first partition, like a call that is interrupted there.
+    cli("cluster", "transfer-leader", "0", "--to", "1")
+    change = protobuf.encode(SHIFT, protobuf.encode("texts"), protobuf.encode(30 * 60))
+    request = protobuf.encode("marketing", change, values["shiftToken"])
+    page = protobuf.decode(grpc("bosingak.v1.BulkService/ApplyBulk", request, "bosingak-forwarded: 1"))
+    assert {1, 4} <= page.keys(), "expected a changed trigger and a next page"
+
+
+@in_namespace("desk")
+def corrected_gifts() -> None:
+    """The link of a gift arrives at a wrong number. The gift is not sent to the right one yet."""
+    put_coffee()
+    reserve("corrected", "2031-03-05T02:15:00Z", phone="010-5555-0006")
+    cli("clock", "advance", "--to", "2031-03-05T02:15:00Z")
+    values["withdrawnLink"] = send(take("gift.send"))
+    advance("5m")
+    work("gift.find", result("SendFound", "corrected", 1, "message-of-corrected", package="gift"))
+    post("gifts/corrected/resend", {"phone": "010-5555-0007", "reason": "case 1045", "requestId": "correct-1"})
+
+
+@in_namespace("festival")
+def sale_options() -> None:
+    options = {"closeWhenSoldOut": True, "rejectionTopic": "rejected"}
+    call("PUT", "sales/pins", {**OPEN, **options, "items": [{"id": "pin", "stock": 2, "validDays": 30}]})
+    values["formerCode"] = code(order("pins", "passed-on", "pin", "kim"))
+    post("sales/pins/orders", {"id": "over-limit", "itemId": "pin", "userId": "kim"}, status=(409,))
+    until(lambda: call("GET", "sales/pins")["items"][0]["results"]["refused"])
+    order("pins", "last-pin", "pin", "lee")
+    post("sales/pins/orders/passed-on/reissue", {"userId": "park", "reason": "case 1046", "requestId": "reissue-1"})
+
+    item = {"id": "day", "show": "day", "stock": 20, "userLimit": 20, "priceWon": 30000, "payWithin": "1h"}
+    item |= {"description": "야외 공연", "duration": "150m", "topic": "order-events"}
+    item["refundSteps"] = [{"daysBefore": 20, "percent": 100}, {"daysBefore": 1, "percent": 50}]
+    call("PUT", "sales/stage", {**OPEN, "items": [item | {"startsAt": "2031-04-20T19:00 Asia/Seoul"}]})
+    refundable_until_ms = int(datetime.fromisoformat("2031-05-31T15:00:00Z").timestamp()) * 1000
+    whole_refund_only = True
+    pay(order("stage", "whole-only", "day", "kim", units=2), CAPTURED, refundable_until_ms, whole_refund_only)
+    cancel(pay(order("stage", "refunded-by-hand", "day", "kim")))
+    refund("stage=refunded-by-hand", REFUND_REJECTED)
+    post("payments/stage=refunded-by-hand/refund/resolve", {"operator": "jung", "note": "bank transfer"})
+    # Tickets keep the terms of the former date.
+    call("PUT", "sales/stage", {**OPEN, "items": [item | {"startsAt": "2031-03-15T19:00 Asia/Seoul"}]})
+
+    line = {"activeMax": 1, "activeFor": "39m", "rejoinMax": 1, "restrictReads": True}
+    call("PUT", "sales/queue", {**OPEN, "line": line, "items": [{"id": "poster", "stock": 1}]})
+    values["rejoinToken"] = post("sales/queue/line/join", {"userId": "kim"})["token"]
+    post("sales/queue/line/enter", {"userId": "kim"})
+
+
+@in_namespace("festival")
+def uncaptured_payment() -> None:
+    """A query finds a payment authorized but not captured, so its confirmation is scheduled again."""
+    pay(order("stage", "uncaptured", "day", "lee"), UNKNOWN)
+    advance("1m")
+    awaits_capture = True
+    work("payment.query", payment_outcome("stage=uncaptured", UNKNOWN, 0, 0, False, awaits_capture))
 
 
 def unfinished_work():
@@ -548,6 +699,7 @@ def record(out: Path) -> None:
     with release.cluster(binaries, out, START):
         expired_sale()
         old_gifts()
+        long_chain()
         cli("clock", "advance", "--to", NOW)
         for gift in ("deleted-1", "deleted-2"):
             until(lambda gift=gift: "reason" in call("GET", f"gifts/{gift}", namespace="archive", status=(200, 404)))
@@ -555,12 +707,17 @@ def record(out: Path) -> None:
             part()
         for part in (shows_and_adjustments, calendars, fired_work, gift_support, unconfirmed_gift, burst):
             part()
+        cli("clock", "advance", "--to", LAST_HOUR)
+        for part in (dependencies, parents, concurrency_keys, retries, campaigns, corrected_gifts, sale_options):
+            part()
         cli("clock", "advance", "--to", BEFORE_BURST)
     # Nodes prepare no gifts on a virtual clock.
     with release.cluster(binaries, out, BEFORE_BURST, clock="real"):
         until(lambda: "prepared gifts" in (out / "LOG").read_text())
     with release.cluster(binaries, out, BEFORE_BURST):
         parked_debounce()
+        cli("clock", "advance", "--to", "2031-03-05T02:58:50Z")
+        uncaptured_payment()
         cli("clock", "advance", "--to", END)
         unfinished_work()
         last_gift = begin_burst()

@@ -9,10 +9,12 @@ from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
 
+# The N of recording.N.txt.
+RECORDING = 4
 NODES = 3
 PARTITIONS = 3
 # The data directories store the nodes' addresses, so the tests use these ports too. No system assigns them by itself.
-PORT = 27300
+PORT = 27000 + 100 * RECORDING
 
 
 def until(condition: Callable[[], object]) -> None:
@@ -30,6 +32,8 @@ def settings(out: Path) -> list[str]:
         "canary.interval=0ms",
         "log.filter=info",
         "storage.log_segment=1MiB",
+        # A scrub would purge the log before it is read.
+        "storage.erase_within=30d",
         "proposer.entry_bytes_max=128KiB",
         "gift.prepare_from=3",
         "gift.link_base=https://gift.test/g/",

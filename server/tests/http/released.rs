@@ -46,7 +46,14 @@ async fn a_business_of_the_first_release_continues() {
     }
     let dir = tempfile::tempdir().expect("made");
     unpack(&fs::read_to_string(directory).expect("kept"), dir.path());
-    let setup = Setup { root: dir.path().into(), name: "bosingak", data: vec!["data"], partitions: 2, now: life::END };
+    let setup = Setup {
+        root: dir.path().into(),
+        name: "bosingak",
+        data: vec!["data"],
+        partitions: 2,
+        now: life::END,
+        recording: None,
+    };
     let mut caller = Caller::start(setup).await;
     let mut exchanges = Exchanges::of(golden_file("exchanges.1.txt"), ANY);
     // A report without a time ends where the slowest partition is, and a background task can advance that partition at

@@ -30,7 +30,7 @@ fn describe(reply: &Reply) -> (&'static str, String) {
             let rejected = rejected.iter().map(|at| format!("{} {}", at.due.as_millis(), at.generation.number()));
             ("run", rejected.collect::<Vec<_>>().join(" "))
         }
-        Reply::Closed(counts) => ("closed", format!("{counts:?}")),
+        Reply::Closed(counts) => ("closed", counts.as_ref().map(|it| hex(&it.encode_to_vec())).unwrap_or_default()),
         Reply::Done => ("done", String::new()),
         Reply::Business(bytes) => ("business", hex(bytes)),
         Reply::Refused(refusal) => ("rejected", rejection(refusal)),
@@ -67,6 +67,7 @@ fn rejection(refusal: &Refusal) -> String {
         Refusal::AlreadyFired(found) => format!("already-fired {}", receipt(found)),
         Refusal::AlreadyEnded(found) => format!("already-ended {}", receipt(found)),
         Refusal::NotRetrying(found) => format!("not-retrying {}", receipt(found)),
+        Refusal::Link { id, .. } => format!("link {id}"),
         Refusal::Operation { index, refusal } => format!("operation {index} {}", rejection(refusal)),
         Refusal::Business(bytes) => {
             let refusal = domain::Refusal::decode(bytes.clone()).expect("a rejection by a domain");

@@ -14,8 +14,6 @@ const NOT_RECORDED: &[(&str, &[&str])] = &[
         &["WriteAudit", "FencePartition", "RunStep", "EraseGiftDataStep", "CheckSessions", "EraseGifts"],
     ),
     ("the recorded clusters have no further node", &["AddNode"]),
-    ("no release has it yet", &["DeleteTopic", "Scrub", "ReissueVoucher", "Wait", "CloseChildren"]),
-    ("no release has it yet", &["GetVerdict", "GetTopicActivity", "ListCampaigns", "SummarizeDeadLetters"]),
 ];
 
 #[test]

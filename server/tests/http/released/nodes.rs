@@ -21,9 +21,6 @@ use tokio::task::block_in_place;
 use super::golden_file;
 use crate::support::{until, within};
 
-/// The client port of node 1 in `../golden/release.py`. As in `bosingakd dev`, each further node adds 10.
-const RECORDED_PORT: u16 = 27_300;
-
 /// A cluster whose data and keys are in one folder.
 #[derive(Clone, Debug)]
 pub struct Setup {
@@ -34,6 +31,8 @@ pub struct Setup {
     pub partitions: u32,
     /// The Unix time in milliseconds at which the clock stands.
     pub now: u64,
+    /// The number of the recording that the data comes from, which a cluster of several nodes needs for its ports.
+    pub recording: Option<u16>,
 }
 
 /// The running nodes.
@@ -120,16 +119,21 @@ impl Setup {
         }
     }
 
-    /// Returns the client port of a node, or 0 for a free one. Several nodes must find each other at the addresses that
+    /// Returns the recording whose ports this cluster needs. Several nodes must find each other at the addresses that
     /// their data directories store.
+    fn port_owner(&self) -> Option<u16> {
+        self.recording.filter(|_| self.data.len() > 1)
+    }
+
+    /// Returns the client port of a node as in `../golden/release.py`, or 0 for a free one.
     fn port(&self, at: usize) -> u16 {
-        if self.data.len() == 1 { 0 } else { RECORDED_PORT + 10 * at as u16 }
+        self.port_owner().map_or(0, |recording| 27_000 + 100 * recording + 10 * at as u16)
     }
 
     /// Waits until no other test uses the recorded ports, if this cluster needs them. Closing the file frees them.
     fn lock_ports(&self) -> Option<File> {
-        (self.port(0) != 0).then(|| {
-            let file = File::open(golden_file("release.py")).expect("opens");
+        self.port_owner().map(|recording| {
+            let file = File::open(golden_file(&format!("recording.{recording}.txt"))).expect("opens");
             block_in_place(|| file.lock()).expect("locks");
             file
         })
@@ -143,6 +147,8 @@ impl Setup {
             "gift.link_base=https://gift.test/g/",
             "storage.free_space_min=0B",
             "storage.cache=128MiB",
+            // As in the recordings, whose erasures would otherwise be overdue.
+            "storage.erase_within=30d",
             // Verifying the zeros in segments of the default size takes many seconds.
             "storage.log_segment=1MiB",
             "proposer.entry_bytes_max=128KiB",

@@ -10,36 +10,53 @@ use bytes::Bytes;
 use golden::{hex, unhex};
 use prost::encoding::{WireType, decode_key, decode_varint};
 
+use super::caller::Caller;
 use super::golden_file;
-use super::recordings::RELEASE_3;
-use crate::support::{PATIENCE, within};
+use super::recordings::RELEASE_4;
+use crate::support::{PATIENCE, until, within};
 
-/// Requests whose responses depend on the build or the process: the feature level, log indexes and warnings. They
-/// must be answered, with any content.
-const ANY_RESPONSE: &[&str] = &["l", "a", "watch.keep", "h"];
-/// Requests that count the triggers of all namespaces. The recording has a gift that is sent but not settled, and its
-/// leader settles it in real time, which adds triggers.
-const GROWING: &[&str] = &["namespaces.usage", "forecast.cells"];
+/// Requests whose responses depend on the build or the process: the feature level, log indexes, warnings, the schedule
+/// of scrubs and connected executors. They must be answered, with any content.
+const ANY_RESPONSE: &[&str] = &["l", "a", "watch.keep", "h", "scrub.report", "status.executors"];
+/// The fields of other responses that depend on the machine or on timing, as paths of field numbers.
+const UNSTABLE_FIELDS: &[(&str, &[&[u32]])] = &[
+    // The lag and the term of a replica, the free disk space, and the sizes of the replicas.
+    ("s", &[&[2, 4], &[2, 6], &[76], &[77]]),
+    // Whether the leader is new.
+    ("verdict.part", &[&[1, 2]]),
+];
+/// The field of a query that holds its timeout in milliseconds.
+const TIMEOUT_FIELD: u32 = 4;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_nodes_of_release_3_get_the_same_responses() {
-    let dir = RELEASE_3.unpacked();
-    let nodes = RELEASE_3.setup(dir.path()).start().await;
-    let text = fs::read_to_string(golden_file(&format!("peers.{}.txt", RELEASE_3.number))).expect("a golden file");
+async fn the_nodes_of_release_4_get_the_same_responses() {
+    let dir = RELEASE_4.unpacked();
+    let mut caller = Caller::start(RELEASE_4.setup(dir.path())).await;
+    // As in `peers.py`, the last gift is settled first, which adds triggers.
+    caller.ask("until NEWS_SENT GET /v1/namespaces/burst/gifts/unsettled-2/notifications").await;
+    let nodes = caller.nodes;
+    let pinned = &nodes.servers[0].node().partitions()[0];
+    until(async || pinned.leads().then_some(())).await;
+    let text = fs::read_to_string(golden_file(&format!("peers.{}.txt", RELEASE_4.number))).expect("a golden file");
     let mut wrong = Vec::new();
     for line in text.lines() {
         let words: Vec<&str> = line.split(' ').collect();
         let [kind, to, name, request, response] = words[..] else { panic!("{line}") };
         let to: u64 = to.parse().expect("a node");
-        let [request, response] = [request, response].map(|it| unhex(it.trim_start_matches("0x")).expect("bytes"));
+        let [mut request, response] = [request, response].map(|it| unhex(it.trim_start_matches("0x")).expect("bytes"));
         let mut others = nodes.servers.iter().map(|server| server.node().raft());
         let from = others.find(|raft| raft.id() != to).expect("another node");
         let today = match kind {
-            "query" => within(from.query(to, request.into())).await,
+            "query" => {
+                // The recorded timeout can be too short for a busy machine. The last value of a field counts.
+                prost::encoding::uint32::encode(TIMEOUT_FIELD, &(PATIENCE.as_millis() as u32), &mut request);
+                within(from.query(to, request.into())).await
+            }
             _ => from.call(to, request.into(), PATIENCE).await,
         };
         let today: Bytes = today.unwrap_or_else(|error| panic!("{line}: {error}"));
-        if !ANY_RESPONSE.contains(&name) && !contains(&today, &response, GROWING.contains(&name)) {
+        let unstable = UNSTABLE_FIELDS.iter().find(|(of, _)| *of == name).map_or(&[][..], |(_, paths)| paths);
+        if !ANY_RESPONSE.contains(&name) && !contains(&today, &response, unstable) {
             wrong.push(format!("{line}\n    today: {}", hex(&today).replace('\n', "")));
         }
     }
@@ -47,29 +64,26 @@ async fn the_nodes_of_release_3_get_the_same_responses() {
     nodes.stop().await;
 }
 
-/// The wire type and the bytes of one value of a protobuf field.
-type Field<'a> = (WireType, &'a [u8]);
-
-/// Returns whether `today` equals `kept`, apart from protobuf fields that were added at any depth. With
-/// `may_grow`, its numbers may also be greater.
-fn contains(today: &[u8], kept: &[u8], may_grow: bool) -> bool {
-    let contains_value = |(today, kept): (&Field<'_>, &Field<'_>)| match (today, kept) {
-        ((WireType::LengthDelimited, today), (WireType::LengthDelimited, kept)) => contains(today, kept, may_grow),
-        (&(WireType::Varint, mut today), &(WireType::Varint, mut kept)) if may_grow => {
-            decode_varint(&mut today).ok() >= decode_varint(&mut kept).ok()
+/// Returns whether `today` equals `kept`, apart from the `unstable` protobuf fields and those that were added at any
+/// depth.
+fn contains(today: &[u8], kept: &[u8], unstable: &[&[u32]]) -> bool {
+    if today == kept {
+        return true;
+    }
+    let Some((today, kept)) = fields(today).zip(fields(kept)) else { return false };
+    let has_field = |number: &u32| {
+        let inner: Vec<&[u32]> = unstable.iter().filter_map(|path| path.strip_prefix(&[*number])).collect();
+        if inner.iter().any(|path| path.is_empty()) {
+            return true;
         }
-        _ => today == kept,
-    };
-    today == kept
-        || fields(today).zip(fields(kept)).is_some_and(|(today, kept)| {
-            // An empty response is a default value, and not a message that has gained fields.
-            !kept.is_empty()
-                && kept.iter().all(|(number, kept)| {
-                    today
-                        .get(number)
-                        .is_some_and(|it| it.len() == kept.len() && it.iter().zip(kept).all(contains_value))
-                })
+        let Some(values) = today.get(number).filter(|values| values.len() == kept[number].len()) else { return false };
+        values.iter().zip(&kept[number]).all(|pair| match pair {
+            ((WireType::LengthDelimited, today), (WireType::LengthDelimited, kept)) => contains(today, kept, &inner),
+            (today, kept) => today == kept,
         })
+    };
+    // An empty response is a default value, and not a message that has gained fields.
+    !kept.is_empty() && kept.keys().all(has_field)
 }
 
 /// The values of a message, by field number.
@@ -96,11 +110,11 @@ fn fields(mut rest: &[u8]) -> Option<Fields<'_>> {
 fn a_response_may_only_gain_fields() {
     // Field 1 is a message with the number 7 in its field 1.
     let kept = [0x0a, 2, 0x08, 7];
-    assert!(contains(&[0x0a, 4, 0x08, 7, 0x10, 1, 0x10, 1], &kept, false));
-    assert!(contains(&[0x0a, 2, 0x08, 8], &kept, true) && !contains(&[0x0a, 2, 0x08, 6], &kept, true));
+    assert!(contains(&[0x0a, 4, 0x08, 7, 0x10, 1, 0x10, 1], &kept, &[]));
+    assert!(contains(&[0x0a, 2, 0x08, 8], &kept, &[&[1, 1]]) && !contains(&[0x0a, 2, 0x08, 8], &kept, &[&[1, 2]]));
     for changed in
         [&[0x0a, 2, 0x08, 8][..], &[0x0a, 2, 0x10, 7], &[0x12, 2, 0x08, 7], &[0x0a, 2, 0x08, 7, 0x0a, 0], &[]]
     {
-        assert!(!contains(changed, &kept, false), "{changed:?}");
+        assert!(!contains(changed, &kept, &[]), "{changed:?}");
     }
 }

@@ -27,7 +27,7 @@ use crate::support::until;
 /// The recording of a release.
 pub(super) struct Recording {
     /// The `N` in the names of its files.
-    pub number: u32,
+    pub number: u16,
     /// The data directory of each node.
     data: &'static [&'static str],
     partitions: u32,
@@ -35,7 +35,8 @@ pub(super) struct Recording {
 
 pub(super) const RELEASE_2: Recording = Recording { number: 2, data: &["data"], partitions: 2 };
 /// Every node has partition 0, and only one node has each other partition.
-pub(super) const RELEASE_3: Recording = Recording { number: 3, data: &["node-1", "node-2", "node-3"], partitions: 3 };
+const RELEASE_3: Recording = Recording { number: 3, data: &["node-1", "node-2", "node-3"], partitions: 3 };
+pub(super) const RELEASE_4: Recording = Recording { number: 4, ..RELEASE_3 };
 
 /// 2031-03-05T03:00:00Z, when the recordings ended.
 pub(super) const END: u64 = 1_930_446_000_000;
@@ -51,7 +52,7 @@ pub(super) const ANY_AFTER_WRITES: &[&str] = &[
     // Measured in real time.
     "schedulesPerSecondUsed",
     // Free text.
-    "description", "note",
+    "description", "note", "text",
 ];
 
 #[tokio::test(flavor = "multi_thread")]
@@ -72,6 +73,16 @@ async fn the_directories_of_release_3_are_read_and_their_work_continues() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backup_of_release_3_is_restored_into_a_working_cluster() {
     RELEASE_3.restore_backup().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_directories_of_release_4_are_read_and_their_work_continues() {
+    RELEASE_4.continue_directories().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_of_release_4_is_restored_into_a_working_cluster() {
+    RELEASE_4.restore_backup().await;
 }
 
 /// Release 0.3.0 sent this link and code when it continued from the recording. It derived them from data that an
@@ -139,7 +150,14 @@ impl Recording {
 
     /// Returns the recorded cluster in the folder into which it was unpacked.
     pub(super) fn setup(&self, root: &Path) -> Setup {
-        Setup { root: root.into(), name: "bosingak", data: self.data.to_vec(), partitions: self.partitions, now: END }
+        Setup {
+            root: root.into(),
+            name: "bosingak",
+            data: self.data.to_vec(),
+            partitions: self.partitions,
+            now: END,
+            recording: Some(self.number),
+        }
     }
 
     /// Unpacks the recording into a new folder. With `GOLDEN=write`, a missing golden file is made from `RECORDING`.

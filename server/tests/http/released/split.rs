@@ -170,7 +170,7 @@ async fn start(root: &Path, now: u64) -> Caller {
 }
 
 fn setup(root: &Path, name: &'static str, now: u64) -> Setup {
-    Setup { root: root.into(), name, data: vec![name], partitions: PARTITIONS, now }
+    Setup { root: root.into(), name, data: vec![name], partitions: PARTITIONS, now, recording: None }
 }
 
 async fn resume(caller: &mut Caller) {

@@ -59,6 +59,11 @@ async fn commands_print_what_release_3_did() {
     replay_later("commands.3.txt").await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_print_what_release_4_did() {
+    replay_later("commands.4.txt").await;
+}
+
 /// Fails if a script that was written for a later release gets another exit code, or less or different output.
 async fn replay_later(file: &str) {
     let keys = tempfile::tempdir().expect("a directory");
