@@ -214,23 +214,13 @@
                 <onlyModified>true</onlyModified>
                 <!--
                   The packages that the Javadoc leaves out. japicmp takes a new element of an annotation for an abstract
-                  method. If it has a default, list it here, as in io.bosingak.spring.TriggerHandler#name().
+                  method. If it has a default, list it here, as in io.bosingak.spring.TriggerHandler#name(),
+                  until it is released.
                 -->
                 <excludes>
                   <exclude>io.bosingak.internal</exclude>
                   <exclude>io.bosingak.json</exclude>
                   <exclude>io.bosingak.spring.test</exclude>
-                  <exclude>io.bosingak.spring.Recurring#backoff()</exclude>
-                  <exclude>io.bosingak.spring.Recurring#calendars()</exclude>
-                  <exclude>io.bosingak.spring.Recurring#dayOff()</exclude>
-                  <exclude>io.bosingak.spring.Recurring#maxBackoff()</exclude>
-                  <exclude>io.bosingak.spring.Recurring#multiplier()</exclude>
-                  <exclude>io.bosingak.spring.Recurring#weekend()</exclude>
-                  <exclude>io.bosingak.spring.TriggerHandler#backoff()</exclude>
-                  <exclude>io.bosingak.spring.TriggerHandler#maxAttempts()</exclude>
-                  <exclude>io.bosingak.spring.TriggerHandler#maxBackoff()</exclude>
-                  <exclude>io.bosingak.spring.TriggerHandler#multiplier()</exclude>
-                  <exclude>io.bosingak.test.BosingakTest#start()</exclude>
                 </excludes>
               </parameter>
             </configuration>
