@@ -211,11 +211,10 @@ async fn streams_end_with_their_key(nodes: &Guarded) {
 #[tokio::test(flavor = "multi_thread")]
 async fn anonymous_callers_are_counted_and_dev_rejects_unknown_host_names() {
     let node = Guarded::start(1, &[("api.anonymous", "true"), ("api.dev_hosts", "my-box.test")]).await;
-    let before = node.counter("bosingak_calls_without_key_total").await;
     for (key, status) in [("", 200), ("app.s", 200), ("app.wrong", 401), ("worker.s", 403)] {
         assert_eq!(node.call(0, key, "GET triggers", Null).await.status, status, "{key}");
     }
-    assert_eq!(node.counter("bosingak_calls_without_key_total").await, before + 1);
+    assert_eq!(node.counter("bosingak_calls_without_key_total").await, 1);
     for (host, line, status) in [
         ("LOCALHOST:7300", "GET /v1/cluster", 200),
         ("[::1]:7300", "GET /v1/cluster", 200),
