@@ -48,6 +48,8 @@ pub struct Builder {
 struct Pool {
     topics: BTreeSet<String>,
     concurrency: usize,
+    /// The original size of a pool of built-in topics, which a later [`Builder::concurrency`] can reduce.
+    built_in_size: Option<usize>,
 }
 
 impl Executor {
@@ -110,9 +112,14 @@ impl Builder {
     }
 
     /// Limits the number of handlers that run at the same time, from 1 to 65,536. The default is 64. Topics in a
-    /// [pool](Builder::pool) do not count.
+    /// [pool](Builder::pool) do not count. The limit also applies to each built-in topic of gifts and payments.
     pub fn concurrency(mut self, handlers: usize) -> Self {
         self.concurrency = Some(handlers);
+        for pool in &mut self.pools {
+            if let Some(size) = pool.built_in_size {
+                pool.concurrency = size.min(handlers);
+            }
+        }
         self
     }
 
@@ -125,7 +132,14 @@ impl Builder {
     pub fn pool(mut self, topics: impl IntoIterator<Item = impl Into<String>>, concurrency: usize) -> Self {
         let topics: BTreeSet<String> = topics.into_iter().map(Into::into).collect();
         self.pools.iter_mut().for_each(|pool| pool.topics.retain(|topic| !topics.contains(topic)));
-        self.pools.push(Pool { topics, concurrency });
+        self.pools.push(Pool { topics, concurrency, built_in_size: None });
+        self
+    }
+
+    /// Adds a [pool](Builder::pool) that the caller has not chosen, so that [`Builder::concurrency`] still limits it.
+    pub(crate) fn built_in_pool(mut self, topics: &[&str], size: usize) -> Self {
+        self = self.pool(topics.iter().copied(), size);
+        self.pools.last_mut().expect("a pool was added").built_in_size = Some(size);
         self
     }
 
@@ -224,7 +238,7 @@ impl Builder {
         let unpooled = topics.iter().filter(|topic| !self.pools.iter().any(|pool| pool.topics.contains(*topic)));
         let topics = unpooled.cloned().collect();
         let mut all = vec![Settings { topics, concurrency, max_in_flight, ..self.settings.clone() }];
-        for Pool { topics, concurrency } in &self.pools {
+        for Pool { topics, concurrency, .. } in &self.pools {
             let Some(first) = topics.first() else { continue };
             if let Some(topic) = topics.iter().find(|topic| !self.handlers.contains_key(*topic)) {
                 return Err(Error { field: "pool", message: format!("topic {topic} has no handler") });

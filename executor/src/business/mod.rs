@@ -114,7 +114,7 @@ impl Services {
     ///
     /// Each topic gets a [pool](Builder::pool) that is large enough for its provider's default limits. If
     /// [`Builder::concurrency`] was called before, each topic runs that many jobs at once instead, and in `gift.send`
-    /// each provider does.
+    /// each provider does. A later call only lowers the limit of each topic.
     pub fn register<T: AsRef<str>>(&self, builder: Builder, topics: impl IntoIterator<Item = T>) -> Builder {
         let concurrency = builder.chosen_concurrency();
         let topics: Vec<T> = topics.into_iter().collect();
@@ -140,18 +140,18 @@ impl Services {
                 return builder
                     .handler(topic, RefundPayment::new(payments.clone()))
                     .handler("payment.refund-part", RefundPart::new(payments))
-                    .pool([topic, "payment.refund-part"], size);
+                    .built_in_pool(&[topic, "payment.refund-part"], size);
             }
             "gift.send" => {
                 let send = SendGift::new(client, messengers, templates, settle).with_concurrency(concurrency);
-                return builder.pool([topic], send.handlers()).handler(topic, send);
+                return builder.built_in_pool(&[topic], send.handlers()).handler(topic, send);
             }
             "gift.find" => builder.handler(topic, FindGift::new(client, messengers, settle)),
             topic if MESSAGE_TOPICS.contains(&topic) => {
                 let builder = match SendAlert::new(&messengers).filter(|_| topic == "notify.operator") {
                     Some(alerts) => builder
                         .handler("operator.alert", alerts)
-                        .pool(["operator.alert"], concurrency.unwrap_or(OPERATOR_HANDLERS)),
+                        .built_in_pool(&["operator.alert"], concurrency.unwrap_or(OPERATOR_HANDLERS)),
                     None => builder,
                 };
                 let builder = match has_named_channels {
@@ -165,7 +165,7 @@ impl Services {
             }
             _ => return builder,
         };
-        builder.pool([topic], size)
+        if has_named_channels { builder.pool([topic], size) } else { builder.built_in_pool(&[topic], size) }
     }
 
     fn default_concurrency(&self, topic: &str) -> usize {

@@ -90,6 +90,24 @@ async fn a_concurrency_that_was_set_before_applies_to_each_pool() {
     running.abort();
 }
 
+#[tokio::test]
+async fn a_later_concurrency_only_lowers_the_size_of_built_in_pools() {
+    let world = World::open().await;
+    let handlers = async |topic: &str, configure: fn(executor::Builder) -> executor::Builder| {
+        let mut net = Net::with_one_leader();
+        let builder = world.services.register(Executor::builder(net.client(&["a:1"])), [topic]);
+        let running = tokio::spawn(configure(builder).build().expect("settings").run(std::future::pending()));
+        let credit = net.session().await.hello.max_in_flight;
+        running.abort();
+        credit / 4
+    };
+    for topic in PAYMENT_TOPICS.into_iter().chain(MESSAGE_TOPICS) {
+        assert_eq!(handlers(topic, |builder| builder.concurrency(1).concurrency(3)).await, 3, "{topic}");
+    }
+    assert_eq!(handlers("notify.push", |builder| builder.concurrency(1_000)).await, 256);
+    assert_eq!(handlers("notify.push", |builder| builder.pool(["notify.push"], 9).concurrency(3)).await, 9);
+}
+
 /// After two crashes, the cluster marks every gift that was in flight. One by one, a burst would take hours.
 #[tokio::test]
 async fn gifts_whose_leases_have_expired_do_not_run_alone() {
