@@ -24,6 +24,7 @@ pub fn describe() {
     describe_gauge!(SEGMENTS, Unit::Count, "Segment files in the log.");
     describe_gauge!(CACHE_BYTES, Unit::Bytes, "Bytes of log entries cached in memory.");
     counter!(REWRITTEN).increment(0);
+    gauge!(CACHE_BYTES).increment(0);
 }
 
 /// The metrics of writes, which are too frequent to look them up each time.

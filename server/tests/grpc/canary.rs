@@ -64,6 +64,15 @@ async fn metric(one: &One, name: &str, partition: u32) -> Option<f64> {
     line.rsplit_once(' ')?.1.parse().ok()
 }
 
+/// The log measures its cache only after many writes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quiet_node_reports_the_size_of_its_log_cache() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let one = One::single(dir, Clock::real(), |config| config.canary_interval = None).await;
+    let metrics = page(one.server.addresses().admin, "/metrics").await;
+    assert!(metrics.lines().any(|line| line.starts_with("bosingak_log_cache_bytes")), "{metrics}");
+}
+
 /// Fails if a canary counts as completed once it is scheduled, if `health::status` ignores canaries, or if
 /// `canary_page` returns 200 for an overdue canary.
 #[tokio::test(flavor = "multi_thread")]
