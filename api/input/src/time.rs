@@ -19,12 +19,13 @@ pub fn moment(given: &str) -> Option<Timestamp> {
     })
 }
 
-/// Like [`moment`], for what a person has typed. `2027-02-14 14:00-16:00` is a range of times, not a timestamp with the
-/// offset -16:00.
+/// Like [`moment`], for what a person has typed. Rejects a likely range of times: one that ends later on the same day,
+/// as `2027-02-14 09:00-10:00`, or before 03:00 on the next. `2027-02-14 18:00-05:00` is a time with an offset.
 pub fn typed_moment(given: &str) -> Option<Timestamp> {
     let text = plain(given);
     let times = text.split_once(' ').and_then(|(_, times)| times.split_once('-'));
-    moment(&text).filter(|_| times.is_none_or(|(start, end)| start.len() != end.len()))
+    let is_range = times.is_some_and(|(start, end)| start.len() == end.len() && (start < end || end < "03"));
+    moment(&text).filter(|_| !is_range)
 }
 
 /// Restores the `+` of a timestamp's offset, which decoding a query string turns into a space. Other text is returned

@@ -22,7 +22,7 @@ const DAYS: [&str; 3] = ["일", "day", "dd"];
 const OFFSETS: [&str; 9] = ["dday", "디데이", "며칠전", "일전", "일후", "daysbefore", "daysafter", "반복", "repeat"];
 
 /// Fails if a column names another time zone than the one in which a row would be read. `date` has the dates.
-pub fn check_zones(table: &Table, date: Field, settings: &Settings) -> Result<(), Message> {
+pub fn check_zones(table: &Table, rows: &[&Row], date: Field, settings: &Settings) -> Result<(), Message> {
     if table.columns.of(Field::Zone).is_some() {
         return Ok(());
     }
@@ -46,7 +46,7 @@ pub fn check_zones(table: &Table, date: Field, settings: &Settings) -> Result<()
             name_of(text).map_or_else(|| is_named && !is_usual(), |zone| zone != usual)
         };
         let is_misread = |row: &&Row| differs(row.cell(column.index)) && !has_own_zone(row);
-        if let Some(row) = table.rows.iter().filter(is_misread).find(|row| table.defect(row).is_none()) {
+        if let Some(row) = rows.iter().copied().filter(is_misread).find(|row| table.defect(row).is_none()) {
             let (number, header, text) = (row.number, &column.header, cut(row.cell(column.index), 40));
             let first = match name_of(&text) {
                 None => message!("write names such as America/New_York and ", "America/New_York 같은 이름으로 고치고 "),

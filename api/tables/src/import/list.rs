@@ -39,8 +39,8 @@ pub struct List {
     /// The header of a column that was recognized as the time of day by its values.
     pub found_time: Option<String>,
     lunar: LunarColumns,
-    /// The fields whose column the user named.
-    pub(super) chosen: Vec<Field>,
+    /// The warnings about columns that contradict a due time.
+    conflicts: Vec<Message>,
 }
 
 impl List {
@@ -50,8 +50,7 @@ impl List {
         let (declared, columns): (Vec<_>, Vec<_>) = columns.iter().cloned().partition(is_declared);
         let choices = Choices { sheet: sheet.clone(), columns, ignored: ignored.clone() };
         let table = Table::from_bytes(bytes, &choices)?;
-        let chosen = choices.columns.iter().map(|(field, _)| *field).collect();
-        let mut list = List { table, found_time: None, lunar: LunarColumns::default(), chosen };
+        let mut list = List { table, found_time: None, lunar: LunarColumns::default(), conflicts: Vec::new() };
         let markers = list.declare(&declared)?;
         let columns = &list.table.columns;
         // The note may name a time zone, as in "(UTC)", so it must not be ignored silently.
@@ -96,7 +95,7 @@ impl List {
             )));
         }
         list.lunar = lunar::find(&list.table, date, &markers)?;
-        date_parts::check_zones(&list.table, date, settings)?;
+        list.conflicts = time_column::check_conflicts(&list.table, date, settings)?;
         Ok(list)
     }
 
@@ -148,6 +147,7 @@ impl List {
         let mut warnings =
             self.table.warning_messages(|column| has_payload || K::reads(column) || self.lunar.uses(column));
         warnings.extend(self.lunar.warning());
+        warnings.extend_from_slice(&self.conflicts);
         warnings.extend(K::check_table(self).ok().flatten());
         // Without such a payload, the warning about unused columns has them.
         let passed_on = date_parts::without_effect(&self.table).into_iter().filter(|_| has_payload);

@@ -3,6 +3,7 @@
 use jiff::SignedDuration;
 
 use super::columns::{Column, Field, Table, declare_other, unknown};
+use super::date_parts::check_zones;
 use super::settings::Settings;
 use crate::message::Message;
 use crate::spreadsheet::{Row, cell, key};
@@ -18,7 +19,7 @@ const NOON: SignedDuration = SignedDuration::from_hours(12);
 /// Gives the field `time` to a column that clearly holds it, and returns its header. Fails if that is unclear.
 pub fn find(table: &mut Table, settings: &Settings) -> Result<Option<String>, Message> {
     let index = |field| table.columns.of(field).map(|column| column.index);
-    let (date, mut time) = match (index(Field::Due), index(Field::Time)) {
+    let (date, time) = match (index(Field::Due), index(Field::Time)) {
         // A lone "time" column holds the date as well.
         (None, Some(time)) if settings.at().is_none() => (Some(time), None),
         both => both,
@@ -29,14 +30,30 @@ pub fn find(table: &mut Table, settings: &Settings) -> Result<Option<String>, Me
         found = search(table, &dates)?.map(|column| (column.index, column.header.clone()));
     }
     if let Some((index, _)) = &found {
-        time = Some(*index);
         table.columns.assign(*index, Field::Time);
         if let Some(date) = date {
             table.columns.assign(date, Field::Due);
         }
     }
-    check_parts(table, &dates, time)?;
     Ok(found.map(|(_, header)| header))
+}
+
+/// Looks for other columns that contradict the due times in `date`. If a row's due cell has its own time, such a column
+/// is probably payload, and a warning is returned. Otherwise the file is rejected.
+pub fn check_conflicts(table: &Table, date: Field, settings: &Settings) -> Result<Vec<Message>, Message> {
+    let index = |field| table.columns.of(field).map(|column| column.index);
+    let dates = Dates { column: index(date), settings };
+    let time = index(Field::Time).filter(|_| date != Field::Time);
+    let has_own_time = |row: &&Row| !dates.lacks_time(row) && time.is_none_or(|index| row.cell(index).is_empty());
+    let (complete, incomplete): (Vec<_>, Vec<_>) = table.rows.iter().partition(has_own_time);
+    let conflicts = |rows: &[&Row]| {
+        let checks = [check_parts(table, rows, &dates, time), check_zones(table, rows, date, settings)];
+        checks.into_iter().filter_map(Result::err)
+    };
+    match conflicts(&incomplete).next() {
+        Some(error) => Err(error),
+        None => Ok(conflicts(&complete).map(Message::clean).collect()),
+    }
 }
 
 /// The dates of the rows, from their column or from `--at`.
@@ -128,7 +145,7 @@ fn search<'a>(table: &'a Table, dates: &Dates<'_>) -> Result<Option<&'a Column>,
 }
 
 /// Fails if a column of its own puts a time into the other half of the day, or holds its minutes.
-fn check_parts(table: &Table, dates: &Dates<'_>, time: Option<usize>) -> Result<(), Message> {
+fn check_parts(table: &Table, rows: &[&Row], dates: &Dates<'_>, time: Option<usize>) -> Result<(), Message> {
     let time_of = |row: &Row| time.and_then(|index| cell::time_of_day(row.cell(index))).or_else(|| dates.time(row));
     for column in unknown(table) {
         let name = key(&column.header);
@@ -160,7 +177,7 @@ fn check_parts(table: &Table, dates: &Dates<'_>, time: Option<usize>) -> Result<
         if !has_minutes && !has_halves {
             continue;
         }
-        if let Some((row, problem)) = table.rows.iter().find_map(|row| Some((row, problem(row)?))) {
+        if let Some((row, problem)) = rows.iter().find_map(|row| Some((row, problem(row)?))) {
             let (number, header, text) = (row.number, &column.header, row.cell(column.index));
             let other = declare_other(header);
             return Err(message!(

@@ -39,7 +39,7 @@ impl Rows for Triggers {
     }
 
     /// Each new name creates a topic, so a wrong column could use up all topics of the namespace.
-    fn check_table(List { table, chosen, .. }: &List) -> Result<Option<Message>, Message> {
+    fn check_table(List { table, .. }: &List) -> Result<Option<Message>, Message> {
         let Some(column) = table.columns.of(Field::Topic) else { return Ok(None) };
         let mut counts = BTreeMap::<&str, usize>::new();
         for topic in table.rows.iter().map(|row| row.cell(column.index)).filter(|topic| !topic.is_empty()) {
@@ -51,7 +51,7 @@ impl Rows for Triggers {
             "{header:?} 열의 {rows}개 행에 서로 다른 토픽이 {topics}개 있습니다.",
         );
         // Naming another header is how a wrong column is chosen, so that alone confirms nothing.
-        let is_confirmed = chosen.contains(&Field::Topic) && ["topic", "토픽"].contains(&key(&column.header).as_str());
+        let is_confirmed = ["topic", "토픽"].contains(&key(&column.header).as_str());
         let advice = message!(
             cli: "use --topic with --column \"other={header}\"",
             "fill in ‘Topic’, and enter other={header} in ‘Map columns’",
@@ -67,12 +67,10 @@ impl Rows for Triggers {
         } else if !is_confirmed && counts.values().filter(|count| **count == 1).count() > rows / 2 {
             Err(message!(
                 [found, advice]
-                cli: "{found}, but a topic names a kind of work, not a recipient: {advice}. If these topics are \
-                      intended, give the column the header topic and pass --column topic=topic",
                 "{found}, but a topic names a kind of work, not a recipient: {advice}. If these topics are intended, \
-                 give the column the header topic and enter topic=topic there",
+                 give the column the header topic",
                 "{found} 토픽은 받는 사람이 아니라 작업의 종류입니다. {advice}. 의도한 토픽이 맞다면 머리글을 topic으로 \
-                 바꾸고 ‘열 지정’ 칸에 topic=topic을 입력하세요.",
+                 바꾸세요.",
             ))
         } else {
             Ok(Some(message!(

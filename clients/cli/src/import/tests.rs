@@ -103,6 +103,18 @@ fn a_value_that_would_be_lost_is_reported() {
     }
 }
 
+#[test]
+fn a_column_that_contradicts_a_complete_due_time_causes_only_a_warning() {
+    for (header, value) in [("role", "PM"), ("진료", "오후"), ("home", "America/New_York")] {
+        let file = format!("id,due,{header}\na,2030-03-01 09:00,{value}");
+        let (row, warnings) = first_row_and_warnings(&file, &[]).expect(header);
+        assert_eq!(row, format!(r#"2030-03-01 09:00 {{"{header}":"{value}"}}"#));
+        assert!(warnings.contains(&format!("{header:?} holds {value:?}")), "{warnings}");
+    }
+    let error = first_row("id,due,진료\na,2030-03-01 09:00,오후\nb,2030-03-01,오후", &[]).expect_err("no time");
+    assert!(error.contains("row 3 would be 00:00"), "{error}");
+}
+
 /// Returns the day of the first row and the warnings. The table gets a column of ids, and has `|` between its lines.
 fn first_day(table: &str, options: &[&str]) -> Result<(String, String), String> {
     let ids = ["id", "a", "b", "c"];
@@ -216,16 +228,18 @@ fn an_unclear_or_contradicting_marker_is_an_error() {
 }
 
 #[test]
-fn a_column_with_a_topic_for_each_row_is_rejected() {
+fn a_column_with_a_topic_for_each_row_needs_the_header_topic() {
     let import = |topics: usize, rows: usize, options: &[&str]| {
         let rows: Vec<String> = (0..rows).map(|row| format!("r{row},2030-03-01,t{}", row % topics)).collect();
         first_row_and_warnings(&format!("id,due,topic\n{}", rows.join("\n")), options).map(|(_, warnings)| warnings)
     };
     assert_eq!(import(128, 128, &[]).as_deref(), Ok(""));
     assert!(import(129, 258, &[]).expect("a warning").contains("129 different topics in 258 rows"));
-    for (topics, rows) in [(129, 129), (1_025, 2_050)] {
-        assert!(import(topics, rows, &[]).expect_err("too many").contains("--column \"other=topic\""));
-    }
+    assert!(import(1_025, 2_050, &[]).expect_err("too many").contains("--column \"other=topic\""));
+    let users: String = (0..129).map(|row| format!("\nr{row},2030-03-01,u{row}")).collect();
+    let error = first_row(&format!("id,due,user{users}"), &["--column", "topic=user"]).expect_err("a wrong column");
+    assert!(error.contains("a kind of work, not a recipient"), "{error}");
+    assert!(import(129, 129, &[]).expect("a warning").contains("129 different topics"));
     assert!(import(129, 129, &["--column", "topic=topic"]).expect("a warning").contains("129 different topics"));
     assert_eq!(import(129, 129, &["--column", "other=topic"]).as_deref(), Ok(""));
 }
@@ -246,7 +260,7 @@ fn a_time_that_the_file_does_not_determine_causes_a_warning() {
     assert_eq!(warnings(&[]), ["2", changed[0], changed[1]]);
     assert_eq!(warnings(&["--time", "00:00"]), changed);
     // A range of times is not a time with an offset.
-    assert!(first_day("due|2033-11-01 14:00:00-05:00", &[]).is_ok());
+    assert!(first_day("due|2033-11-01 18:00-05:00", &[]).is_ok());
     assert!(first_day("due|2033-11-01 14:00-16:00", &[]).is_err());
 }
 
