@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use domain::text::CODE_POINTS_PER_CHAR;
-use prost_types::Timestamp;
 use sha2::{Digest, Sha256};
 
 use crate::error::{Error, Violation};
@@ -238,12 +237,6 @@ impl Violations {
         });
     }
 
-    /// Rejects a period that ends before it starts. `field` is its end. An empty period is valid.
-    pub fn period(&mut self, field: &str, from: Option<Timestamp>, to: Option<Timestamp>) {
-        let is_reversed = from.zip(to).is_some_and(|(from, to)| (to.seconds, to.nanos) < (from.seconds, from.nanos));
-        self.require(!is_reversed, field, || "expected an end that is not before the start: swap the two times".into());
-    }
-
     /// Checks and returns a page size. 0 means 100.
     pub fn page_size(&mut self, field: &str, size: u32) -> usize {
         self.require(size <= 1_000, field, || format!("expected 1 to 1000, or 0 for 100, got {size}"));
@@ -362,15 +355,6 @@ mod tests {
         assert_eq!(fields(|v| v.labels("labels", &labels(17, 1))), ["items[3].labels"]);
         assert_eq!(fields(|v| v.labels("labels", &labels(2, 256))).len(), 2);
         assert_eq!(fields(|v| v.labels("labels", &[(String::new(), String::new())].into())), ["items[3].labels"]);
-    }
-
-    #[test]
-    fn a_period_may_be_empty_or_open_but_not_reversed() {
-        let at = |nanos| Some(Timestamp { seconds: 5, nanos });
-        for (from, to) in [(at(1), at(2)), (at(1), at(1)), (None, at(0)), (at(1), None)] {
-            assert!(fields(|v| v.period("to", from, to)).is_empty(), "{from:?} to {to:?}");
-        }
-        assert_eq!(fields(|v| v.period("to", at(2), at(1))), ["items[3].to"]);
     }
 
     #[test]

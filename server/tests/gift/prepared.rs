@@ -145,8 +145,8 @@ async fn a_day_has_the_same_gifts_once_they_are_indexed() {
     let (later, earlier) = (send_to, send_from);
     let search = gift::SearchGiftsRequest { send_from: later, send_to: earlier, ..Default::default() };
     let summary = gift::SummarizeGiftsRequest { send_from: later, send_to: earlier, ..Default::default() };
-    let reversed = [world.gifts().search_gifts(search).await.err(), world.gifts().summarize_gifts(summary).await.err()];
-    assert!(reversed.iter().all(|error| error.as_ref().is_some_and(|it| it.message().starts_with("send_to: "))));
+    assert_eq!(world.gifts().search_gifts(search).await.unwrap().into_inner().gifts, []);
+    assert_eq!(world.gifts().summarize_gifts(summary).await.unwrap().into_inner().due, 0);
     let day = async || {
         let summary = gift::SummarizeGiftsRequest { send_from, send_to, ..Default::default() };
         let due = world.gifts().summarize_gifts(summary).await.unwrap().into_inner().due;

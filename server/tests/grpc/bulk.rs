@@ -145,10 +145,17 @@ async fn a_preview_counts_debounced_triggers_and_series_separately() {
     let preview = BulkServiceClient::new(one.channel.clone()).preview_bulk(request).await.unwrap().into_inner();
     assert_eq!((preview.topics.len(), preview.kept, preview.kept_debounced, preview.kept_series), (0, 2, 1, 1));
 
-    for (due_to, is_valid) in [(at(5), true), (at(4), false)] {
-        let filter = Some(v1::TriggerFilter { due_from: at(5), due_to, ..Default::default() });
-        let listed = one.scheduler().list(v1::ListRequest { filter, ..Default::default() }).await;
-        assert_eq!(listed.is_ok(), is_valid, "{listed:?}");
+    // An empty or reversed period lists nothing, but is a mistake in a bulk change.
+    let due_from = at(4_000_000_000);
+    for due_to in [due_from, at(4)] {
+        let filter = Some(v1::TriggerFilter { due_from, due_to, ..Default::default() });
+        let request = v1::ListRequest { filter: filter.clone(), with_total: true, ..Default::default() };
+        let listed = one.scheduler().list(request).await.unwrap().into_inner();
+        assert_eq!((listed.triggers.len(), listed.total.unwrap().count), (0, 0));
+        let change = Some(v1::BulkChange { action: BulkAction::Cancel.into(), filter, ..Default::default() });
+        let request = v1::PreviewBulkRequest { change, ..Default::default() };
+        let error = BulkServiceClient::new(one.channel.clone()).preview_bulk(request).await.unwrap_err();
+        assert!(error.message().contains("filter.due_to"), "{error}");
     }
 }
 

@@ -83,7 +83,6 @@ async fn pages_are_in_order_and_have_every_trigger_once() {
         ("order=time&pageToken=t1-4-1".into(), "pageToken"),
         ("order=size".into(), "order"),
         (format!("errorContains={}", "x".repeat(1_025)), "errorContains"),
-        ("diedFrom=2027-02-14T00:00:00Z&diedTo=2027-02-13T00:00:00Z".into(), "diedTo"),
     ] {
         assert_eq!(http.get(&format!("{TRIGGERS}?{query}")).await.fields(), [field], "{query}");
     }
@@ -130,6 +129,7 @@ async fn dead_letters_are_selected_by_error_and_time() {
         ("errorContains=거절".to_owned(), &["d3"]),
         (format!("errorGroup=HTTP 503 for order *&diedFrom={}", died(1)), &["d2", "d4"]),
         (format!("diedFrom={}&diedTo={}", died(1), died(3)), &["d1", "d2"]),
+        (format!("diedFrom={}&diedTo={}", died(3), died(1)), &[]),
     ] {
         for list in [DEAD, TRIGGERS] {
             assert_eq!(pages(&http, &format!("{list}?{query}&pageSize=1&order=time")).await.0, expected, "{query}");

@@ -122,6 +122,17 @@ pub fn resolved(argument: &str, text: &str) -> Result<Timestamp, Failure> {
         .ok_or_else(|| Failure::usage(argument, format!("{text:?} is out of range"), EXAMPLES))
 }
 
+/// Parses the options `{prefix}-from` and `{prefix}-to`. Rejects a reversed period, for which the API lists nothing.
+pub fn period(prefix: &str, from: Option<&str>, to: Option<&str>) -> Result<[Option<Timestamp>; 2], Failure> {
+    let to_option = format!("{prefix}-to");
+    let from = from.map(|text| resolved(&format!("{prefix}-from"), text)).transpose()?;
+    let to = to.map(|text| resolved(&to_option, text)).transpose()?;
+    if from.zip(to).is_some_and(|(from, to)| (to.seconds, to.nanos) < (from.seconds, from.nanos)) {
+        return Err(Failure::usage(&to_option, "the period ends before it starts", "the two times swapped"));
+    }
+    Ok([from, to])
+}
+
 fn local(argument: &str, text: &str) -> Result<(String, String), Failure> {
     if let Some(lunar) = lunar(argument, text)? {
         return Ok(lunar);

@@ -40,7 +40,6 @@ impl Anywhere<v1::SearchGiftsRequest> for GiftHandler {
         let (sender, shop) = (&message.sender_id, v.name("shop", &message.shop, 0..=64));
         let from = message.send_from.map(|at| moment_of(&mut v, "send_from", &at).as_millis());
         let to = message.send_to.map(|at| moment_of(&mut v, "send_to", &at).as_millis());
-        v.period("send_to", message.send_from, message.send_to);
         if !sender.is_empty() {
             v.id("sender_id", sender);
         }

@@ -30,7 +30,6 @@ impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
         let mut v = Violations::new();
         let from = message.send_from.map_or(0, |at| moment_of(&mut v, "send_from", &at).as_millis());
         let to = message.send_to.map_or(u64::MAX, |at| moment_of(&mut v, "send_to", &at).as_millis());
-        v.period("send_to", message.send_from, message.send_to);
         let mut at = Page::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
         v.finish(())?;
         node::peers::read_index::catch_up(&self.node, call).await;

@@ -97,7 +97,7 @@ impl Plan {
         if matches!(action, Action::Requeue | Action::Drop) {
             query.states = vec![Outcome::DeadLettered];
         }
-        let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to == from);
+        let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
         v.require(!is_empty, "filter.due_to", || "expected a time after due_from".into());
         v.finish(Plan { action, query, digest })
     }

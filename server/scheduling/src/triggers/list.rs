@@ -111,7 +111,6 @@ pub fn query_of(v: &mut Violations, namespace: String, filter: v1::TriggerFilter
     // A caller that lists the canaries does not need to know their namespace.
     let namespace = if filter.topic == canary::TOPIC { canary::NAMESPACE.into() } else { namespace };
     v.labels("filter.labels", &filter.labels);
-    v.period("filter.due_to", filter.due_from, filter.due_to);
     let dead_letters = filter.dead_letters.map(|it| dead_letter_filter(v, "filter.dead_letters.", it));
     ListQuery {
         namespace,
@@ -135,13 +134,11 @@ pub(super) fn dead_letter_filter(v: &mut Violations, prefix: &str, filter: v1::D
             format!("expected at most {ERROR_CHARS_MAX} characters, got {chars}")
         });
     }
-    let (from, to) = (format!("{prefix}died_from"), format!("{prefix}died_to"));
-    v.period(&to, filter.died_from, filter.died_to);
     DeadLetterFilter {
         error_contains: filter.error_contains.to_lowercase(),
         error_group: filter.error_group,
-        died_from: filter.died_from.map(|at| wire::moment_of(v, &from, &at)),
-        died_to: filter.died_to.map(|at| wire::moment_of(v, &to, &at)),
+        died_from: filter.died_from.map(|at| wire::moment_of(v, &format!("{prefix}died_from"), &at)),
+        died_to: filter.died_to.map(|at| wire::moment_of(v, &format!("{prefix}died_to"), &at)),
     }
 }
 

@@ -26,12 +26,12 @@ pub struct Conditions {
 impl Conditions {
     /// Returns `None` if no option was given.
     pub fn to_proto(&self) -> Result<Option<DeadLetterFilter>, Failure> {
-        let moment = |flag, text: &Option<String>| text.as_ref().map(|text| when::resolved(flag, text)).transpose();
+        let [died_from, died_to] = when::period("--died", self.died_from.as_deref(), self.died_to.as_deref())?;
         let filter = DeadLetterFilter {
             error_contains: self.error.clone().unwrap_or_default(),
             error_group: self.error_group.clone().unwrap_or_default(),
-            died_from: moment("--died-from", &self.died_from)?,
-            died_to: moment("--died-to", &self.died_to)?,
+            died_from,
+            died_to,
         };
         Ok(Some(filter).filter(|filter| *filter != DeadLetterFilter::default()))
     }

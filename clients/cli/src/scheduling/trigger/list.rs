@@ -129,13 +129,12 @@ pub fn label_map(labels: &[(String, String)]) -> Result<BTreeMap<String, String>
 
 impl Filter {
     pub fn to_proto(&self) -> Result<TriggerFilter, Failure> {
-        let moment =
-            |flag: &str, text: &Option<String>| text.as_ref().map(|text| when::resolved(flag, text)).transpose();
+        let [due_from, due_to] = when::period("--due", self.due_from.as_deref(), self.due_to.as_deref())?;
         Ok(TriggerFilter {
             topic: self.topic.clone().unwrap_or_default(),
             states: self.states.iter().map(|state| TriggerState::from(*state).into()).collect(),
-            due_from: moment("--due-from", &self.due_from)?,
-            due_to: moment("--due-to", &self.due_to)?,
+            due_from,
+            due_to,
             labels: label_map(&self.labels)?,
             ..TriggerFilter::default()
         })
