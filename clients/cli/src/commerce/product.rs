@@ -99,7 +99,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 Some((stored, product)) => omitted(stored, product)?,
                 None => Vec::new(),
             };
-            let dropped = omissions::ask(confirm, &omitted, "the same with the options of these settings")?;
+            let dropped =
+                omissions::ask(confirm, context.out.format, &omitted, "the same with the options of these settings")?;
             request.expected_version = dropped.expected_version(request.expected_version, version);
             let product = context.client.put_product(request).await?;
             dropped.warn(context.out.format);

@@ -1,10 +1,9 @@
 //! Asks for confirmation before an action that cannot be undone.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader, IsTerminal, Write};
-use std::os::fd::AsFd;
+use std::io::{IsTerminal, Write};
 
 use crate::common::failure::Failure;
+use crate::common::output::Format;
 
 /// The option `--yes`.
 #[derive(clap::Args, Clone, Copy, Debug)]
@@ -19,9 +18,14 @@ impl Confirm {
         Confirm { yes }
     }
 
-    /// Returns whether [`ask`](Self::ask) would wait for an answer.
-    pub fn is_interactive(self) -> bool {
-        !self.is_given() && std::io::stdin().is_terminal()
+    /// Returns whether to ask an optional question: a person must be able to see and answer it. A script that was
+    /// started from a terminal inherits it, but shows itself by JSON output or a redirected stream.
+    pub fn is_interactive(self, format: Format) -> bool {
+        !self.is_given()
+            && format == Format::Table
+            && std::io::stdin().is_terminal()
+            && std::io::stdout().is_terminal()
+            && std::io::stderr().is_terminal()
     }
 
     fn is_given(self) -> bool {
@@ -38,30 +42,17 @@ impl Confirm {
         if !std::io::stdin().is_terminal() {
             return refuse(&format!("{what} cannot be undone, and there is no terminal to confirm it"));
         }
-        match is_confirmed(&format!("{what} cannot be undone. "), std::io::stdin().lock())? {
+        match is_confirmed(&format!("{what} cannot be undone. "))? {
             true => Ok(()),
             false => refuse("not confirmed, nothing was done"),
         }
     }
-
-    /// Prints `text` and asks for confirmation, or returns `None` if that is skipped or there is no terminal. If
-    /// standard input is a pipe, as for `--file -`, the answer comes from the terminal of standard error.
-    pub fn on_terminal(self, text: &str) -> Result<Option<bool>, Failure> {
-        Ok(if self.is_interactive() {
-            Some(is_confirmed(text, std::io::stdin().lock())?)
-        } else if !self.is_given() && std::io::stderr().is_terminal() {
-            let terminal = File::from(std::io::stderr().as_fd().try_clone_to_owned()?);
-            // After `2>/dev/tty` it is open only for writing.
-            is_confirmed(text, BufReader::new(terminal)).ok()
-        } else {
-            None
-        })
-    }
 }
 
-fn is_confirmed(text: &str, mut input: impl BufRead) -> std::io::Result<bool> {
+/// Prints `text`, and reads the answer from standard input.
+pub fn is_confirmed(text: &str) -> std::io::Result<bool> {
     write!(std::io::stderr(), "{text}Continue? [y/N] ")?;
     let mut answer = String::new();
-    input.read_line(&mut answer)?;
+    std::io::stdin().read_line(&mut answer)?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }

@@ -7,7 +7,7 @@ use prost::Name;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage};
 use serde_json::Value;
 
-use crate::common::confirm::Confirm;
+use crate::common::confirm::{Confirm, is_confirmed};
 use crate::common::failure::Failure;
 use crate::common::output::{Format, warn};
 use crate::common::table::{clean, cut};
@@ -56,19 +56,19 @@ pub struct Dropped {
     pub is_confirmed: bool,
 }
 
-/// Asks before a put drops these settings, if there is a terminal. `hint` names the way to keep them.
-pub fn ask(confirm: Confirm, omitted: &[impl fmt::Display], hint: &str) -> Result<Dropped, Failure> {
+/// Asks before a put drops these settings, if a person can answer. `hint` names the way to keep them.
+pub fn ask(confirm: Confirm, format: Format, omitted: &[impl fmt::Display], hint: &str) -> Result<Dropped, Failure> {
     if omitted.is_empty() {
         return Ok(Dropped { warning: None, is_confirmed: false });
     }
+    if !confirm.is_interactive(format) {
+        let warning = format!("left out, and so removed or reset: {}", list(omitted));
+        return Ok(Dropped { warning: Some(warning), is_confirmed: false });
+    }
     let lines: String = omitted.iter().map(|one| format!("  {one}\n")).collect();
-    match confirm.on_terminal(&format!("This put leaves out settings, and so removes or resets them:\n{lines}"))? {
-        Some(true) => Ok(Dropped { warning: None, is_confirmed: true }),
-        Some(false) => Err(Failure::usage("put", "not confirmed, nothing was done", hint)),
-        None => {
-            let warning = format!("left out, and so removed or reset: {}", list(omitted));
-            Ok(Dropped { warning: Some(warning), is_confirmed: false })
-        }
+    match is_confirmed(&format!("This put leaves out settings, and so removes or resets them:\n{lines}"))? {
+        true => Ok(Dropped { warning: None, is_confirmed: true }),
+        false => Err(Failure::usage("put", "not confirmed, nothing was done", hint)),
     }
 }
 

@@ -92,7 +92,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<(), Failure>
     let replicas = options.replicas.unwrap_or(0);
     if !options.plan {
         // Scripts have always lowered the count without --yes.
-        if options.confirm.is_interactive()
+        if options.confirm.is_interactive(context.out.format)
             && let Some(lowering) = lowering(context, options.replicas).await?
         {
             options.confirm.ask(&format!("{lowering} deletes copies of the data, which"))?;
@@ -151,8 +151,7 @@ pub async fn add(context: &mut Context, node: u64, addresses: Addresses) -> Resu
 /// Runs `cluster remove-node`.
 pub async fn remove(context: &mut Context, options: Remove) -> Result<(), Failure> {
     let Remove { node, replicas, force, confirm } = options;
-    let lowered =
-        if replicas.is_some() && confirm.is_interactive() { lowering(context, replicas).await? } else { None };
+    let lowered = if replicas.is_some() { lowering(context, replicas).await? } else { None };
     confirm.ask(&format!("removing node {node}{}", lowered.map(|it| format!(" and {it}")).unwrap_or_default()))?;
     // RemoveNode would make the moves too, but without progress.
     let mut wanted = context.member_status().await?.replicas;

@@ -11,6 +11,7 @@ mod operations;
 mod replacing;
 mod restore_advice;
 mod scheduling;
+mod terminal;
 
 use std::io::Write;
 use std::net::SocketAddr;

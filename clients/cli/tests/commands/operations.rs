@@ -130,23 +130,18 @@ fn status_shows_the_bytes_and_the_time_left_of_a_copy() {
 #[test]
 #[cfg(target_os = "linux")]
 fn lowering_the_replica_count_needs_a_confirmation_only_on_a_terminal() {
-    use std::io::Write;
-    for (words, typed, is_asked, proceeds) in [
-        ("rebalance --apply --replicas 1", Some("n\n"), true, false),
-        ("rebalance --apply --replicas 1", Some("y\n"), true, true),
-        ("rebalance --apply --replicas 1 --yes", Some("n\n"), false, true),
-        ("rebalance --apply --replicas 1", None, false, true),
-        ("rebalance --apply --replicas 3", Some("n\n"), false, true),
-        ("remove-node 3 --replicas 1", Some("n\n"), true, false),
+    use crate::terminal::{self, Redirected};
+    for (words, typed, redirected, is_asked, proceeds) in [
+        ("rebalance --apply --replicas 1", "n", Redirected::Nothing, true, false),
+        ("rebalance --apply --replicas 1", "y", Redirected::Nothing, true, true),
+        ("rebalance --apply --replicas 1 --yes", "n", Redirected::Nothing, false, true),
+        ("rebalance --apply --replicas 1 -o json", "n", Redirected::Nothing, false, true),
+        ("rebalance --apply --replicas 1", "n", Redirected::Stdin, false, true),
+        ("rebalance --apply --replicas 1", "n", Redirected::Stderr, false, true),
+        ("rebalance --apply --replicas 3", "n", Redirected::Nothing, false, true),
+        ("remove-node 3 --replicas 1", "n", Redirected::Stdout, true, false),
     ] {
-        let mut command = crate::bosingak(&["cluster"]);
-        if let Some(typed) = typed {
-            // A new pseudo-terminal echoes its input, so the program can read that from the same side.
-            let mut terminal = std::fs::File::options().read(true).write(true).open("/dev/ptmx").expect("a terminal");
-            terminal.write_all(typed.as_bytes()).expect("typed");
-            command.stdin(terminal);
-        }
-        let output = command.args(words.split(' ')).output().expect("it starts");
+        let output = terminal::run(crate::bosingak(&["cluster"]).args(words.split(' ')), typed, redirected);
         let found =
             (error(&output).contains("lowering the replica count from 3 to 1"), output.status.code() != Some(2));
         assert_eq!(found, (is_asked, proceeds), "{words}: {output:?}");

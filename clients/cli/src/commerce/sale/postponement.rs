@@ -6,13 +6,14 @@ use proto::v1::LocalTime;
 
 use crate::common::confirm::Confirm;
 use crate::common::failure::Failure;
+use crate::common::output::Format;
 use crate::common::table::clean;
 use crate::common::{timestamp, when};
 
 /// Asks only on a terminal. A script gets the server's warning afterwards.
-pub(super) fn ask(confirm: Confirm, before: &Sale, after: &Sale) -> Result<(), Failure> {
+pub(super) fn ask(confirm: Confirm, format: Format, before: &Sale, after: &Sale) -> Result<(), Failure> {
     let found = find(before, after);
-    if found.is_empty() || !confirm.is_interactive() {
+    if found.is_empty() || !confirm.is_interactive(format) {
         return Ok(());
     }
     confirm.ask(&format!("extending the refunds or the validity of sold tickets ({})", found.join("; ")))

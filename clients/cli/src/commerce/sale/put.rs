@@ -56,7 +56,7 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     };
     let omitted = if create_only { Vec::new() } else { find(&before, &sale, &given)? };
     let update = "`bosingak sale update`, which changes only what it names";
-    let dropped = omissions::ask(Confirm::new(yes), &omitted, update)?;
+    let dropped = omissions::ask(Confirm::new(yes), context.out.format, &omitted, update)?;
     let expected_version = dropped.expected_version(expected, before.version);
     if !dropped.is_confirmed && !yes && is_in_use(&before) && omitted.iter().any(|one| one.is_safeguard) {
         let lost = omissions::list(&omitted);
@@ -67,7 +67,7 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     if create_only {
         compatibility::require(&context.client, &sale.id, "--create-only").await?;
     } else {
-        super::postponement::ask(Confirm::new(yes), &before, &sale)?;
+        super::postponement::ask(Confirm::new(yes), context.out.format, &before, &sale)?;
         compatibility::require_for_settings(&context.client, &before, &sale).await?;
     }
     let request = PutSaleRequest { sale: Some(sale.clone()), expected_version, create_only, ..Default::default() };

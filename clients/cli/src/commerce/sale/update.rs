@@ -72,11 +72,11 @@ pub(super) async fn run(context: &Context, mut options: UpdateOptions) -> Result
         return Err(Failure::usage("sale update", "no setting to change is named", "--stock 200, or --remove line"));
     }
     options.of_item.read_files(context.out.format)?;
-    if options.confirm.is_interactive() {
+    if options.confirm.is_interactive(context.out.format) {
         let before = super::get(&context.client, &options.id).await?;
         let mut after = before.clone();
         options.apply(&mut after)?;
-        postponement::ask(options.confirm, &before, &after)?;
+        postponement::ask(options.confirm, context.out.format, &before, &after)?;
     }
     let (before, after) = change(&context.client, &options.id, |sale| options.apply(sale)).await?;
     warn_if_reopened(context, &before, &after);

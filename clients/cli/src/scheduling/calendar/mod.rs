@@ -76,7 +76,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             let days = days.read(out.format)?;
             let read = client.send(GetCalendarRequest { id: id.clone(), ..Default::default() }).await;
             let stored = omissions::stored(read)?.and_then(|answer| answer.calendar).unwrap_or_default();
-            let dropped = omissions::ask(confirm, &omitted(&stored, &days), "`bosingak calendar add`")?;
+            let dropped = omissions::ask(confirm, out.format, &omitted(&stored, &days), "`bosingak calendar add`")?;
             let expected_version = dropped.expected_version(expected, stored.version);
             let answer = client.send(PutCalendarRequest { id, days, expected_version, ..Default::default() }).await?;
             dropped.warn(out.format);

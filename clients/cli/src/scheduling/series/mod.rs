@@ -110,7 +110,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             let mut request = options.request()?;
             check_support(&client, request.series.as_ref()).await?;
             let (omitted, version) = omitted::read(&client, request.series.clone().unwrap_or_default()).await?;
-            let dropped = omissions::ask(confirm, &omitted, "the same with the options of these settings")?;
+            let dropped =
+                omissions::ask(confirm, context.out.format, &omitted, "the same with the options of these settings")?;
             request.expected_version = dropped.expected_version(request.expected_version, version);
             let answer = client.send(request).await?;
             dropped.warn(context.out.format);
