@@ -137,7 +137,7 @@ impl Class {
     }
 
     /// Returns whether lanes of this class exist only from feature level 4 on.
-    pub fn needs_fourth_level(self) -> bool {
+    pub fn needs_level_0_4(self) -> bool {
         self > Class::Dead
     }
 }

@@ -9,37 +9,29 @@
 //!
 //! Only the previous release can be in one cluster with this one, so a leader never writes below [`LEVEL_PREVIOUS`].
 //! Apply keeps the behaviour of all lower levels, because the logs of older releases are replayed.
+//! `docs/adr/0009-feature-levels.md` lists the changes of each level.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The lowest level, which is the behaviour of the first release.
+/// The level of release 0.1.0, which is the lowest.
 pub const LEVEL_0_1: u32 = 1;
-
-/// The level that enables the corrections made after the first release. Search for this name to find them.
-/// `docs/adr/0009-feature-levels.md` lists them too.
+/// The level of release 0.2.0.
 pub const LEVEL_0_2: u32 = 2;
-
-/// The level of release 0.3.0. It adds control over fired work: abort, retry now, snooze and restart. It also
-/// lets partitions lend each other their shares of a topic's limits.
+/// The level of release 0.3.0.
 pub const LEVEL_0_3: u32 = 3;
-
-/// The level of release 0.4.0. Pauses and resumes have stamps, so that they work without partition 0. An audit entry
-/// that is stored late keeps the time of its call. A retry keeps its priority, may have a minimum delay, and records
-/// whether its attempts had no effect. "Retry now" and interrupted work are due at once. A gift's turn has a nonce and
-/// passes over channels without a provider, and a report on a round that has not begun is rejected. A topic can be
-/// deleted, and each namespace has a reserve of topics. Erasures are recorded, and apply at every later write. The
-/// triggers of campaigns are counted. `docs/adr/0009-feature-levels.md` also lists the changes to gifts, payments and
-/// sales.
+/// The level of release 0.4.0.
 pub const LEVEL_0_4: u32 = 4;
+/// The level of release 0.5.0.
+pub const LEVEL_0_5: u32 = 5;
 
 /// The highest level of this release. A node uses [`build_level`].
-pub const FEATURE_LEVEL: u32 = LEVEL_0_4;
+pub const FEATURE_LEVEL: u32 = LEVEL_0_5;
 
 /// The previous release, which is the only one that a rolling upgrade can start from.
-pub const RELEASE_PREVIOUS: &str = "0.3.0";
+pub const RELEASE_PREVIOUS: &str = "0.4.0";
 
 /// The level of [`RELEASE_PREVIOUS`]. A handler needs no gate for this level or a lower one.
-pub const LEVEL_PREVIOUS: u32 = LEVEL_0_3;
+pub const LEVEL_PREVIOUS: u32 = LEVEL_0_4;
 
 static NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 

@@ -214,8 +214,6 @@ async fn counts_and_executors_are_complete_or_name_the_missing_partitions() {
 async fn a_partition_that_missed_the_deletion_of_a_paused_topic_gets_it_later() {
     let one = One::start().await;
     let first = replica(one.partitions()[0]);
-    let has_stamps = || one.partitions().iter().all(|it| it.writes_at() >= scheduler::upgrade::LEVEL_0_4);
-    until(async || has_stamps().then_some(())).await;
     let pause = v1::PauseTopicRequest { name: "mail".into(), ..Default::default() };
     within(one.topics().pause_topic(pause)).await.expect("paused");
     let stored = |partition: usize| {

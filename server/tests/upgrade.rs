@@ -6,8 +6,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, join_all};
+use futures::future::join_all;
 use node::config::Config;
+use node::error::Error;
+use node::partition::commands::require_level;
 use node::replica::feed::Feed;
 use node::replica::machine::Adapter;
 use node::replica::recount::Recounter;
@@ -103,14 +105,6 @@ struct OldResponder(u32);
 impl raft::CallHandler for OldResponder {
     fn call(&self, _: u64, request: Bytes) -> Result<Bytes, String> {
         if &request[..] == b"l" { Ok(self.0.to_be_bytes().to_vec().into()) } else { Err("unknown question".into()) }
-    }
-
-    /// The previous release answers a query that it does not know with an error status, in field 2.
-    fn query(&self, _: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
-        let (status, mut body) = (tonic::Status::from(node::error::Error::UpgradeUnfinished { partition: 0 }), vec![]);
-        prost::encoding::bytes::encode(2, &status.details().to_vec(), &mut body);
-        let answer = if self.0 == LEVEL_PREVIOUS { Ok(body.into()) } else { Err("unknown query".into()) };
-        Box::pin(std::future::ready(answer))
     }
 }
 
@@ -238,38 +232,21 @@ async fn a_majority_starts_from_old_data_and_reports_a_member_that_returns_old()
     }
 }
 
-/// Fails if an output is proposed at a level that ignores it, or is forwarded to a leader that would.
+/// Handlers have no gates for the previous level. Fails if a silent member keeps a leader at the level of the old data,
+/// at which apply would ignore the output.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_output_waits_for_the_end_of_the_upgrade() {
+async fn the_features_of_the_previous_release_work_on_older_data_while_a_member_is_down() {
     let site = Site::new();
     join_all(site.start_old_cluster().await.map(Old::stop)).await;
     let servers = [site.start(site.config(1)).await.unwrap(), site.start(site.config(2)).await.unwrap()];
     let channel = channel(&servers[0].addresses().client.to_string());
     let success = with_output(&take(&channel, 1).await[0], "42");
-    let report = async || complete(&channel, vec![success.clone()]).await.remove(0);
-    assert_eq!(report().await, "UPGRADE_UNFINISHED");
-    crate::links::assert_refused_during_upgrade(&channel).await;
-
-    let old = site.start_at_level(3, LEVEL_PREVIOUS).await;
-    // The console is checked before that node leads, because it answers no calls.
-    until(async || servers[0].node().levels().of(3)).await;
-    crate::console::campaigns::assert_explained_during_upgrade(&servers[0].addresses().client.to_string()).await;
-    until(async || {
-        let leader = servers.iter().find(|it| it.node().partitions()[0].leads());
-        drop(join_all(leader.map(|it| it.node().raft().transfer(0, 3))).await);
-        (servers[0].node().partitions()[0].leader() == Some(3)).then_some(())
-    })
-    .await;
-    assert_eq!(report().await, "UPGRADE_UNFINISHED");
-    crate::links::assert_refused_during_upgrade(&channel).await;
-    crate::links::assert_filter_refused_during_upgrade(&channel).await;
-    crate::console::triggers::assert_lists_explain_an_upgrade(&servers[0].addresses().client.to_string()).await;
-    old.stop().await;
-
-    let third = site.start(site.config(3)).await.unwrap();
-    until(async || (report().await == "Accepted").then_some(())).await;
+    assert_eq!(complete(&channel, vec![success]).await, ["Accepted"]);
     let get = v1::GetRequest { id: "first".into(), ..Default::default() };
     let found = SchedulerServiceClient::new(channel.clone()).get(get).await.unwrap().into_inner().trigger.unwrap();
     assert_eq!(found.output, "42");
-    join_all(servers.into_iter().chain([third]).map(Server::stop)).await;
+    let leader = until(async || servers.iter().find_map(|server| server.node().led().pop())).await;
+    assert!(matches!(require_level(&leader, FEATURE_LEVEL), Err(Error::UpgradeUnfinished { .. })));
+    drop(leader);
+    join_all(servers.map(Server::stop)).await;
 }

@@ -91,7 +91,7 @@ class Site:
         self.acknowledged.append(name)
 
     @contextlib.contextmanager
-    def without_downtime(self, has_hook: bool = True) -> Iterator[None]:
+    def without_downtime(self) -> Iterator[None]:
         """Requires that all writes succeed, and that a node stops only while the others are ready."""
         finished = threading.Event()
 
@@ -102,7 +102,7 @@ class Site:
         def check_stop(pod: Pod) -> None:
             ready = [name for name, other in self.kubelet.pods().items() if other.is_ready]
             assert len(ready) == len(PODS) - 1, f"{pod.name} stops while only {ready} are ready"
-            assert not has_hook or pod.address not in self.network.endpoints, f"{pod.name} stops while it gets calls"
+            assert pod.address not in self.network.endpoints, f"{pod.name} stops while it gets calls"
 
         self.kubelet.before_signal = check_stop
         writer = spawn(write)
@@ -126,12 +126,10 @@ def the_previous_manifest_is_replaced_without_downtime(site: Site) -> None:
     site.shell.set_manifest(site.previous_manifest, "bosingak:old")
     site.shell.run(documented("Start a cluster")[0])
     site.wait_until_ready(PODS)
-    # A client-side apply needs no preparation, and a server-side apply needs the documented one.
     site.shell.set_manifest(MANIFEST, "bosingak")
     site.kubectl("apply --dry-run=server -f packaging/kubernetes.yaml")
-    site.shell.run(documented("Move from the manifest of 0.3.0")[0])
     site.kubectl("apply --server-side --force-conflicts --dry-run=server -f packaging/kubernetes.yaml")
-    with site.without_downtime(has_hook="preStop" in site.previous_manifest):
+    with site.without_downtime():
         site.finish_rollout(site.start_rollout("bosingak"), "bosingak")
 
 

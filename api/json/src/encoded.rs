@@ -4,7 +4,6 @@ use prost_reflect::DynamicMessage;
 
 use crate::error::Error;
 use crate::layout::{self, Field, Kind, Layout, Shape};
-use crate::payload::Payloads;
 use crate::raw::Member;
 use crate::reader::Reader;
 use crate::wire::{self, Raw};
@@ -24,12 +23,8 @@ impl Encoded {
 
     /// Converts the members of a JSON object. Fails on an unknown field, an invalid value, too many items, or a field
     /// with two values.
-    pub fn read<'a>(
-        name: &str,
-        members: impl IntoIterator<Item = Member<'a>>,
-        payloads: Payloads,
-    ) -> Result<Encoded, Error> {
-        let (layout, mut reader) = (layout::named(name)?, Reader::new(payloads));
+    pub fn read<'a>(name: &str, members: impl IntoIterator<Item = Member<'a>>) -> Result<Encoded, Error> {
+        let (layout, mut reader) = (layout::named(name)?, Reader::new());
         reader.read(layout, &mut members.into_iter())?;
         Ok(Encoded { layout, bytes: reader.into_bytes() })
     }

@@ -48,7 +48,7 @@ pub use encoded::Encoded;
 pub use error::Error;
 pub use form::{Form, POOL, dynamic_response, dynamic_value, form, name};
 pub use layout::called;
-pub use payload::{Payloads, rounded};
+pub use payload::rounded;
 pub use prost_reflect;
 pub use raw::{Json, Member};
 pub use syntax::{Document, values};
@@ -60,11 +60,8 @@ pub fn describe(name: &str) -> Result<MessageDescriptor, Error> {
 }
 
 /// Converts the members of a JSON object into a message. Fails like [`Encoded::read`].
-pub fn read<'a, M: Name + Default>(
-    members: impl IntoIterator<Item = Member<'a>>,
-    payloads: Payloads,
-) -> Result<M, Error> {
-    decoded(&Encoded::read(&M::full_name(), members, payloads)?.into_bytes())
+pub fn read<'a, M: Name + Default>(members: impl IntoIterator<Item = Member<'a>>) -> Result<M, Error> {
+    decoded(&Encoded::read(&M::full_name(), members)?.into_bytes())
 }
 
 fn decoded<M: Name + Default>(bytes: &[u8]) -> Result<M, Error> {
@@ -73,7 +70,7 @@ fn decoded<M: Name + Default>(bytes: &[u8]) -> Result<M, Error> {
 
 /// Converts JSON text into a message.
 pub fn parse<M: Name + Default>(text: &str) -> Result<M, Error> {
-    read(Document::parse(text)?.json().members()?, Payloads::Exact)
+    read(Document::parse(text)?.json().members()?)
 }
 
 /// Converts an object that the program has built into a message. Use [`parse`] for input, because a `Value` rounds
@@ -83,8 +80,8 @@ pub fn message<M: Name + Default>(object: Map<String, Value>) -> Result<M, Error
 }
 
 /// Converts the `items` of the batch `B`, each like a text of its own. An invalid item does not fail the others.
-pub fn items<B: Name, I: Name + Default>(text: &str, payloads: Payloads) -> Result<Vec<Result<I, Error>>, Error> {
-    let (document, mut reader) = (Document::parse(text)?, reader::Reader::new(payloads));
+pub fn items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<Result<I, Error>>, Error> {
+    let (document, mut reader) = (Document::parse(text)?, reader::Reader::new());
     let (of_batch, of_item) = (layout::named(&B::full_name())?, layout::named(&I::full_name())?);
     let (mut list, mut lists) = (None, 0);
     let mut others = document.json().members()?.filter(|(name, value)| {

@@ -20,7 +20,7 @@ const SORTED_BYTES_MAX: usize = 128 << 10;
 
 /// The treatment of numbers and repeated keys in a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Payloads {
+pub(crate) enum Payloads {
     /// Numbers keep their text, and repeated keys keep their order.
     Exact,
     /// As up to release 0.3.0: a number that is no 64-bit integer is rounded to a float, and only the last of repeated
@@ -28,7 +28,7 @@ pub enum Payloads {
     Rounded,
 }
 
-/// Returns the [rounded](Payloads::Rounded) form of a payload, if it is in the exact form and the two differ.
+/// Returns a payload as releases up to 0.3.0 stored it, if it is in the exact form and the two differ.
 pub fn rounded(payload: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(payload).ok()?;
     serde_json::from_str::<IgnoredAny>(text).ok()?;

@@ -29,7 +29,6 @@ const ITEMS_TOTAL_MAX: usize = 40_000;
 /// Reads one request.
 pub(crate) struct Reader {
     out: Vec<u8>,
-    payloads: Payloads,
     items_total: usize,
 }
 
@@ -42,8 +41,8 @@ struct Given<'l> {
 }
 
 impl Reader {
-    pub fn new(payloads: Payloads) -> Reader {
-        Reader { out: Vec::with_capacity(256), payloads, items_total: 0 }
+    pub fn new() -> Reader {
+        Reader { out: Vec::with_capacity(256), items_total: 0 }
     }
 
     /// Encodes the members of an object. Fails on an unknown field, an invalid value, too many items, or a field with
@@ -149,7 +148,7 @@ impl Reader {
             }
             (Shape::Single, Spelling::Json) => {
                 let start = wire::begin(&mut self.out, field.number);
-                payload::write(value.0, self.payloads, &mut self.out)?;
+                payload::write(value.0, Payloads::Exact, &mut self.out)?;
                 wire::end(&mut self.out, start);
             }
         }

@@ -7,7 +7,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescri
 use proto::v1::{BatchScheduleRequest, ScheduleRequest};
 use serde_json::{Value, json};
 
-use crate::{Document, Encoded, Error, POOL, Payloads, layout, writer};
+use crate::{Document, Encoded, Error, POOL, layout, writer};
 
 #[global_allocator]
 static COUNTED: Counted = Counted;
@@ -176,7 +176,7 @@ fn json(encoded: &Encoded) -> Result<String, Error> {
 }
 
 fn encoded(name: &str, text: &str) -> Result<Encoded, Error> {
-    Encoded::read(name, Document::parse(text)?.json().members()?, Payloads::Exact)
+    Encoded::read(name, Document::parse(text)?.json().members()?)
 }
 
 /// Decodes a message twice, because encoding drops the fields that are set to their defaults.
@@ -290,7 +290,7 @@ fn a_large_body_costs_a_few_times_its_size() {
         (item(format!(r#""payloadJson": {nested}"#)), Some("payloadJson")),
         (item(format!(r#""payloadJson": [{}"#, fill("0,"))), Some("items[0].payloadJson[524288]")),
     ] {
-        let read = || crate::items::<BatchScheduleRequest, ScheduleRequest>(&text, Payloads::Exact)?.remove(0);
+        let read = || crate::items::<BatchScheduleRequest, ScheduleRequest>(&text)?.remove(0);
         let (read, allocated) = allocations::during(read);
         assert_eq!(read.err().map(|error| error.field).as_deref(), wrong_field, "{}", &text[..50]);
         // The sum includes memory that was freed.
@@ -307,7 +307,7 @@ fn nested_lists_have_a_total_limit_that_the_largest_valid_requests_meet() {
     let batch = |labels: usize| {
         let labels: serde_json::Map<_, _> = (0..labels).map(|key| (key.to_string(), "".into())).collect();
         let text = json!({ "items": vec![json!({ "labels": labels }); 1_000] }).to_string();
-        crate::items::<BatchScheduleRequest, ScheduleRequest>(&text, Payloads::Exact).map(drop)
+        crate::items::<BatchScheduleRequest, ScheduleRequest>(&text).map(drop)
     };
     assert_eq!([sale(64, 500), batch(16)], [Ok(()), Ok(())]);
     for too_many in [sale(80, 500), batch(40)] {
@@ -318,7 +318,7 @@ fn nested_lists_have_a_total_limit_that_the_largest_valid_requests_meet() {
 #[test]
 fn a_batch_has_one_list() {
     let ids = |text| {
-        let items = crate::items::<BatchScheduleRequest, ScheduleRequest>(text, Payloads::Exact)?;
+        let items = crate::items::<BatchScheduleRequest, ScheduleRequest>(text)?;
         Ok(items.into_iter().map(|item| item.map(|item| item.id).ok()).collect::<Vec<_>>())
     };
     assert_eq!(ids(r#"{"items": [{"id": "a"}], "items": [{"id": "b"}]}"#), Err(Error::twice("items")));

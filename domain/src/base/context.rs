@@ -74,12 +74,12 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Returns whether feature level 2, which corrects rules of the first release, is in force.
-    pub(crate) fn is_corrected(&self) -> bool {
+    pub(crate) fn has_level_0_2(&self) -> bool {
         self.level() >= LEVEL_0_2
     }
 
     /// Returns whether feature level 3 is in force.
-    pub(crate) fn has_control_level(&self) -> bool {
+    pub(crate) fn has_level_0_3(&self) -> bool {
         self.level() >= LEVEL_0_3
     }
 
@@ -87,7 +87,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     pub(crate) fn truncate(&self, text: String, chars_max: usize) -> String {
         crate::base::text::cut(
             text,
-            chars_max * if self.is_corrected() { crate::base::text::CODE_POINTS_PER_CHAR } else { 1 },
+            chars_max * if self.has_level_0_2() { crate::base::text::CODE_POINTS_PER_CHAR } else { 1 },
         )
     }
 

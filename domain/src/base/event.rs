@@ -26,7 +26,7 @@ pub(crate) fn schedule(cx: &mut Context, event: Event<'_>) -> Result<(), DomainE
     let retry = triggers::retry(36, 1_000, 3_600_000);
     let planned = Planned { subject, purpose, topic, due: cx.now(), local: None, payload, class: Class::Normal, retry };
     let mut trigger = triggers::prepare(cx, planned);
-    if cx.has_control_level() {
+    if cx.has_level_0_3() {
         // Labels are sorted by key, and this one precedes those of the subject.
         trigger.labels.insert(0, Label { key: "event".to_owned(), value: name.to_owned() });
     }

@@ -97,7 +97,7 @@ impl Request {
     pub fn remember(&self, cx: &mut Context, subject: &str, listed: &mut Vec<Bytes>) -> Result<(), DomainError> {
         let is_limited = cx.level() >= LEVEL_0_4 && matches!(self.asked, RequestKind::Edit | RequestKind::Cancel);
         let is_full = is_limited && rows(cx, subject, ROWS_MAX)?.len() == ROWS_MAX;
-        if is_full || !cx.has_control_level() || self.id.len() != REQUEST_BYTES {
+        if is_full || !cx.has_level_0_3() || self.id.len() != REQUEST_BYTES {
             return Ok(remember(cx, listed, self.asked, &self.id)?);
         }
         let row = Remembered { digest: self.digest.clone(), log_index: cx.index(), time: cx.now().as_millis() };

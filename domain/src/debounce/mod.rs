@@ -109,7 +109,7 @@ fn call(cx: &mut Context, id: &str, call: Call) -> Result<Answered<Round>, Domai
 
 fn check(cx: &Context, id: &str, call: &Call) -> Result<(), Refusal> {
     let require = |holds, field, expected| if holds { Ok(()) } else { Err(Refusal::invalid(field, expected)) };
-    match cx.has_control_level() {
+    match cx.has_level_0_3() {
         true => require(tag::is_valid(id), "id", tag::EXPECTED)?,
         false => require(tag::is_plain(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
     }
@@ -144,7 +144,7 @@ fn join(cx: &mut Context, id: &str, call: &Call, round: &Round) -> Result<Option
 
 fn start(cx: &mut Context, id: &str, call: &Call, last: &Round) -> Result<Round, DomainError> {
     let previous = match last.waits_for {
-        _ if !cx.has_control_level() => 0,
+        _ if !cx.has_level_0_3() => 0,
         0 => last.number,
         // The last round was cancelled while it was parked.
         earlier => earlier,

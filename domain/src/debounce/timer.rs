@@ -39,7 +39,7 @@ pub(super) fn fired(cx: &mut Context, id: &str) -> Result<(), DomainError> {
 
 /// Returns whether a later round would have to wait for this one, or drop its dead letter.
 fn is_needed(cx: &Context, id: &str, round: &Round) -> Result<bool, DomainError> {
-    Ok(cx.has_control_level()
+    Ok(cx.has_level_0_3()
         && (round.waits_for != 0
             || is_pending(cx, id, round.number)?
             || cx.is_dead_letter(&trigger_id(id, round.number))?))
@@ -70,7 +70,7 @@ fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainErr
 fn next_check(cx: &Context, round: &Round) -> u64 {
     let (now, removal) = (cx.now().as_millis(), round.deadline + KEPT_MS);
     match round.waits_for {
-        0 if removal > now || !cx.has_control_level() => removal,
+        0 if removal > now || !cx.has_level_0_3() => removal,
         0 => now + ((now - removal) / 2).clamp(KEPT_MS, 86_400_000),
         _ if round.wanted_due > now => round.wanted_due,
         _ => now + ((now - round.wanted_due) / 10).clamp(250, 30_000),

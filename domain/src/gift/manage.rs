@@ -28,7 +28,7 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<Answered<Gift>, Do
         return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
-    if cx.is_corrected() && gift.state().is_held() && undelivered::is_marked(&gift) {
+    if cx.has_level_0_2() && gift.state().is_held() && undelivered::is_marked(&gift) {
         redirect::edit(cx, &mut gift, command)?;
         request.remember(cx, &gift.id, &mut gift.requests)?;
         save(cx, &mut gift)?;

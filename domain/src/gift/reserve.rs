@@ -44,7 +44,7 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<Answered<Gif
         };
     }
     // The provider would confirm a deleted gift's payment again, and the new gift would cost nothing.
-    if cx.has_control_level() && payment::archived(cx, cx.namespace(), &command.gift)?.is_some() {
+    if cx.has_level_0_3() && payment::archived(cx, cx.namespace(), &command.gift)?.is_some() {
         return Err(Refusal::already_exists("gift").into());
     }
     validate::reserve(&command, cx.now())?;
@@ -148,7 +148,7 @@ pub(crate) fn awaits_payment_since(cx: &Context, id: &str) -> Result<Option<Time
 
 /// Returns false for a cancelled gift. If it were deleted, a retry of its reservation would charge for it and send it.
 pub(crate) fn may_withdraw(cx: &Context, id: &str) -> Result<bool, DomainError> {
-    if !cx.has_control_level() || planted::is(Bug::WithdrawsCancelledGift) {
+    if !cx.has_level_0_3() || planted::is(Bug::WithdrawsCancelledGift) {
         return Ok(true);
     }
     Ok(get(cx, cx.namespace(), id)?.is_none_or(|gift| !gift.taken_back))

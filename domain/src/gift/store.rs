@@ -42,7 +42,7 @@ pub(super) fn save(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
 /// Writes the gift, schedules the event for its change, and notifies watchers.
 pub(super) fn write(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.has_erasure() {
-        if cx.has_control_level() {
+        if cx.has_level_0_3() {
             // The hash has no key, so trying all phone numbers against it would reveal an erased one.
             gift.fingerprint = 0;
         }

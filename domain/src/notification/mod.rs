@@ -115,7 +115,7 @@ pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, Domain
         return Ok(false);
     }
     let to = mask::name(&reader.name);
-    let holder = if cx.is_corrected() { notice.holder } else { 0 };
+    let holder = if cx.has_level_0_2() { notice.holder } else { 0 };
     let (news, at) = (notice.news, now.as_millis());
     record::keep(cx, &notice.gift, Notification { number, news, at, to, ways, holder, ..Notification::default() })?;
     Ok(true)

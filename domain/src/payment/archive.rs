@@ -27,7 +27,7 @@ pub(crate) fn archive<'a>(
     mut events: impl Iterator<Item = &'a str>,
 ) -> Result<(), DomainError> {
     let namespace = cx.namespace();
-    if cx.has_control_level()
+    if cx.has_level_0_3()
         && let Some(payment) = get(cx, namespace, id)?.filter(|payment| payment.captured_won > 0)
     {
         let Payment { provider, amount_won, state, captured_won, captured_at, .. } = payment;

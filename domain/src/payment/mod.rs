@@ -94,7 +94,7 @@ pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
 
 pub(crate) fn save(cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
     // Only a payment with queries has ever been UNKNOWN. Orders keep an index of their own.
-    if payment.queries > 0 && cx.has_control_level() && subject::order_of(&payment.id).is_none() {
+    if payment.queries > 0 && cx.has_level_0_3() && subject::order_of(&payment.id).is_none() {
         let key = keys::gift_unknown(cx.namespace(), &payment.id);
         if payment.state() == PaymentState::Unknown { cx.put_raw(&key, &[]) } else { cx.delete(&key) }?;
     }

@@ -87,7 +87,7 @@ pub(crate) fn resolve<O: Owner>(
     }
     // While queries still run, what the operator saw a moment ago may be out of date.
     let is_waiting = payment.state() == PaymentState::Unknown && owner.needs_review(cx, &payment)?;
-    let is_stalled = cx.has_control_level() && payment.is_open() && owner.is_stalled(cx, &payment)?;
+    let is_stalled = cx.has_level_0_3() && payment.is_open() && owner.is_stalled(cx, &payment)?;
     if !is_waiting && !is_stalled {
         let wanted = if captured { PaymentState::Done } else { PaymentState::Fail };
         return Err(Refusal::no_review_needed("payment", payment.state().name(), wanted.name()).into());
@@ -113,7 +113,7 @@ pub(crate) fn resolve<O: Owner>(
     if let Some(payment) = &mut reply.answer.payment
         && !captured
         && !payment.doubted
-        && cx.is_corrected()
+        && cx.has_level_0_2()
         && payment.queries < QUERIES_MAX
     {
         payment.doubted = true;

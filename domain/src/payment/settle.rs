@@ -104,7 +104,7 @@ pub(crate) fn settle<O: Owner>(
                 payment.refundable_until = command.refundable_until;
             }
             save(cx, &payment)?;
-            let until = if cx.is_corrected() { command.refundable_until } else { 0 };
+            let until = if cx.has_level_0_2() { command.refundable_until } else { 0 };
             Some(owner.paid(cx, &mut payment, until)?)
         }
         // Refund a capture of the wrong amount, or (below) one that comes after the payment has failed.

@@ -148,7 +148,7 @@ fn check_first_lengths(kind: &Kind) -> Result<(), Refusal> {
 /// Applies a command. Its stack frame is large, so callers must not inline it.
 #[inline(never)]
 pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> {
-    if !cx.is_corrected() {
+    if !cx.has_level_0_2() {
         check_first_lengths(&kind)?;
     }
     // Only the executor that sends the link and the holder of the gift may see its secrets.

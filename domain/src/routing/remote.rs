@@ -42,11 +42,6 @@ impl Step {
         &self.0.user
     }
 
-    /// Returns the feature level that the target partition needs.
-    pub fn level(&self) -> u32 {
-        <Wallets as crate::Business>::LEVEL
-    }
-
     /// Returns the command for the target partition.
     pub fn command(&self) -> Kind {
         Kind::Own(Own::of::<Wallets>(&self.0))

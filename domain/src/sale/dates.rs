@@ -74,7 +74,7 @@ pub(super) fn remember(cx: &Context, old: Option<&Stocked>, new: &mut Item, vers
     let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
     let differ = dates(old) != dates(new);
     let has_tickets = counts.orders > 0 && (old.is_ticket() || new.is_ticket());
-    new.dates_changed = cx.has_control_level() && (old.dates_changed || has_tickets && differ);
+    new.dates_changed = cx.has_level_0_3() && (old.dates_changed || has_tickets && differ);
     new.former_dates.clone_from(&old.former_dates);
     // Coupons and gift cards take their expiry from the item only once, when their hold ends.
     let affected = if new.dates_changed { counts.taken() } else { counts.held };

@@ -6,7 +6,7 @@ use scheduler::upgrade::LEVEL_0_4;
 use super::command::{Answer, CloseSale, OpenSale, PutSale};
 use super::record::{Counts, Item, Sale, State};
 use super::seating::pools;
-use super::validate::{check_end, check_sale, needs_fourth_level};
+use super::validate::{check_end, check_sale, needs_level_0_4};
 use super::{dates, housekeeping, read, sold_out};
 use crate::base::business::Answered;
 use crate::base::context::Context;
@@ -17,11 +17,11 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<Answered<Answer>
     let PutSale { sale, mut items, expected_version, create_only } = command;
     let mut sale = sale.ok_or_else(|| Refusal::invalid("sale", "a sale"))?;
     check_sale(&sale, &items)?;
-    if !cx.has_control_level() && items.iter().flat_map(|item| &item.seats).any(|block| block.has_compound_section()) {
+    if !cx.has_level_0_3() && items.iter().flat_map(|item| &item.seats).any(|block| block.has_compound_section()) {
         return Err(Refusal::invalid("sale.items", "sections without spaces and hyphens before feature level 3").into());
     }
-    let is_fourth = cx.level() >= LEVEL_0_4;
-    if !is_fourth && needs_fourth_level(&sale, &items) {
+    let has_level_0_4 = cx.level() >= LEVEL_0_4;
+    if !has_level_0_4 && needs_level_0_4(&sale, &items) {
         return Err(Refusal::invalid("sale", "no settings of release 0.4.0 before feature level 4").into());
     }
     items.sort_by(|one, other| one.id.cmp(&other.id));
@@ -40,7 +40,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<Answered<Answer>
         let old = stocked.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
         dates::remember(cx, old, new, found + 1);
     }
-    if is_fourth {
+    if has_level_0_4 {
         pools::assign(&mut items, stocked);
     }
     let is_same = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
@@ -57,7 +57,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<Answered<Answer>
     }
     for old in stocked {
         let (item, counts) = (old.item.clone().unwrap_or_default(), old.counts.clone().unwrap_or_default());
-        let is_show_fixed = counts.orders > 0 && !(is_fourth && item.show.is_empty());
+        let is_show_fixed = counts.orders > 0 && !(has_level_0_4 && item.show.is_empty());
         match items.iter().find(|new| new.id == item.id) {
             Some(new) if new.stock < counts.taken() => return Err(too_few(&item.id, &counts).into()),
             Some(new) if counts.orders > 0 && !keeps_seats(&item, new) => return Err(seats_lost(&item.id).into()),

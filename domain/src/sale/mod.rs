@@ -51,7 +51,7 @@ pub use seating::seat_map::Block;
 pub use seating::seats::{Plan, Seat, plan};
 pub use seating::show::free_units;
 pub use terms::{CancelTerms, CardTerms, RefundStep, Terms};
-pub use validate::{check_id, check_order, check_sale, needs_fourth_level};
+pub use validate::{check_id, check_order, check_sale};
 pub use vouchers::uses::uses;
 pub use waiting_line::departures::Leavers;
 pub use waiting_line::line::{LineStatus, line_status, not_admitted, watched_place};
@@ -93,7 +93,7 @@ impl Business for Sales {
             Some(Kind::Housekeeping(command)) => {
                 housekeeping::run(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
             }
-            Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_control_level() => {
+            Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_level_0_3() => {
                 Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))
             }
             Some(Kind::DecideOrder(command)) => ordering::approval::decide(cx, command),

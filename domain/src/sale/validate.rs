@@ -32,7 +32,7 @@ const VALID_DAYS_MAX: u32 = 3_650;
 const REJOINS_MAX: u32 = 10;
 
 /// Returns whether a sale has settings that feature level 4 introduces.
-pub fn needs_fourth_level(sale: &Sale, items: &[Item]) -> bool {
+pub(super) fn needs_level_0_4(sale: &Sale, items: &[Item]) -> bool {
     sale.close_when_sold_out
         || !sale.rejection_topic.is_empty()
         || sale.line.as_ref().is_some_and(|line| line.rejoin_max > 0 || line.restrict_reads)

@@ -21,7 +21,7 @@ pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
 }
 
 pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> Applied {
-    if !cx.has_control_level() && !tag::is_plain(id) {
+    if !cx.has_level_0_3() && !tag::is_plain(id) {
         return Err(Refusal::invalid("series.id", "1 to 64 characters of [A-Za-z0-9._-]").into());
     }
     check_id("series.id", id)?;
@@ -37,7 +37,7 @@ pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> Applied {
     if is_new || series.settings.rule != put.settings.rule {
         let field = format!("series.{}", put.settings.rule.field());
         let next = put.next.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
-        let keeps_dates = cx.has_control_level() && has_same_dates(&series.settings.rule, &put.settings.rule);
+        let keeps_dates = cx.has_level_0_3() && has_same_dates(&series.settings.rule, &put.settings.rule);
         // The leader calculated `next` without knowing which dates are handled.
         let is_usable = !keeps_dates && !is_outdated(cx, &put.settings.rule, put.calendar_changes)?;
         begin_rule(cx, &mut series, put.since, is_usable.then_some(next), keeps_dates)?;

@@ -61,7 +61,7 @@ impl Business for Recurring {
             Some(Kind::Exclude(exclude)) => manage::exclude(cx, id, exclude),
             Some(Kind::Delete(())) => manage::delete(cx, id),
             Some(Kind::Move(moved)) => manage::move_next(cx, id, moved),
-            Some(Kind::RunNow(command)) if cx.has_control_level() => run_now::run_now(cx, id, command),
+            Some(Kind::RunNow(command)) if cx.has_level_0_3() => run_now::run_now(cx, id, command),
             Some(Kind::RunNow(_)) | None => {
                 Err(DomainError::Halt("a command about series that this build does not know".into()))
             }

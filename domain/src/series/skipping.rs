@@ -17,7 +17,7 @@ pub const SKIPS_BEFORE_WARNING: u32 = 3;
 
 /// Counts an occurrence that the overlap policy has skipped.
 pub(super) fn count(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
-    if !cx.has_control_level() {
+    if !cx.has_level_0_3() {
         return Ok(());
     }
     series.skipped_in_a_row = series.skipped_in_a_row.saturating_add(1);

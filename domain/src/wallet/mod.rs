@@ -39,7 +39,7 @@ impl Business for Wallets {
 
     fn apply(cx: &mut Context, command: Command) -> Result<Answered<Answer>, DomainError> {
         let is_operators = matches!(command.kind(), Kind::Correction | Kind::Payout);
-        if is_operators && !cx.has_control_level() {
+        if is_operators && !cx.has_level_0_3() {
             return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
         }
         check(&command)?;
@@ -142,7 +142,7 @@ fn book(cx: &mut Context, wallet: &mut Wallet, movement: &Movement) -> Result<()
         wallet.movements.remove(0);
     }
     wallet.movements.push(movement.clone());
-    if cx.has_control_level() {
+    if cx.has_level_0_3() {
         cx.put(&keys::wallet_history(cx.namespace(), &wallet.user, cx.generation().number()), movement)?;
     }
     cx.put(&keys::wallet(cx.namespace(), &wallet.user), wallet)

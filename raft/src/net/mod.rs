@@ -54,7 +54,7 @@ pub(crate) struct Caller {
 
 impl Caller {
     /// Returns the caller as the sender of `frame`. Only a member's replica gets Raft messages, so these prove the
-    /// claim that release 0.3.0 does not make.
+    /// membership even if the caller knows this node by another address.
     fn sending(self, frame: &wire::Frame, me: u64) -> Caller {
         Caller { counts_us: self.counts_us || crate::types::node_of(frame.to) == me, ..self }
     }

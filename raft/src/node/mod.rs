@@ -287,8 +287,8 @@ impl<M: StateMachine> Node<M> {
         self.within(self.inner.place_voters(partition, voters)).await
     }
 
-    /// Changes the addresses of a member in every group. The member must respond at the new ones, and no node may run
-    /// release 0.3.0. Fails with [`ChangeError::Permanent`] if the member announces other addresses. Works on any node.
+    /// Changes the addresses of a member in every group. The member must respond at the new ones. Fails with
+    /// [`ChangeError::Permanent`] if the member announces other addresses. Works on any node.
     pub async fn readdress(&self, member: Member) -> Result<(), ChangeError> {
         self.within(self.inner.readdress(member)).await
     }

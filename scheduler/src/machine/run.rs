@@ -36,7 +36,7 @@ impl ApplyContext<'_, '_> {
     /// Returns the lane with this number and its marks. Rejects the command if the topic does not exist.
     fn known_lane(&self, number: u32) -> Result<(LaneId, Lane), Stop> {
         let lane = LaneId::from_number(number).filter(|lane| self.topics.topic(lane.topic()).is_some());
-        let lane = lane.filter(|lane| self.level >= LEVEL_0_4 || !lane.class().needs_fourth_level());
+        let lane = lane.filter(|lane| self.level >= LEVEL_0_4 || !lane.class().needs_level_0_4());
         let lane = lane.filter(|lane| lane.class() != Class::Blocked);
         let lane = lane.ok_or_else(|| invalid("lane", "of a topic of this partition"))?;
         Ok((lane, self.topics.lane(lane)))

@@ -99,7 +99,6 @@ impl<'a> Scan<'a> {
             Class::Dead => query.has_state(Outcome::DeadLettered),
             Class::Blocked => scheduled,
         };
-        // This also omits the lanes that a node of the previous release would reject in a cursor: they are empty.
         self.live = if has_live { lane_counts(store, self.lane)?.0 } else { 0 };
         self.ended = class.is_first_attempt() && query.labels.is_empty() && ENDED.iter().any(|it| query.has_state(*it));
         let (from, to) = match &query.dead_letters {

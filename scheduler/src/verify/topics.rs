@@ -177,7 +177,7 @@ impl Check<'_> {
         let held = class.is_delivered() && topic.is_held();
         // A topic that was held below feature level 4 gets the mark of such a lane with the lane's first row.
         let is_unused = || crate::read::lane_counts(self.store, lane).is_ok_and(|(live, _)| live == 0);
-        if held != released.is_some() && !(held && class.needs_fourth_level() && is_unused()) {
+        if held != released.is_some() && !(held && class.needs_level_0_4() && is_unused()) {
             let wrong = match held {
                 true => "the released mark is missing, although the topic is paused or rate-limited",
                 false => "the released mark is set, although the lane is neither paused nor rate-limited",

@@ -114,8 +114,8 @@ fn check(node: &Node, name: String, value: String) -> Option<SignIn> {
     let (text, signature) = rest.rsplit_once('.')?;
     let (expiry_s, nonce) = text.split_once('.')?;
     let expires_in_s = expiry_s.parse::<u64>().ok()?.saturating_sub(node.present().as_millis() / 1_000);
-    // Clusters may share a keys file. The cookies of release 0.3 name no cluster.
-    let is_own = nonce.split_once('-').is_none_or(|(cluster, _)| cluster == tag(&node.config().cluster));
+    // Clusters may share a keys file.
+    let is_own = nonce.split_once('-').is_some_and(|(cluster, _)| cluster == tag(&node.config().cluster));
     let key = node.keys().signed(id, text, signature).filter(|_| is_own && expires_in_s > 0)?;
     Some(SignIn { name, value, key, expires_in_s })
 }

@@ -13,13 +13,11 @@ use scheduler::record::ALERT_TOPIC;
 use scheduler::reply::Outcome;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::cluster::quota::{self, Admission};
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Replica;
-use crate::partition::commands::require_level;
 use crate::security::payload_keys::Key;
 
 /// The settings of a namespace, as they apply to one call at the leader of a partition.
@@ -66,12 +64,7 @@ impl<'a> Intake<'a> {
 
     /// Like [`check_topic`](Self::check_topic), but accepts a request that cannot create a trigger because its id is
     /// taken. The topic may have been free when the request was first sent. `prefix` is the path of the request.
-    ///
-    /// It also rejects links until the upgrade is finished, because apply would ignore them.
     pub async fn check_schedule(&self, prefix: &str, command: &Schedule) -> Result<(), Error> {
-        if command.links.is_some() {
-            require_level(self.partition, LEVEL_0_4)?;
-        }
         if !self.is_reserved(&command.topic).await {
             return Ok(());
         }

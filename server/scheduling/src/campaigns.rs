@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use node::call::Call;
 use node::cluster::at::Query;
 use node::error::Error;
-use node::partition::commands::require_level;
 use node::partition::{Replica, backlog};
 use node::security::api_keys::Scope;
 use node::validate::{LABEL_VALUE_CHARS_MAX, RESERVED, Violations};
@@ -15,7 +14,6 @@ use rpc::calls::Anywhere;
 use scheduler::read::{self, CampaignQuery};
 use scheduler::record::campaign::Campaign;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::topics::{TopicHandler, delivery};
 
@@ -151,7 +149,6 @@ impl Query for CampaignsQuery {
     type Response = Part;
 
     async fn run(&self, replica: &Replica) -> Result<Part, Error> {
-        require_level(replica, LEVEL_0_4)?;
         let standing = backlog::standing(replica).await.ok_or_else(|| replica.not_leader())?;
         let (namespace, scope) = (self.namespace.as_str(), Scope { topics: self.topics.clone(), ..Scope::default() });
         let has_topic = |topic: &str| scope.has_topic(topic) && !topic.starts_with(RESERVED);

@@ -6,7 +6,6 @@ use node::health::report::{self, PATIENT, Report};
 use node::health::{alarms, forwarding};
 use node::partition::Partition;
 use raft::{CallError, ChangeError, Member};
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::AdminHandler;
 use super::cluster::change_error;
@@ -52,7 +51,7 @@ impl AdminHandler {
                 ),
             ));
         }
-        self.correct_addresses(&known, member).await
+        self.correct_addresses(member).await
     }
 
     /// Returns the report of the node at a member's address. The error is [`CallError::Refused`] if it can never join.
@@ -91,15 +90,7 @@ impl AdminHandler {
     }
 
     /// Writes the addresses into every group, even if they seem unchanged: an earlier call may have been interrupted.
-    async fn correct_addresses(&self, known: &Member, wanted: &Member) -> Result<(), Error> {
-        if self.node.levels().has_build_below(LEVEL_0_4) {
-            let Member { node, endpoint, peer_endpoint } = known;
-            let reason = format!(
-                "node {node} is a member at {endpoint} and {peer_endpoint}. Its addresses can be changed once all \
-                 nodes are upgraded"
-            );
-            return if known == wanted { Ok(()) } else { Err(wrong_state(0, reason)) };
-        }
+    async fn correct_addresses(&self, wanted: &Member) -> Result<(), Error> {
         self.node.raft().readdress(wanted.clone()).await.map_err(|error| match error {
             ChangeError::Permanent(reason) => wrong_state(
                 0,

@@ -11,7 +11,6 @@ use node::error::Error;
 use node::leadership::canary;
 use node::partition::Replica;
 use node::wire;
-use node::wire::status::Reason;
 use prost::Message;
 use proto::calls::Request;
 use proto::v1::{ForecastRequest, ForecastResponse};
@@ -43,16 +42,7 @@ pub(super) async fn find(node: &Node, forecast: &Served, call: Call) -> Result<O
         return Ok(Some(format!("a peak is due within two hours: {} triggers in the minute from {start}", cell.count)));
     }
     // Count the backlog second, so that a peak that fires between the two reads is not missed.
-    let mut backlog = 0;
-    let asked: Vec<_> = node.partitions().iter().map(|it| node.at(it, &BacklogQuery {}, call)).collect();
-    for part in futures::future::join_all(asked).await {
-        match part {
-            Ok(count) => backlog += count,
-            // Its leader runs a release without this query.
-            Err(error) if Reason::UpgradeUnfinished.is_of(&error) => {}
-            Err(error) => return Err(error),
-        }
-    }
+    let backlog: u64 = node.at_all(&BacklogQuery {}, call).await?.into_iter().sum();
     Ok((backlog >= least).then(|| format!("a peak is in progress: {backlog} triggers are due and have not ended")))
 }
 

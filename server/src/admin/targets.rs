@@ -18,7 +18,7 @@ pub(super) struct Targets {
 struct Target {
     /// Why it is not healthy, or empty.
     unfit: String,
-    /// The free space above `storage.free_space_min`. Unlimited for a release that does not report it.
+    /// The free space above `storage.free_space_min`.
     spare_bytes: u64,
     /// Whether it has a replica of each partition, which may be an unfinished one.
     stores: Vec<bool>,
@@ -39,7 +39,7 @@ impl Targets {
                 None => report.unfit.clone(),
             };
             let stores = report.replicas.iter().map(|replica| !replica.vacant).collect();
-            targets.nodes.insert(node, Target { unfit, spare_bytes: report.spare_bytes.unwrap_or(u64::MAX), stores });
+            targets.nodes.insert(node, Target { unfit, spare_bytes: report.spare_bytes(), stores });
         }
         targets
     }
@@ -128,7 +128,6 @@ mod tests {
         );
         assert_eq!(obstacle(&with_room(200), &[(1, 1, 2), (1, 2, 1), (2, 1, 2)]), None, "a replica has left");
         assert_eq!(obstacle(&with_room(0), &[(0, 1, 2)]), None, "it has partition 0");
-        assert_eq!(obstacle(&targets(Report::default()), &both), None, "an older release");
         assert_eq!((with_room(199).doubtful(), with_room(200).doubtful()), (vec![2], vec![]));
     }
 

@@ -19,8 +19,6 @@ use crate::support::{after, until, within};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_gets_a_share_of_the_topics_and_an_operator_frees_them() {
     let nodes = Guarded::start(3, &[]).await;
-    let levels = || nodes.cluster.servers().iter().flat_map(|server| server.node().led()).map(|it| it.writes_at());
-    until(async || (levels().filter(|level| *level >= scheduler::upgrade::LEVEL_0_4).count() == 3).then_some(())).await;
     a_key_keeps_to_its_share(&nodes).await;
     a_topic_in_use_is_kept(&nodes).await;
     settings_go_with_their_topic(&nodes).await;

@@ -4,7 +4,6 @@ use proto::v1::ListCampaignsRequest;
 use proto::v1::namespace_service_client::NamespaceServiceClient;
 use serde_json::{Value, json};
 
-use super::person::Person;
 use super::shop::Shop;
 use crate::support::{all_pages, until};
 
@@ -90,10 +89,4 @@ async fn pages_have_whole_sums() {
     let list = operator.open("campaigns?topic=c").await;
     list.assert_shows(&["c2 c Nothing sent yet 0% 0 0 7 0", "Newest first", "disappears after the retention"], &[]);
     assert!(list.links.iter().all(|(_, href)| !href.contains("c2")), "{:?}", list.links);
-}
-
-/// Checks the screen on a node of a cluster that still has a node of the previous release.
-pub async fn assert_explained_during_upgrade(address: &str) {
-    let page = Person::at(address).open("campaigns?lang=en&name=spring&topic=mail").await;
-    page.assert_shows(&["An upgrade is in progress", "Cancel or shift this campaign"], &[]);
 }

@@ -1,7 +1,7 @@
 //! The web console, used without JavaScript. `tests/browser/console` has the cases that need a browser.
 
 mod bulk;
-pub mod campaigns;
+mod campaigns;
 mod customers;
 mod frame;
 mod import;
@@ -9,5 +9,5 @@ mod person;
 mod sales;
 mod shop;
 mod topic;
-pub mod triggers;
+mod triggers;
 mod verdict;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::person::{Form, Page, Person};
+use super::person::{Form, Page};
 use super::shop::Shop;
 use crate::world::reservation;
 
@@ -58,9 +58,6 @@ async fn the_list_is_in_due_order_and_pages_in_both_directions() {
 
     let long = operator.open(&format!("{}{}", second.url, "&before=old".repeat(100))).await;
     assert_eq!(long.href("Next page").matches("before=").count(), 20);
-    // A link of release 0.3.0 has a token of the order by partition.
-    let old = operator.open("triggers?page=00000000").await;
-    assert!(old.text.contains("one by one") && prefixes(&old).len() == 50, "{}", old.text);
     for wrong in ["page=time-nothing", "state=LOST", "state=FIRED&error=x", "label=x"] {
         let page = operator.open(&format!("triggers?{wrong}")).await;
         assert_eq!((page.status, prefixes(&page).len()), (400, 0), "{wrong}");
@@ -262,15 +259,5 @@ async fn a_late_repeat_does_not_undo_a_later_pause_or_resume_of_a_series() {
         assert_ne!(state().await, wanted);
         operator.submit(&late.post_form("series-change")).await;
         assert_eq!(state().await, wanted);
-    }
-}
-
-/// Checks a node whose only partition has a leader of the previous release. That leader answers no calls, so the lists
-/// have filters that this node rejects, also after they have fallen back to the default order.
-pub async fn assert_lists_explain_an_upgrade(address: &str) {
-    let operator = Person::at(address);
-    for list in ["triggers?blocked=yes&lang=en", "dead-letters?error=x"] {
-        let page = operator.until_shows(list, "Results All nodes must be upgraded").await;
-        assert_eq!(page.status, 200);
     }
 }

@@ -1,10 +1,8 @@
 //! Numbers in `payloadJson` keep their text, and no part of a request silently replaces another.
 
-use raft::Admission;
 use reqwest::Method;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_PREVIOUS};
 
-use crate::http::support::{Answer, Http, One, TRIGGERS, until};
+use crate::http::support::{Answer, Http, One, TRIGGERS};
 
 const BASE: &str = "/v1/namespaces/default";
 
@@ -71,19 +69,6 @@ async fn numbers_keep_their_text_and_retries_of_rounded_requests_are_recognized(
     send(&http, Method::POST, "triggers", &replace("c").replace(r#""r""#, r#""r2""#).replace("PAYLOAD", GIVEN)).await;
     assert_eq!(stored(&http, "c").await, EXACT);
 
-    // The node forgets this peer when it next asks the members, so the first attempt may come too late.
-    let report = |level: u32| one.server.node().levels().check_reply(99, &level.to_be_bytes()).expect("accepted");
-    let mut attempts = 0..;
-    until(async || {
-        let id = format!("mixed-{}", attempts.next()?);
-        report(LEVEL_PREVIOUS);
-        send(&http, Method::POST, "triggers", &trigger(&id, GIVEN)).await;
-        (stored(&http, &id).await == ROUNDED).then_some(())
-    })
-    .await;
-    report(FEATURE_LEVEL);
-    send(&http, Method::POST, "triggers", &trigger("upgraded", GIVEN)).await;
-    assert_eq!(stored(&http, "upgraded").await, EXACT);
     one.stop().await;
 }
 

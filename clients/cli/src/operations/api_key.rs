@@ -33,8 +33,7 @@ pub enum Verb {
         /// Binds a shop's key to this shop: it can use vouchers and redeem gifts only under that name.
         #[arg(long)]
         shop: Option<String>,
-        /// Denies these rights to a support key, separated by commas. Both are recommended. Nodes of 0.3.0 reject a
-        /// keys file with such a key.
+        /// Denies these rights to a support key, separated by commas. Both are recommended.
         #[arg(long, value_enum, value_delimiter = ',', value_name = "RIGHTS")]
         deny: Vec<Right>,
         /// A folder created by `bosingak setup`. Writes ID.access there, and adds the key to the keys file of every

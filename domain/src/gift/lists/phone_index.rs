@@ -47,7 +47,7 @@ fn newer_terms(gift: &Gift) -> impl Iterator<Item = String> {
 
 /// Returns the keys of a gift's rows at the feature level in force.
 fn maintained(cx: &Context, gift: &Gift) -> Vec<Vec<u8>> {
-    if !cx.has_control_level() {
+    if !cx.has_level_0_3() {
         return Vec::new();
     }
     let mut terms: Vec<String> = [gift.sender(), gift.recipient()].into_iter().filter_map(own_phone).collect();

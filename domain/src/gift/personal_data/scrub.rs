@@ -126,7 +126,7 @@ fn erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Result<(),
     if gift.erased {
         phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
-    if cx.has_control_level() {
+    if cx.has_level_0_3() {
         phone_index::change_parties(cx, gift, Gift::erase_recipient)?;
     } else {
         gift.recipient = Some(gift.recipient().erased());

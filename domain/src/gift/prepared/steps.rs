@@ -15,7 +15,7 @@ use crate::ledger::{self, Account};
 use crate::notification::Channel;
 
 fn row(cx: &Context, id: &str) -> Result<Option<Prepared>, DomainError> {
-    Ok(if cx.has_control_level() { Prepared::get(cx, cx.namespace(), id)? } else { None })
+    Ok(if cx.has_level_0_3() { Prepared::get(cx, cx.namespace(), id)? } else { None })
 }
 
 pub(super) fn prepare(cx: &mut Context, Prepare { gift, draw }: Prepare) -> Result<(), DomainError> {

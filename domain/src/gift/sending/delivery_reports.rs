@@ -38,13 +38,13 @@ pub(crate) fn told(cx: &mut Context, command: Told) -> Result<Answered<()>, Doma
 /// Updates the gift after a notification with its link was sent or became obsolete.
 fn link_told(cx: &mut Context, id: &str, news: &Notification) -> Result<(), DomainError> {
     let brings_gift = news.news().brings_gift();
-    if !brings_gift && !cx.is_corrected() {
+    if !brings_gift && !cx.has_level_0_2() {
         return Ok(());
     }
     let Some(mut gift) = load(cx, id)? else { return Ok(()) };
     // An obsolete notification, or one for an earlier holder, did not deliver the current link.
     let has_link = news.fate() == Fate::Told && (news.holder == 0 || news.holder == gift.holder);
-    if cx.is_corrected() && !has_link {
+    if cx.has_level_0_2() && !has_link {
         return Ok(());
     }
     if undelivered::settle(cx, &mut gift)? {
@@ -60,7 +60,7 @@ pub(crate) fn schedule_check(
     channel: Channel,
     provider_id: &str,
 ) -> Result<(), DomainError> {
-    if !cx.is_corrected() || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty() {
+    if !cx.has_level_0_2() || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty() {
         return Ok(());
     }
     let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
@@ -88,14 +88,14 @@ pub(crate) fn apply_report(
     mut gift: Gift,
     command: &ResolveSend,
 ) -> Result<Answered<Gift>, DomainError> {
-    if cx.has_control_level() && command.found() == Found::Nothing {
+    if cx.has_level_0_3() && command.found() == Found::Nothing {
         return unconfirmed(cx, gift, &command.provider_id);
     }
     if cx.level() >= LEVEL_0_4 && command.found() == Found::Sent {
         return delivered(cx, gift, &command.provider_id);
     }
     let has_failed = command.found() == Found::NotSent && !command.provider_id.is_empty();
-    if !cx.is_corrected() || !has_failed || !gift.state().is_held() {
+    if !cx.has_level_0_2() || !has_failed || !gift.state().is_held() {
         return Ok(Answered::again(gift));
     }
     let (news, mut failed) = notification::not_delivered(cx, &gift.id, gift.holder, &command.provider_id)?;

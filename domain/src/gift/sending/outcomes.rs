@@ -9,7 +9,7 @@ use crate::base::keys;
 use crate::gift::State;
 
 pub(crate) fn count(cx: &mut Context, state: State) -> Result<(), DomainError> {
-    if cx.is_corrected() { cx.add(&keys::send_outcomes(cx.namespace(), state.name()), 1) } else { Ok(()) }
+    if cx.has_level_0_2() { cx.add(&keys::send_outcomes(cx.namespace(), state.name()), 1) } else { Ok(()) }
 }
 
 /// Returns how often sending a gift ended in SENT, FAILED or SEND_UNKNOWN in a namespace, since feature level 2.

@@ -94,7 +94,7 @@ pub(crate) fn begin_send(cx: &mut Context, command: BeginSend) -> Result<Answere
         let known = sending.rejected.iter().any(|known| known.channel == rejected.channel);
         if !known && channels.contains(&rejected.channel()) {
             let (provider_id, error) = (cut(rejected.provider_id, 128), cut(rejected.error, 128));
-            let account = rejected.account && cx.is_corrected();
+            let account = rejected.account && cx.has_level_0_2();
             let at = cx.now().as_millis();
             sending.rejected.push(Attempt { channel: rejected.channel, at, provider_id, error, account });
         }
@@ -125,7 +125,7 @@ pub(crate) fn begin_send(cx: &mut Context, command: BeginSend) -> Result<Answere
     let begun_at = begun.at;
     sending.begun = Some(begun);
     (sending.nonce, sending.was_resumed) = (nonce, resumed && nonce != 0);
-    if cx.is_corrected() {
+    if cx.has_level_0_2() {
         sending.turns = sending.turns.saturating_add(1);
     }
     let number = sending.turns;
@@ -214,7 +214,7 @@ fn in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, Answe
 
 /// Returns whether a report about this turn counts, because no later turn has begun.
 fn is_of_last_turn(cx: &Context, sending: &Sending, turn: u32) -> bool {
-    !cx.is_corrected() || turn == 0 || turn == sending.turns
+    !cx.has_level_0_2() || turn == 0 || turn == sending.turns
 }
 
 /// Rejects a report about an earlier turn. Treating it as a duplicate would complete the trigger that the newest turn

@@ -36,7 +36,7 @@ pub(crate) fn dead_lettered(cx: &mut Context, id: &str, news: &Notification) -> 
 
 /// Marks the gift's link as undelivered, which needs manual review.
 pub(crate) fn mark(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
-    if !cx.is_corrected() {
+    if !cx.has_level_0_2() {
         return needs_attention(cx, id, TROUBLE);
     }
     let mut known = find(cx, id)?;
@@ -70,7 +70,7 @@ pub(crate) fn settle_if_arrived(cx: &mut Context, gift: &mut Gift) -> Result<boo
 /// Clears every review reason except an undelivered link.
 pub(crate) fn settle_all_else(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     settle_if_arrived(cx, gift)?;
-    if cx.is_corrected() && is_marked(gift) {
+    if cx.has_level_0_2() && is_marked(gift) {
         TROUBLE.clone_into(&mut gift.trouble);
         return Ok(());
     }

@@ -51,11 +51,11 @@ pub(crate) fn revoke(cx: &mut Context, order: &mut Order, quote: &Quote) -> Resu
     for &(unit, won) in &quote.units {
         let voucher = &mut order.vouchers[unit];
         voucher.revoked = cx.now().as_millis();
-        if cx.has_control_level() {
+        if cx.has_level_0_3() {
             voucher.refunded_won += won;
         }
         // A unit of which anything was used cannot be sold again, and counts toward its user's limit.
-        if !cx.has_control_level() || !voucher.is_used() {
+        if !cx.has_level_0_3() || !voucher.is_used() {
             freed.push(unit);
         }
     }

@@ -80,7 +80,7 @@ pub(crate) fn send(cx: &mut Context, order: &Order, topic: &str, change: Change)
         return Ok(());
     }
     let name = change.event_name(order.state());
-    let payload = payload(order, cx.has_control_level().then_some(name))?;
+    let payload = payload(order, cx.has_level_0_3().then_some(name))?;
     event::schedule(cx, Event { name, subject: &order.subject(), purpose: Purpose::Notify, topic, payload })
 }
 

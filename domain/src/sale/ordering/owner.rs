@@ -153,7 +153,7 @@ pub(crate) fn settle_attention(cx: &mut Context, order: &mut Order) -> Result<()
 /// Ends an order's hold. An unpaid order fails. A payment that still has no result becomes UNKNOWN, because an
 /// executor may have it: the leader has already [withdrawn](super::withdrawal) one that it never delivered.
 pub(crate) fn end_hold(cx: &mut Context, command: &EndOrder) -> Result<Answered<Answer>, DomainError> {
-    if cx.has_control_level()
+    if cx.has_level_0_3()
         && let Some(payment) = payment::get(cx, cx.namespace(), &subject::of_order(&command.sale, &command.order))?
         && payment.state() == PaymentState::InProgress
         && cx.now().as_millis() >= find(cx, &payment.id)?.expires_at

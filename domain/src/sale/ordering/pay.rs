@@ -22,7 +22,7 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<Answered<Answer
     let subject = order.subject();
     if let Some(before) = payment::get(cx, cx.namespace(), &subject)? {
         let is_same_key = before.payment_key == asked.payment_key;
-        if cx.has_control_level() && is_same_key && before.amount_won != asked.amount_won {
+        if cx.has_level_0_3() && is_same_key && before.amount_won != asked.amount_won {
             return Err(Refusal::invalid("amount_won", format!("the price of the order, {}", before.amount_won)).into());
         }
         return again(order, &before, &asked);

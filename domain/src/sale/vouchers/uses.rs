@@ -78,7 +78,7 @@ pub(crate) fn find(cx: &Context, found: &Found, request: &Bytes) -> Result<Optio
 pub(crate) fn push(cx: &mut Context, found: &mut Found, new: Use) -> Result<(), DomainError> {
     if found.voucher().uses.len() >= USES_MAX {
         let oldest = found.voucher_mut().uses.remove(0);
-        if cx.has_control_level() {
+        if cx.has_level_0_3() {
             found.voucher_mut().archived += 1;
             let number = found.voucher().archived;
             cx.put(&use_key(cx.namespace(), found, number), &oldest)?;

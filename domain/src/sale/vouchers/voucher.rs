@@ -103,7 +103,7 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<Answered<A
     check_expected(&found, &command)?;
     let UseVoucher { request, shop, amount_won, key_id, shop_key, .. } = command;
     let now = cx.now();
-    let key_id = if cx.has_control_level() { key_id } else { String::new() };
+    let key_id = if cx.has_level_0_3() { key_id } else { String::new() };
     let shop = cx.truncate(shop, SHOP_CHARS_MAX);
     let new = Use { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won, key_id };
     match uses::find(cx, &found, &new.request)? {
@@ -158,7 +158,7 @@ fn check_repeat(cx: &Context, first: &Use, repeat: &Use, shop_key: Option<&ShopK
         let expected = format!("another one: this one has spent {} won", first.amount_won);
         return Err(Refusal::invalid("request_id", expected));
     }
-    if !cx.has_control_level() {
+    if !cx.has_level_0_3() {
         return Ok(());
     }
     if first.shop != repeat.shop || !is_own(first, shop_key) {
@@ -199,7 +199,7 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<An
         Some(Known::ReturnedEarly(_)) => return Ok(Answered::again(unknown(found))),
         None if allowance.is_spent() && !command.request.is_empty() => return Ok(Answered::again(unknown(found))),
         // The return may have overtaken its use. A rejection could not store that, so the server reports the error.
-        None if cx.has_control_level() && !command.request.is_empty() => {
+        None if cx.has_level_0_3() && !command.request.is_empty() => {
             allowance.count_return(cx)?;
             uses::return_early(cx, &found, &command.request)?;
             return Ok(Answered::now(unknown(found)));
@@ -235,7 +235,7 @@ fn counted(voucher: &Voucher) -> (u32, u64) {
 
 /// Saves a voucher whose uses have changed, and reports that. `before` is its former share of the item's counters.
 fn save(cx: &mut Context, found: &mut read::Voucher, before: (u32, u64), change: Change) -> Result<(), DomainError> {
-    if !cx.has_control_level() {
+    if !cx.has_level_0_3() {
         return transition::save(cx, &mut found.order);
     }
     found.voucher_mut().is_counted = true;

@@ -191,7 +191,7 @@ fn join(cx: &mut Context, command: &MoveInLine, line: &mut Line, former: &Place)
     let (state, made) = (PlaceState::Waiting.into(), cx.generation().number());
     let mut place = Place { user: command.user.clone(), state, priority: command.priority, made, ..Place::default() };
     let queue = line.queue_of(former);
-    if cx.has_control_level() && former.priority == place.priority && former.number > queue.admitted {
+    if cx.has_level_0_3() && former.priority == place.priority && former.number > queue.admitted {
         departures::remove(cx, &command.sale, queue, former)?;
         place.number = former.number;
     } else {
@@ -245,7 +245,7 @@ fn end(cx: &mut Context, sale: &str, line: &mut Line, place: &mut Place, to: Pla
     }
     if place.state() == PlaceState::Active {
         line.count_end(cx.now());
-    } else if cx.has_control_level() && line.position(place) > 0 {
+    } else if cx.has_level_0_3() && line.position(place) > 0 {
         departures::add(cx, sale, line.queue_of(place), place)?;
     } else {
         // Below level 3, a number without an offer stays in its queue, and its offer will end unused.
@@ -316,7 +316,7 @@ pub(crate) fn fit_order(cx: &mut Context, order: &Order, mut place: Place) -> Re
     if !place.has_ordered {
         let added_ms = order.expires_at.saturating_sub(place.ends_at);
         (place.has_ordered, place.ends_at) = (true, place.ends_at + added_ms);
-        if cx.has_control_level() {
+        if cx.has_level_0_3() {
             (place.first_order, place.added_ms) = (order.id.clone(), added_ms);
         }
         save(cx, &order.sale, &place)?;

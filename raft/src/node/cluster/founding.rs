@@ -193,7 +193,7 @@ async fn remember(node: &Arc<NodeInner>, members: &[Member]) -> Result<Vec<Optio
 }
 
 /// Returns the id of the cluster, which the `first` member chooses. `known` are the ids that the others have reported.
-/// Returns 0 if a member runs release 0.3.0; the cluster then gets its id after the upgrade.
+/// Returns 0 if a member is choosing one already; the cluster then gets its id by agreement.
 async fn choose_id(node: &Arc<NodeInner>, first: &Member, known: &[Option<u64>]) -> Result<u64, Error> {
     if let Some(id) = known.iter().flatten().find(|id| **id != 0) {
         return Ok(*id);

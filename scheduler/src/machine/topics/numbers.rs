@@ -35,7 +35,7 @@ impl ApplyContext<'_, '_> {
             }
             self.free_number()?
         } else {
-            self.number_below_fourth_level(namespace, of_domain)?
+            self.number_below_level_0_4(namespace, of_domain)?
         };
         let (number, corrected) = (self.topics.len() as u32, self.level >= LEVEL_0_2);
         let namespace_paused = corrected && read::paused_namespace(self.overlay, namespace, name)?.is_some();
@@ -82,7 +82,7 @@ impl ApplyContext<'_, '_> {
     }
 
     /// Returns an unused number, or at a limit that of an empty topic.
-    fn number_below_fourth_level(&self, namespace: &str, of_domain: bool) -> Result<TopicId, Stop> {
+    fn number_below_level_0_4(&self, namespace: &str, of_domain: bool) -> Result<TopicId, Stop> {
         let number = self.topics.len() as u32;
         let corrected = self.level >= LEVEL_0_2;
         let tenant_full = self.topics.len_of(namespace) >= TOPICS_PER_NAMESPACE_MAX as usize && !of_domain;

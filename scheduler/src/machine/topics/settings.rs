@@ -126,7 +126,7 @@ impl ApplyContext<'_, '_> {
     /// Holds back a lane that did not exist when its topic was paused or rate-limited. Call it before inserting a row.
     pub(crate) fn hold_with_topic(&mut self, lane: LaneId) -> Result<(), Stop> {
         let marks = self.topics.lane(lane);
-        if lane.class().needs_fourth_level() && marks.released.is_none() && self.topic_of(lane)?.is_held() {
+        if lane.class().needs_level_0_4() && marks.released.is_none() && self.topic_of(lane)?.is_held() {
             self.set_lane(lane, Lane { released: Some(self.here()), ..marks });
         }
         Ok(())
@@ -138,7 +138,7 @@ impl ApplyContext<'_, '_> {
         let held = topic.is_held();
         self.overlay.put(&keys::topic(id), topic.encode());
         let has_all_lanes = self.level >= LEVEL_0_4;
-        for class in Class::DELIVERED.into_iter().filter(|class| has_all_lanes || !class.needs_fourth_level()) {
+        for class in Class::DELIVERED.into_iter().filter(|class| has_all_lanes || !class.needs_level_0_4()) {
             let lane = LaneId::new(id, class);
             let marks = self.topics.lane(lane);
             let released = match marks.released {

@@ -34,7 +34,6 @@ async fn complete(replica: &Replica) -> Result<(), Error> {
         tracing::info!(partition = replica.number(), "all gifts are indexed by their send time and phone numbers");
     }
     if !is_cleaned {
-        // This is rejected until feature level 4 is in force.
         run_pass::<Cleanup>(replica).await?;
         tracing::info!(partition = replica.number(), "all earlier erasures of gifts are complete");
     }

@@ -8,7 +8,6 @@ use domain::recovery::{self, LostUse, Recovery};
 use domain::{Kind, Reason, Reply};
 use node::error::Error;
 use node::partition::Partition;
-use node::partition::commands::require_level;
 use node::security::api_keys::SHOP_CHARS_MAX;
 use node::security::vault::Vault;
 use node::validate::Violations;
@@ -17,7 +16,6 @@ use proto::gift::v1;
 use rpc::calls::At;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::convert;
 use super::derivation::{derive, fingerprint_in_seed, first_draw, key_prefix};
@@ -105,7 +103,6 @@ pub(super) async fn record_use(
         "expected none, because the cluster was never restored: redeem the gift's code".into()
     });
     v.finish(())?;
-    require_level(partition, LEVEL_0_4)?;
     let lost_use = Some(LostUse { shop, by });
     let command = recovery::Command { gift: message.gift_id.clone(), lost_use, ..Default::default() };
     partition.commit_as::<Recovery>(namespace, command).await?;

@@ -3,13 +3,11 @@
 use domain::Answered;
 use domain::gift::{self, Correction, Support, SupportCommand, SupportKind};
 use node::error::{Error, not_found};
-use node::partition::commands::require_level;
 use node::validate::Violations;
 use node::wire::moment;
 use proto::gift::v1;
 use rpc::calls::{At, Lead};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::manage::check_id;
 use super::receive::drawn;
@@ -46,7 +44,6 @@ impl GiftHandler {
 
     /// Commits `command` as a correction of the recipient's number.
     async fn correct(&self, at: At<'_>, command: SupportCommand, phone: String) -> Result<Committed, Error> {
-        require_level(at.partition, LEVEL_0_4)?;
         let vault = self.node.gift_vault()?;
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &command.gift)).await?;
         let gift = found.ok_or_else(|| not_found(at.partition.number(), "gift"))?;

@@ -7,16 +7,15 @@ use domain::payment::{self, RetryRefund};
 use domain::{Kind, sale};
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use scheduler::upgrade::LEVEL_0_4;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const ORDERS_PER_READ: usize = 100;
 
-/// Makes one pass over the orders that need manual review, once this node leads the partition at feature level 4.
+/// Makes one pass over the orders that need manual review, once this node leads the partition.
 pub(crate) async fn run(partition: Partition) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let Some(replica) = partition.led_here().filter(|it| it.writes_at() >= LEVEL_0_4) else { continue };
+        let Some(replica) = partition.led_here() else { continue };
         match pass(&replica).await {
             Ok(()) => return std::future::pending().await,
             Err(error) => {

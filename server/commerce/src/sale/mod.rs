@@ -24,14 +24,13 @@ use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
 use node::Node;
 use node::call::Call;
 use node::error::{Error, invalid, not_found};
-use node::partition::{Replica, commands};
+use node::partition::Replica;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{Anywhere, At, Lead};
 use rpc::pagination::{self, List, Rows, Source};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
 pub use convert::names_of_code;
 pub use metrics::{attention, payments, write_gauges};
@@ -91,9 +90,6 @@ impl Lead<v1::PutSaleRequest> for SaleHandler {
         let (sale, items) =
             Violations::check(|v| settings::stored(v, message.sale.unwrap_or_default(), self.node.zones()))?;
         sale::check_sale(&sale, &items).map_err(invalid)?;
-        if sale::needs_fourth_level(&sale, &items) {
-            commands::require_level(at.partition, LEVEL_0_4)?;
-        }
         let v1::PutSaleRequest { expected_version, create_only, .. } = message;
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };
         let answered = self.sale(at, Kind::Put(command)).await?;

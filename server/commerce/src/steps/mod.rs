@@ -77,7 +77,6 @@ impl Lead<RunStepRequest> for StepHandler {
         // the partition.
         let step = Step::of(&message.trigger_id, &message.payload).filter(|step| step.record() == message.record);
         let step = step.ok_or_else(|| Error::invalid("payload", "expected a step about this record"))?;
-        commands::require_level(at.partition, step.level())?;
         let _open = self.fences.pass(at.partition.number()).await;
         let reply = at.partition.commit(at.namespace, step.command()).await?;
         Ok(RunStepResponse { reply: reply.encode_to_vec().into() })

@@ -104,7 +104,7 @@ struct Request {
     partition: u32,
     #[prost(bytes = "bytes", tag = "3")]
     query: Bytes,
-    /// How long the sender waits. Release 0.3.0 does not send it.
+    /// How long the sender waits. Unset for a [`NodeQuery`].
     #[prost(uint32, optional, tag = "4")]
     within_ms: Option<u32>,
 }

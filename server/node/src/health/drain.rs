@@ -162,7 +162,7 @@ fn describe(voters: &Voters, cause: impl Fn(u32, &[u64]) -> Option<String>) -> O
     Some(format!("{}: {}", partition_list(&stalled), causes.first()?))
 }
 
-/// Describes the lag of a replica, if it has any. Release 0.3.0 does not report that it is behind.
+/// Describes the lag of a replica, if it has any.
 fn lag(node: u64, partition: u32, replica: &ReplicaReport, applied: &Applied) -> Option<String> {
     let lacks = applied.lacks(node, partition);
     (lacks > 0 || replica.behind.is_some()).then(|| behind(node, partition, lacks.max(replica.behind.unwrap_or(0))))
@@ -233,7 +233,7 @@ mod tests {
         };
         assert_eq!(of(&[5, 100, 120], |_| ()), "", "the drained node itself may lag");
         assert_eq!(of(&[100, 100, 100, 100, 5], |_| ()), "", "three of five remain");
-        assert!(of(&[100, 100, 97], |_| ()).starts_with("node 3 is 3 entries behind"), "as with release 0.3.0");
+        assert!(of(&[100, 100, 97], |_| ()).starts_with("node 3 is 3 entries behind"));
         let stalled_disk = of(&[100; 3], |all| all[0].replicas[0].lag = [(2, 0), (3, 8)].into());
         assert!(stalled_disk.starts_with("node 3 is 8 entries behind"), "{stalled_disk}");
         assert!(of(&[100; 3], |all| all[2].replicas[0].behind = Some(0)).starts_with("node 3 is catching up"));

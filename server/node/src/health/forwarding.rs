@@ -6,8 +6,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::admin::v1::StatusRequest;
-use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use tonic::{Code, Status};
 
 use super::report;
@@ -111,16 +109,9 @@ async fn probe(node: &Node, member: &raft::Member) -> Result<(), Status> {
 
 async fn identify(node: &Node, member: &raft::Member) -> Result<Identity, Status> {
     let channel = node.forwarder().channel(&member.endpoint)?;
-    match forward::send(channel.clone(), PATH, forward::marked(Bytes::new())).await {
-        // Release 0.3.0 lacks the method. Its status costs more, and does not name the cluster.
-        Err(status) if status.code() == Code::Unimplemented => {
-            let mut client = ClusterServiceClient::new(channel).max_decoding_message_size(forward::ANSWER_BYTES_MAX);
-            let status = client.status(forward::marked(StatusRequest {})).await?.into_inner();
-            Ok(Identity { node: status.node, ..Identity::of(node) })
-        }
-        answer => prost::Message::decode(answer?)
-            .map_err(|error| Error::Internal(format!("cannot decode its response: {error}")).into()),
-    }
+    let answer = forward::send(channel, PATH, forward::marked(Bytes::new())).await?;
+    prost::Message::decode(answer)
+        .map_err(|error| Error::Internal(format!("cannot decode its response: {error}")).into())
 }
 
 fn alarm(me: u64, member: &raft::Member, failure: &Status) -> String {

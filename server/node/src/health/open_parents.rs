@@ -10,7 +10,6 @@ use crate::cluster::at::Query;
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Replica;
-use crate::wire::status::Reason;
 
 /// A parent is listed when it has been open for this long.
 const LISTED_AFTER: Delay = Delay::from_secs(3_600);
@@ -20,14 +19,8 @@ pub const LISTED_MAX: usize = 50;
 /// Returns the ids of a namespace's oldest parents that have been open for an hour, oldest first.
 pub async fn find(node: &Node, namespace: &str, call: Call) -> Result<Vec<String>, Error> {
     let (query, now, mut found) = (OpenParentsQuery { namespace: namespace.to_owned() }, node.present(), Vec::new());
-    let asked: Vec<_> = node.partitions().iter().map(|partition| node.at(partition, &query, call)).collect();
-    for part in futures::future::join_all(asked).await {
-        match part {
-            Ok(part) => found.extend(part.created.into_iter().map(|(id, ms)| (Timestamp::from_millis(ms), id))),
-            // Its leader runs a release without parents.
-            Err(error) if Reason::UpgradeUnfinished.is_of(&error) => {}
-            Err(error) => return Err(error),
-        }
+    for part in node.at_all(&query, call).await? {
+        found.extend(part.created.into_iter().map(|(id, ms)| (Timestamp::from_millis(ms), id)));
     }
     found.retain(|(created, _)| now.since(*created) >= LISTED_AFTER);
     found.sort();

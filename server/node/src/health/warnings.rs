@@ -144,7 +144,6 @@ fn keys_hash(path: &Path) -> Option<Bytes> {
 fn local(node: &Node) -> Vec<String> {
     let mut warnings = of_config(node.config());
     warnings.extend(node.tls().warnings());
-    warnings.extend(node.keys().denial_warning(node.levels().has_build_below(scheduler::upgrade::LEVEL_0_4)));
     warnings.extend(payload_key_warnings(node));
     // Linux adds this to the path of a running program whose file was replaced.
     if std::env::current_exe().is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {

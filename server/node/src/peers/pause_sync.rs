@@ -11,14 +11,12 @@ use futures::future::{BoxFuture, join_all};
 use scheduler::command::{Kind, SetPause, SetTopic};
 use scheduler::read;
 use scheduler::record::default_settings;
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::call::Call;
 use crate::cluster::at::{NodeQuery, Query};
 use crate::cluster::pauses::Pauses;
 use crate::error::Error;
 use crate::node::Node;
-use crate::partition::commands::require_level;
 use crate::partition::{Partition, Replica};
 
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
@@ -31,11 +29,6 @@ const OFFER_EVERY: Duration = Duration::from_millis(100);
 pub(crate) fn serve(node: &Node) {
     node.serve::<Offer>();
     node.serve_node::<NewestQuery>((node.pauses().clone(), node.partitions().to_vec()));
-}
-
-/// Returns whether the cluster has reached the feature level at which pauses have stamps.
-pub fn is_enabled(node: &Node) -> bool {
-    node.partitions().iter().any(|partition| partition.writes_at() >= LEVEL_0_4)
 }
 
 /// Keeps this node and the partitions that it leads up to date, until dropped.
@@ -51,7 +44,7 @@ pub(crate) async fn run(node: Node) {
 /// Finds the pauses that a partition of this leader has [missed](crate::leadership::proposer::Missed). It waits for
 /// other nodes only if this node has just started, was cut off, or was frozen.
 pub(crate) fn missed(node: &Node, partition: &Partition, is_new_term: bool) -> Option<BoxFuture<'static, Vec<Kind>>> {
-    if !(is_new_term || node.pauses().woke_at().is_some()) || partition.writes_at() < LEVEL_0_4 {
+    if !is_new_term && node.pauses().woke_at().is_none() {
         return None;
     }
     let (node, partition) = (node.clone(), partition.clone());
@@ -77,9 +70,6 @@ pub async fn compare(node: &Node, within: Duration) {
     let pauses = node.pauses();
     let began = pauses.begin_comparison();
     read_replicas(pauses, node.partitions());
-    if !is_enabled(node) {
-        return;
-    }
     let (members, digest) = (node.raft().members(), pauses.digest());
     let others = members.iter().map(|member| member.node).filter(|id| *id != node.raft().id());
     let asked = others.map(|id| async move {
@@ -143,7 +133,6 @@ async fn store(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(), Error
     wanted.sort_by_key(|newest| newest.pause.is_none());
     let mut replies = Vec::new();
     for pause in wanted {
-        require_level(replica, LEVEL_0_4)?;
         replies.push(replica.proposer().propose_internal(command(replica, pause)?)?.answer());
     }
     join_all(replies).await.into_iter().try_for_each(|reply| reply?.accepted(replica.number()).map(drop))

@@ -7,15 +7,11 @@ use crate::cluster::at::Query;
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Replica;
-use crate::wire::status::Reason;
 
-/// Returns the revision of a series, or `None` if it does not exist or its leader runs release 0.3.0.
+/// Returns the revision of a series, or `None` if it does not exist.
 pub async fn find(node: &Node, namespace: &str, id: &str, call: Call) -> Result<Option<Revision>, Error> {
     let query = RevisionQuery { namespace: namespace.to_owned(), id: id.to_owned() };
-    match node.at(node.partition_of(namespace, id), &query, call).await {
-        Err(error) if Reason::UpgradeUnfinished.is_of(&error) => Ok(None),
-        found => Ok(found?.revision),
-    }
+    Ok(node.at(node.partition_of(namespace, id), &query, call).await?.revision)
 }
 
 #[derive(Clone, Copy, prost::Message)]

@@ -9,7 +9,6 @@ use scheduler::command::{DeleteTopic, Kind, SetNamespace, SetTopic};
 use scheduler::read;
 use scheduler::record::{Namespace, Topic};
 use scheduler::reply::Refusal;
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::call::Call;
 use crate::cluster::at::Query;
@@ -17,7 +16,6 @@ use crate::cluster::protocol::{Proposal, SET_NAMESPACE, SET_TOPIC};
 use crate::error::Error;
 use crate::leadership::proposer::Awaited;
 use crate::node::Node;
-use crate::partition::commands::require_level;
 use crate::partition::{Partition, Replica};
 
 /// How often a change is offered again to a partition that has not applied it.
@@ -58,10 +56,7 @@ impl Change {
         partition.proposer().propose_internal(match self {
             Change::Topic(command) => Kind::SetTopic(command),
             Change::Namespace(command) => Kind::SetNamespace(command),
-            Change::Deletion(command) => {
-                require_level(partition, LEVEL_0_4)?;
-                Kind::DeleteTopic(command)
-            }
+            Change::Deletion(command) => Kind::DeleteTopic(command),
         })
     }
 

@@ -15,7 +15,6 @@ use futures::future::join_all;
 use proto::v1::ScheduleRequest;
 use scheduler::read;
 use scheduler::record::{Topic, is_built_in};
-use scheduler::upgrade::LEVEL_0_4;
 use tokio::time::Instant;
 
 use crate::call::Call;
@@ -52,9 +51,7 @@ pub struct Denied {
 impl Denied {
     /// Claims the topics of these requests for the key of the call, in order.
     pub async fn of(node: &Node, call: Call, requests: &[ScheduleRequest]) -> Result<Denied, Error> {
-        // Leaders of the previous release do not report their topics, which would then be taken for new ones.
-        let is_upgraded = || node.partitions().iter().any(|partition| partition.writes_at() >= LEVEL_0_4);
-        let Some(scope) = node.keys().topic_scope(call.key_id()).filter(|_| is_upgraded()) else {
+        let Some(scope) = node.keys().topic_scope(call.key_id()) else {
             return Ok(Denied::default());
         };
         // The future is large, and most keys have no list of topics.

@@ -4,8 +4,6 @@ use std::sync::Arc;
 
 use node::call::Call;
 use node::error::Error;
-use protojson::Payloads;
-use scheduler::upgrade::LEVEL_0_4;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
@@ -41,12 +39,6 @@ impl Api {
 }
 
 impl<H> Api<H> {
-    /// Returns the form in which `payloadJson` is stored. While a node of release 0.3.0 is in the cluster, all nodes
-    /// use its form, because a retry may pass through any of them.
-    pub fn payloads(&self) -> Payloads {
-        if self.gateway.node.levels().has_build_below(LEVEL_0_4) { Payloads::Rounded } else { Payloads::Exact }
-    }
-
     /// Runs `handle` within the deadline, and counts the call under the name of the gRPC method. Forwarding to the
     /// leader is up to `handle`.
     pub async fn call<T, R>(

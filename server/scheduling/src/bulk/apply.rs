@@ -19,7 +19,6 @@ use super::plan::{Action, Plan, Verdict};
 use super::token::Token;
 use super::total::{self, Tally};
 use super::{BulkHandler, shifts};
-use crate::triggers::list::level_of;
 
 /// The interval for checking whether a dispatcher has stopped.
 const ASK_EVERY: Duration = Duration::from_millis(20);
@@ -69,7 +68,6 @@ impl BulkHandler {
             at.tally = Some(Tally::default());
         }
         let partition = self.node.partition(at.partition)?;
-        self.node.check_builds(partition, level_of(&plan.query))?;
         if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
             return Ok(answer);
         }

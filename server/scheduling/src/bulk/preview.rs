@@ -10,7 +10,6 @@ use scheduler::read::{self, ListQuery, TriggerView};
 use super::plan::{Action, Plan, Verdict};
 use super::token::{Mark, Token};
 use super::{BulkHandler, shifts};
-use crate::triggers::list::level_of;
 
 /// The number of sample triggers in a preview.
 const SAMPLES: usize = 20;
@@ -51,7 +50,6 @@ impl BulkHandler {
     ) -> Result<v1::PreviewBulkResponse, Error> {
         let mut at = Token::read("page_token", &message.page_token, plan)?;
         let partition = self.node.partition(at.partition)?;
-        self.node.check_builds(partition, level_of(&plan.query))?;
         if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
             return Ok(answer);
         }

@@ -9,7 +9,6 @@ use node::{Node, wire};
 use prost::Message;
 use proto::v1;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::plan::{Action, Plan};
 use super::token::Token;
@@ -21,7 +20,7 @@ pub(super) async fn record(
     message: &v1::ApplyBulkRequest,
     is_finished: bool,
 ) -> Result<(), Error> {
-    if !matches!(plan.action, Action::Shift(_)) || partition.writes_at() < LEVEL_0_4 {
+    if !matches!(plan.action, Action::Shift(_)) {
         return Ok(());
     }
     let preview = Token::read("token", &message.token, plan)?;
@@ -42,7 +41,7 @@ pub(super) async fn earlier(
     oldest: Option<u64>,
     call: Call,
 ) -> Result<Vec<v1::BulkShift>, Error> {
-    if !matches!(plan.action, Action::Shift(_)) || last.writes_at() < LEVEL_0_4 {
+    if !matches!(plan.action, Action::Shift(_)) {
         return Ok(Vec::new());
     }
     let query = RecentQuery { namespace: plan.query.namespace.clone() };

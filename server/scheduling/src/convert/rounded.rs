@@ -1,4 +1,4 @@
-//! Recognizes the retries of requests whose `payloadJson` was [rounded](protojson::Payloads::Rounded) when it was
+//! Recognizes the retries of requests whose `payloadJson` was [rounded](protojson::rounded) when it was
 //! stored, as releases up to 0.3.0 did. [`Sent`](super::Sent) does the same for single triggers.
 
 use bytes::Bytes;

@@ -28,7 +28,7 @@ impl ExecutorHandler {
         v.finish(())?;
         let omit_receipts = message.omit_receipts;
         let executor: Arc<str> = message.executor.as_str().into();
-        let mut results: Vec<Option<v1::OutcomeResult>> = match self.must_screen(caller) {
+        let mut results: Vec<Option<v1::OutcomeResult>> = match caller.scope().is_some() {
             true => self.refuse_outcomes(caller, &message.outcomes).await,
             false => vec![None; message.outcomes.len()],
         };

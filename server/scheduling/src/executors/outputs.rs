@@ -1,4 +1,4 @@
-//! Prepares the outputs of successes for the log: checks the feature level, encrypts them, and limits their memory.
+//! Prepares the outputs of successes for the log: encrypts them, and limits their memory.
 //!
 //! A rejected success never reaches the dispatcher, so its lease continues.
 
@@ -9,10 +9,8 @@ use bytes::Bytes;
 use node::Node;
 use node::admission::Intake;
 use node::error::Error;
-use node::partition::commands::require_level;
 use proto::v1;
 use scheduler::dispatcher::{Done, HeldLease, Outcome};
-use scheduler::upgrade::LEVEL_0_4;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::ExecutorHandler;
@@ -77,24 +75,8 @@ impl ExecutorHandler {
     async fn admit_output(&self, partition: u32, lease: &HeldLease, output: &mut Bytes) -> Result<(), Error> {
         let replica = self.node.partition(partition)?.replica()?;
         let intake = Intake::of(&self.node, &replica, &lease.namespace).await?;
-        require_level(&replica, LEVEL_0_4)?;
         intake.seal(&lease.id, output)?;
         *output = self.outputs.count(partition, output)?;
         Ok(())
-    }
-
-    /// Returns whether a leader may run the previous release, which would ignore a forwarded output.
-    pub(super) fn may_lose_outputs(&self) -> bool {
-        self.node.levels().has_build_below(LEVEL_0_4)
-    }
-
-    /// Rejects an outcome whose output [may be lost](Self::may_lose_outputs).
-    pub(super) fn check_upgraded(&self, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
-        match &outcome.outcome {
-            Some(v1::delivery_outcome::Outcome::Success(it)) if !it.output.is_empty() && self.may_lose_outputs() => {
-                Err(Error::UpgradeUnfinished { partition: outcome.partition })
-            }
-            _ => Ok(()),
-        }
     }
 }

@@ -1,7 +1,6 @@
 //! Restricts an executor to the namespaces and topics of its key.
 //!
-//! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup, and
-//! their outcomes pass through here only during an upgrade.
+//! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
 
 use bytes::Bytes;
 use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
@@ -26,11 +25,6 @@ use crate::convert;
 const LOOKUPS_MAX: usize = 64;
 
 impl ExecutorHandler {
-    /// Returns whether this node must check the caller's outcomes before it passes them on.
-    pub(crate) fn must_screen(&self, caller: &Caller) -> bool {
-        caller.scope().is_some() || self.may_lose_outputs()
-    }
-
     /// Returns the result for an outcome that the caller may not report, or `None` if it may.
     pub(crate) async fn refuse_outcome(
         &self,
@@ -38,9 +32,6 @@ impl ExecutorHandler {
         outcome: &v1::DeliveryOutcome,
     ) -> Option<v1::OutcomeResult> {
         let sequence = outcome.sequence;
-        if let Err(error) = self.check_upgraded(outcome) {
-            return Some(convert::outcome_failed(sequence, error));
-        }
         match self.may_work_on(caller, &outcome.namespace, &outcome.id, outcome.generation).await {
             Ok(true) => check_result(caller, outcome).err().map(|error| convert::outcome_failed(sequence, error)),
             Ok(false) => {

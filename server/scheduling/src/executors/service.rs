@@ -108,7 +108,7 @@ impl ExecutorHandler {
             _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
         };
         let may_forward = may_forward && !hello.direct;
-        if !self.must_screen(&caller) {
+        if caller.scope().is_none() {
             return self.begin_work(hello, inbound, may_forward).await;
         }
         caller.check_work(&hello.namespace, &hello.topics)?;

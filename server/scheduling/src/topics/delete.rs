@@ -10,27 +10,20 @@ use node::cluster::at::Query;
 use node::cluster::partition_list;
 use node::error::Error;
 use node::partition::Replica;
-use node::partition::commands::require_level;
 use node::peers::settings_sync::{Change, Deletion};
 use proto::v1;
 use rpc::calls::{At, Lead};
 use scheduler::command::{DeleteTopic, SetPause};
 use scheduler::read;
 use scheduler::store::{Read, StoreError};
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::{TopicHandler, settings};
 
 const SERIES_AT_ONCE: usize = 1_000;
 
 impl Lead<v1::DeleteTopicRequest> for TopicHandler {
-    fn level_needed(_: &v1::DeleteTopicRequest) -> u32 {
-        LEVEL_0_4
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::DeleteTopicRequest) -> Result<v1::DeleteTopicResponse, Error> {
         settings::check(at.namespace, &message.name)?;
-        require_level(at.partition, LEVEL_0_4)?;
         let query = UsesQuery { namespace: at.namespace.to_owned(), topic: message.name };
         let uses = self.node.at_all(&query, at.call).await?.into_iter().fold(Uses::default(), Uses::merge);
         if !uses.exists {
@@ -142,7 +135,6 @@ impl Query for UsesQuery {
     type Response = Uses;
 
     async fn run(&self, replica: &Replica) -> Result<Uses, Error> {
-        require_level(replica, LEVEL_0_4)?;
         replica.read(|rows| Ok(self.triggers(rows)?.merge(self.series(rows)?))).await
     }
 }

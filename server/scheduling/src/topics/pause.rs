@@ -24,7 +24,6 @@ use scheduler::read;
 use scheduler::record::{Namespace, Topic, pauses_with_namespace};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::{TopicHandler, settings};
 
@@ -204,7 +203,7 @@ impl TopicHandler {
         wanted: &Wanted<'_>,
     ) -> Result<ControlFlow<R::Response, Decision>, Error> {
         let (node, first) = (&self.node, self.node.partition(0)?);
-        let can_stamp = pause_sync::is_enabled(node) && node.partitions().iter().any(Partition::has_leader);
+        let can_stamp = node.partitions().iter().any(Partition::has_leader);
         if first.has_leader() || !can_stamp {
             let tried = match node.forward_to_leader(first, message, wanted.call).await {
                 Ok(Some(response)) => return Ok(Break(response)),
@@ -217,7 +216,8 @@ impl TopicHandler {
             }
         }
         pause_sync::compare(node, COMPARE_WITHIN.min(wanted.call.left() / 4)).await;
-        self.decide_alone(wanted).map(Continue)
+        let before = pause_sync::newest(node, wanted.namespace, wanted.topic)?;
+        Ok(Continue(Decision::Stamped(wanted.after(before, node.present()))))
     }
 
     /// Stores a new version of the settings in partition 0.
@@ -225,14 +225,9 @@ impl TopicHandler {
         let Wanted { namespace, topic, call, .. } = *wanted;
         let (at, known) = (At { partition: &first.replica()?, namespace, call }, self.node.pauses());
         pause_sync::compare(&self.node, COMPARE_WITHIN.min(call.left() / 4)).await;
-        let has_stamps = || first.writes_at() >= LEVEL_0_4;
-        if !has_stamps() && known.stamp(namespace, topic) > 0 {
-            // The other partitions have reached the level first, and would ignore a version without a stamp.
-            return self.decide_alone(wanted);
-        }
         let next = |before| {
             let SetPause { stamp, pause, .. } = wanted.after(before, at.partition.present());
-            (pause, if has_stamps() { stamp } else { 0 })
+            (pause, stamp)
         };
         let of_namespace = |stored: &Namespace| {
             let mut row = stored.clone();
@@ -251,12 +246,6 @@ impl TopicHandler {
             _ => self.decide_change(at, topic, 0, of_topic).await?,
         };
         Ok(Decision::Versioned(change))
-    }
-
-    /// Returns the pause or resume that follows the newest one that this node knows of.
-    fn decide_alone(&self, wanted: &Wanted<'_>) -> Result<Decision, Error> {
-        let before = pause_sync::newest(&self.node, wanted.namespace, wanted.topic)?;
-        Ok(Decision::Stamped(wanted.after(before, self.node.present())))
     }
 
     /// Gives a decision to every partition. Returns those that have not stored it in time.

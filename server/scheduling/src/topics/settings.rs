@@ -22,7 +22,6 @@ use scheduler::machine::check_new_topic;
 use scheduler::read;
 use scheduler::record::{self, Topic};
 use scheduler::reply::{Refusal, Reply};
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::{TopicHandler, pause};
 use crate::convert;
@@ -138,7 +137,7 @@ impl TopicHandler {
             });
             let (version, stored) = read.await?;
             let found = stored.as_ref().filter(|topic| !topic.deleted).map(|topic| topic.version);
-            if found.is_none() && meta.writes_at() >= LEVEL_0_4 {
+            if found.is_none() {
                 self.check_room(at, name).await?;
             }
             let found = found.unwrap_or(0);

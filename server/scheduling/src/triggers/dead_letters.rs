@@ -12,7 +12,6 @@ use scheduler::lane::{Generation, Position};
 use scheduler::read::{self, ListQuery};
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_4, LEVEL_PREVIOUS};
 
 use super::TriggerHandler;
 use super::by_time::{ROWS_MAX, Selection};
@@ -75,11 +74,10 @@ impl Anywhere<v1::ListDeadLettersRequest> for TriggerHandler {
                         position_of,
                     );
                     v.finish(())?;
-                    let level = if options_applied { LEVEL_0_4 } else { LEVEL_PREVIOUS };
                     let part = |page_size, page_token| {
                         let message =
                             v1::ListDeadLettersRequest { page_size, page_token, with_total: false, ..message.clone() };
-                        self.dead_letters_part(&selection, level, message, call)
+                        self.dead_letters_part(&selection, message, call)
                     };
                     fill(message.page_size, message.page_token.clone(), call, part).await?
                 }
@@ -113,11 +111,10 @@ fn select(v: &mut Violations, namespace: &str, topic: String, conditions: v1::De
 }
 
 impl TriggerHandler {
-    /// Returns the part of a page that is in the partition of its token. The request needs this feature level.
+    /// Returns the part of a page that is in the partition of its token.
     async fn dead_letters_part(
         &self,
         selection: &Selection,
-        level: u32,
         message: v1::ListDeadLettersRequest,
         call: Call,
     ) -> Result<Listed, Error> {
@@ -125,7 +122,6 @@ impl TriggerHandler {
         let page =
             Violations::check(|v| PageToken::parse(v, "page_token", &message.page_token, partitions, position_of))?;
         let partition = self.node.partition(page.partition)?;
-        self.node.check_builds(partition, level)?;
         if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok((answer.triggers, answer.next_page_token));
         }

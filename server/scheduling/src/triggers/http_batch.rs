@@ -10,7 +10,7 @@ use node::validate::Violations;
 use node::wire::trace::TraceParent;
 use prost::Name;
 use proto::v1;
-use protojson::{Error as JsonError, Payloads};
+use protojson::Error as JsonError;
 use rpc::Audited;
 use rpc::auth::caller::Caller;
 use rpc::http::exchange::{Deadline, REQUEST_ID};
@@ -52,7 +52,7 @@ async fn schedule(
     body: Json,
 ) -> Result<Answer, Problem> {
     use v1::batch_schedule_result::Result as Item;
-    let given = read_items::<v1::BatchScheduleRequest, v1::ScheduleRequest>(&body, &uri, api.payloads())?;
+    let given = read_items::<v1::BatchScheduleRequest, v1::ScheduleRequest>(&body, &uri)?;
     let (items, problems) = check_items(given, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchScheduleRequest { items };
     audit.begin_batch(&message, problems.iter().flatten().count()).await;
@@ -97,7 +97,7 @@ async fn cancel(
     body: Json,
 ) -> Result<Answer, Problem> {
     use v1::batch_cancel_result::Result as Item;
-    let given = read_items::<v1::BatchCancelRequest, v1::CancelRequest>(&body, &uri, api.payloads())?;
+    let given = read_items::<v1::BatchCancelRequest, v1::CancelRequest>(&body, &uri)?;
     let (items, problems) = check_items(given, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchCancelRequest { items };
     audit.begin_batch(&message, problems.iter().flatten().count()).await;
@@ -115,15 +115,11 @@ async fn cancel(
 }
 
 /// Reads a batch. An item that cannot be read does not fail the others.
-fn read_items<B: Name, I: Name + Default>(
-    body: &Json,
-    uri: &Uri,
-    payloads: Payloads,
-) -> Result<Vec<Result<I, JsonError>>, Problem> {
+fn read_items<B: Name, I: Name + Default>(body: &Json, uri: &Uri) -> Result<Vec<Result<I, JsonError>>, Problem> {
     if uri.query().is_some_and(|query| !query.is_empty()) {
         return Err(Problem::field("query", "expected no query parameters: put the fields into each item"));
     }
-    let items = protojson::items::<B, I>(&body.0, payloads)?;
+    let items = protojson::items::<B, I>(&body.0)?;
     Violations::check(|v| v.batch("items", items.len()))?;
     Ok(items)
 }

@@ -10,7 +10,6 @@ use rpc::calls::Anywhere;
 use rpc::response_size::{LISTED_BYTES_MAX, Room};
 use scheduler::command::Label;
 use scheduler::read::{self, Cursor, DeadLetterFilter, ListQuery};
-use scheduler::upgrade::{LEVEL_0_4, LEVEL_PREVIOUS};
 
 use super::TriggerHandler;
 use super::by_time::Selection;
@@ -87,7 +86,6 @@ impl TriggerHandler {
         let at = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, Cursor::from_bytes);
         v.finish(())?;
         let partition = self.node.partition(at.partition)?;
-        self.node.check_builds(partition, level_of(&query))?;
         if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok((answer.triggers, answer.next_page_token));
         }
@@ -140,12 +138,6 @@ pub(super) fn dead_letter_filter(v: &mut Violations, prefix: &str, filter: v1::D
         died_from: filter.died_from.map(|at| wire::moment_of(v, &format!("{prefix}died_from"), &at)),
         died_to: filter.died_to.map(|at| wire::moment_of(v, &format!("{prefix}died_to"), &at)),
     }
-}
-
-/// Returns the feature level that a query needs. An older node would ignore `blocked` and `dead_letters`, and select
-/// too much.
-pub(crate) fn level_of(query: &ListQuery) -> u32 {
-    if query.blocked || query.dead_letters.is_some() { LEVEL_0_4 } else { LEVEL_PREVIOUS }
 }
 
 /// The start of a page: a partition, and a cursor in it. It is opaque to clients.

@@ -7,7 +7,6 @@ use futures::future::join_all;
 use node::admission::Intake;
 use node::call::Call;
 use node::error::{Error, unexpected};
-use node::partition::commands::require_level;
 use node::partition::{Partition, Replica};
 use node::peers::topic_allowance::Denied;
 use node::validate::{DEFAULT_NAMESPACE, Violations};
@@ -21,7 +20,6 @@ use rpc::calls::{self, Answers, At, Lead};
 use scheduler::command::Kind;
 use scheduler::read;
 use scheduler::reply::{Outcome, Reply};
-use scheduler::upgrade::{LEVEL_0_4, LEVEL_PREVIOUS};
 use tonic::{Request, Response, Status};
 
 use super::TriggerHandler;
@@ -102,9 +100,7 @@ impl TriggerHandler {
             call.fill_traceparent(&mut item.traceparent);
             let (namespace, partition) = self.place_of(&item);
             let number = partition.number();
-            if let Err(error) =
-                denied.check(number, &item).and_then(|()| self.node.check_builds(partition, level_of(&item)))
-            {
+            if let Err(error) = denied.check(number, &item) {
                 results[place] = batch_item(Err(error));
                 continue;
             }
@@ -206,10 +202,6 @@ impl TriggerHandler {
 }
 
 impl Lead<v1::ScheduleRequest> for TriggerHandler {
-    fn level_needed(message: &v1::ScheduleRequest) -> u32 {
-        level_of(message)
-    }
-
     async fn lead(&self, at: At<'_>, mut message: v1::ScheduleRequest) -> Result<v1::ScheduleResponse, Error> {
         Denied::of(&self.node, at.call, std::slice::from_ref(&message))
             .await?
@@ -259,13 +251,8 @@ impl Lead<v1::RunNowRequest> for TriggerHandler {
 }
 
 impl Lead<v1::CloseChildrenRequest> for TriggerHandler {
-    fn level_needed(_: &v1::CloseChildrenRequest) -> u32 {
-        LEVEL_0_4
-    }
-
     async fn lead(&self, at: At<'_>, message: v1::CloseChildrenRequest) -> Result<v1::CloseChildrenResponse, Error> {
         let command = convert::close_children(message)?;
-        require_level(at.partition, LEVEL_0_4)?;
         match at.partition.decide(Kind::CloseChildren(command)).await? {
             Reply::Closed(counts) => Ok(v1::CloseChildrenResponse { child_counts: counts.map(wire::child_counts) }),
             other => Err(unexpected("CloseChildren", other)),
@@ -285,11 +272,6 @@ impl Lead<v1::GetRequest> for TriggerHandler {
         })?;
         Ok(v1::GetResponse { trigger: at.partition.shown(vec![view]).await.pop() })
     }
-}
-
-/// Returns the feature level that a request needs.
-pub(super) fn level_of(message: &v1::ScheduleRequest) -> u32 {
-    if message.has_links() { LEVEL_0_4 } else { LEVEL_PREVIOUS }
 }
 
 /// Converts the result of one item of a batch.

@@ -4,26 +4,15 @@ use node::admission::Intake;
 use node::error::{Error, unexpected};
 use node::wire;
 use proto::v1;
-use proto::v1::operation::Operation as Given;
 use proto::v1::operation_result::Result as Answer;
 use rpc::calls::{At, Lead};
 use scheduler::command::{Change, Kind, LocalTime, Operation, Transact};
 use scheduler::reply::Reply;
-use scheduler::upgrade::LEVEL_PREVIOUS;
 
-use super::service::level_of;
 use super::{TriggerHandler, propose};
 use crate::convert;
 
 impl Lead<v1::TransactRequest> for TriggerHandler {
-    fn level_needed(message: &v1::TransactRequest) -> u32 {
-        let levels = message.operations.iter().filter_map(|operation| match &operation.operation {
-            Some(Given::Schedule(request)) => Some(level_of(request)),
-            _ => None,
-        });
-        levels.max().unwrap_or(LEVEL_PREVIOUS)
-    }
-
     async fn lead(&self, at: At<'_>, mut message: v1::TransactRequest) -> Result<v1::TransactResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         let result = self.commit_transaction(at, convert::transact(message.clone(), self.node.zones())?).await;

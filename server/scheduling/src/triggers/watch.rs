@@ -23,7 +23,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::TriggerHandler;
-use super::list::{level_of, query_of};
+use super::list::query_of;
 use super::watch_reads::{Changes, ChangesQuery, GetQuery, KEPT_FOR, KeepQuery, ListPageQuery, Subject};
 
 pub use super::watch_reads::Place;
@@ -50,8 +50,7 @@ impl TriggerHandler {
             v.id("id", &message.id);
         }
         let filter = message.filter.unwrap_or_default();
-        let query = query_of(&mut v, namespace, filter.clone());
-        let (level, namespace) = (level_of(&query), query.namespace);
+        let namespace = query_of(&mut v, namespace, filter.clone()).namespace;
         let places = parse_cursor(&message.cursor);
         v.require(places.is_some(), "cursor", || "expected the cursor of an earlier event".into());
         v.finish(())?;
@@ -61,7 +60,6 @@ impl TriggerHandler {
             Some(id) => vec![self.node.partition_of(&namespace, id).clone()],
             None => self.node.partitions().to_vec(),
         };
-        partitions.iter().try_for_each(|partition| self.node.check_builds(partition, level))?;
         let mut places = places.unwrap_or_default();
         let may_be_stale = |(number, place): (&u32, &Place)| {
             let is_kept = |partition: &Partition| partition.complete().is_some_and(|it| it.feed().is_kept(place.index));

@@ -38,8 +38,8 @@ pub(super) fn of(finding: &Finding, is_sure: bool) -> String {
 /// Describes the absence of these partitions, or else of a node.
 pub(super) fn unavailable(partitions: &[usize]) -> String {
     match partitions {
-        [] => "a node is down or runs an earlier release, so recent speeds and failures are incomplete".to_owned(),
-        _ => format!("partitions {partitions:?} have no settled leader of this release, so their work is unknown"),
+        [] => "a node is down, so recent speeds and failures are incomplete".to_owned(),
+        _ => format!("partitions {partitions:?} have no settled leader, so their work is unknown"),
     }
 }
 

@@ -33,7 +33,6 @@ impl Anywhere<v1::ListLateRequest> for AdminHandler {
         };
         let others = asked.iter().filter(|member| member.node != me).map(|member| async move {
             let request = v1::ListLateRequest { node: member.node, limit };
-            // Release 0.3.0 has no query for this, so the request goes to the client port.
             let found = tokio::time::timeout(LATE_WITHIN, self.node.forward_to(&member.endpoint, &request, call)).await;
             let silent = |_| Err(Error::OutcomeUnknown { reason: format!("no answer within {LATE_WITHIN:?}") });
             (member.node, found.unwrap_or_else(silent))

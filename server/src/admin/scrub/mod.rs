@@ -23,7 +23,6 @@ use prost::Message;
 use proto::admin::v1::{ErasedData, ScrubRequest, ScrubResponse};
 use rpc::calls::{Anywhere, Served};
 use scheduler::time::{Delay, Timestamp};
-use scheduler::upgrade::LEVEL_0_4;
 
 use super::{AdminHandler, peak};
 use pending::Pending;
@@ -99,11 +98,7 @@ async fn survey(node: &Node, query: &Query, within: Duration) -> Vec<(u64, Repor
     let ask = |id: u64| async move {
         let asked = tokio::time::timeout(within, node.at_node(id, &node.partitions()[0], query.clone()));
         let report = if unreachable.contains(&id) { None } else { asked.await.ok().and_then(Result::ok) };
-        let unknown = match node.levels().of(id) {
-            Some(..LEVEL_0_4) => "it runs an older release",
-            _ => "it does not respond",
-        };
-        (id, report.unwrap_or_else(|| Report { unknown: unknown.into(), ..Report::default() }))
+        (id, report.unwrap_or_else(|| Report { unknown: "it does not respond".into(), ..Report::default() }))
     };
     join_all(node.raft().members().iter().map(|member| ask(member.node))).await
 }

@@ -67,12 +67,11 @@ impl Pending {
         if let Some(since) = first_after(scrubbed.files)?.into_iter().chain(abandoned).min() {
             self.partitions.push(Unscrubbed { partition: number, since, rows_since: first_after(scrubbed.rows)? });
         }
-        let may_lack_entries = is_behind || group.behind().is_some() || !group.is_led();
+        // Entries below level 4 record no erasures.
+        let may_lack_entries = level < LEVEL_0_4 || is_behind || group.behind().is_some() || !group.is_led();
         // The log of a replica that is behind may have rows that it has yet to apply.
-        if (level >= LEVEL_0_4 && !may_lack_entries) || (!is_behind && erasure::is_possible(&rows) == Ok(false)) {
+        if !may_lack_entries || (!is_behind && erasure::is_possible(&rows) == Ok(false)) {
             Ok(())
-        } else if level < LEVEL_0_4 {
-            Err("erasures are not recorded until all nodes are upgraded".into())
         } else {
             Err(format!("its replica of partition {number} may have missed an erasure"))
         }

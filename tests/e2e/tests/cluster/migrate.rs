@@ -152,11 +152,11 @@ async fn restart(cluster: &mut Cluster, load: &mut Load, id: u64, server: &str) 
 /// Waits until the console of a new node shows each screen whole, while nodes of the previous release lead partitions.
 async fn check_console(cluster: &Cluster, id: u64) {
     for (screen, text) in [
-        ("tonight", "upgraded"),
+        ("tonight", "Tonight"),
         ("topic?topic=t", "Executors"),
-        ("triggers?state=COMPLETED", "During an upgrade"),
-        ("dead-letters", "During an upgrade"),
-        ("campaigns", "An upgrade is in progress"),
+        ("triggers?state=COMPLETED", "earliest first"),
+        ("dead-letters", "earliest first"),
+        ("campaigns", "Campaign name"),
         ("attention", "Dead letters"),
     ] {
         let head = format!("GET /console/{screen} HTTP/1.0\r\nHost: localhost\r\nAccept-Language: en\r\n\r\n");
@@ -164,7 +164,8 @@ async fn check_console(cluster: &Cluster, id: u64) {
             let (mut stream, mut page) = (TcpStream::connect(cluster.node(id).client).await.unwrap(), String::new());
             stream.write_all(head.as_bytes()).await.unwrap();
             stream.read_to_string(&mut page).await.unwrap();
-            let is_whole = page.starts_with("HTTP/1.0 200") && !page.contains("data-failed");
+            let is_whole =
+                page.starts_with("HTTP/1.0 200") && !page.contains("data-failed") && !page.contains("not respond");
             if is_whole && page.contains(text) { Ok(()) } else { Err(page) }
         };
         until(screen, PATIENCE, shows).await.unwrap();
@@ -176,19 +177,15 @@ async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
     assert_eq!(upgraded_nodes(cluster).await, 0, "{RELEASED} must hold an older version");
     let released = first_program("bosingakd");
     let (old, new) = (released.to_str().unwrap(), "bosingakd");
+    let ids = cluster_ids(cluster).await;
+    assert!(ids.len() == 1 && !ids.contains(""), "{ids:?}");
     for (id, server) in [(1, new), (2, new), (3, new), (1, old), (4, new), (1, new)] {
-        assert_eq!(cluster_ids(cluster).await, BTreeSet::from([String::new()]), "an old node would not know the id");
         restart(cluster, load, id, server).await;
         if id == 2 {
             check_console(cluster, id).await;
         }
     }
-    let has_one_id = || async {
-        let ids = cluster_ids(cluster).await;
-        ids.first().filter(|id| ids.len() == 1 && id.len() == 16).cloned().ok_or(format!("{ids:?}"))
-    };
-    println!("the cluster got the id {}", until("one id on all nodes", PATIENCE, has_one_id).await.unwrap());
-    load.goes_on().await;
+    assert_eq!(cluster_ids(cluster).await, ids);
     assert_eq!(upgraded_nodes(cluster).await, cluster.ids().len());
     let is_at_new_level = || async {
         let status = cluster.status(1).await.map_err(|status| status.to_string())?;

@@ -169,11 +169,11 @@ async fn a_partition_that_was_frozen_during_a_pause_fires_nothing() {
     let options = Options { nodes: 4, partitions: 2, ..Options::default() }.with("cluster.replicas", "2");
     let mut scene = Scene::with(options.with("canary.interval", "'1s'")).await.unwrap();
     let partitions = async |scene: &Scene, node: u64| scene.cluster.status(node).await.unwrap().partitions;
-    let at_level_4 = || async {
+    let is_placed = || async {
         let all = partitions(&scene, 1).await;
-        if all.iter().all(|it| it.feature_level >= 4 && it.voters.len() == 2) { Ok(all) } else { Err(()) }
+        if all.iter().all(|it| it.voters.len() == 2) { Ok(all) } else { Err(()) }
     };
-    let all = wait::until("feature level 4", PATIENCE, at_level_4).await.unwrap();
+    let all = wait::until("two voters in each partition", PATIENCE, is_placed).await.unwrap();
     let (awake, frozen) = (all[0].voters[0], all[1].voters.clone());
     let due_ms = in_ms(10_000);
     schedule(&scene, "mail", 0..20, |_| due_ms).await;

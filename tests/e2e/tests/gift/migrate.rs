@@ -88,7 +88,7 @@ async fn gifts_of_the_release_are_prepared_and_sent_once_by_its_executor() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn erasures_of_the_release_are_unknown_during_an_upgrade_and_scrubbed_after_it() -> Result<()> {
+async fn erasures_of_the_release_are_listed_during_an_upgrade_and_scrubbed_after_it() -> Result<()> {
     let release = binary::released("bosingakd")?;
     let mut site = crate::scrub::Site::start(&release.to_string_lossy()).await?;
     site.run(0, "gift erase --sender erased --yes").await?;
@@ -96,18 +96,8 @@ async fn erasures_of_the_release_are_unknown_during_an_upgrade_and_scrubbed_afte
         site.cluster.terminate(node)?;
         site.cluster.spawn_build(node, "bosingakd")?;
         site.cluster.ready().await?;
-        if node == 1 && release != binary::find("bosingakd")? {
-            site.until_listed(&[(1, false, true), (2, false, true), (3, false, true)]).await?;
-            // A node that knows its leaders may still be catching up, which is an alarm.
-            let has_caught_up = || async {
-                let alarms = site.cluster.status(1).await.map_err(|error| error.to_string())?.alarms;
-                if alarms.is_empty() { Ok(()) } else { Err(format!("{alarms:?}")) }
-            };
-            wait::until("a status without alarms", PATIENCE, has_caught_up).await?;
-            assert!(site.run(0, "cluster status").await?.contains("runs an older release"));
-        }
+        site.until_listed(&[(1, true, false), (2, true, false), (3, true, false)]).await?;
     }
-    site.until_listed(&[(1, true, false), (2, true, false), (3, true, false)]).await?;
     site.assert_on_node(1, &crate::scrub::Place::Log);
     site.run(0, "cluster scrub").await?;
     site.assert_gone().await

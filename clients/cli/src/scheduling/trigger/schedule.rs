@@ -11,7 +11,7 @@ use prost::Name;
 use proto::v1::{
     IfExists, LatePolicy, Outcome, Priority, Receipt, ScheduleRequest, ScheduleResponse, TriggerState, When, when,
 };
-use protojson::{Document, Error as JsonError, Json, Member, Payloads};
+use protojson::{Document, Error as JsonError, Json, Member};
 
 use crate::common::context::Context;
 use crate::common::failure::Failure;
@@ -273,7 +273,7 @@ pub(super) fn read_timed<M: Name + Default>(
     let has_text = text_of(object, "payloadText")?.is_some();
     let is_left_out = |(name, value): &Member<'_>| has_text && name == "payload" && value.text() == Ok(Some("".into()));
     let members = object.without(&["at", "in"]).map_err(invalid)?.filter(|member| !is_left_out(member));
-    let mut request = protojson::read(members, Payloads::Exact).map_err(invalid)?;
+    let mut request = protojson::read(members).map_err(invalid)?;
     if let Some(when) = when {
         let before = when_of(&mut request).get_or_insert_default().when.replace(when.clone());
         if before.is_some_and(|before| before != when) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use proto::v1::operation::Operation as Kind;
 use proto::v1::operation_result::Result as Answer;
 use proto::v1::{IfExists, Operation, RescheduleRequest, ScheduleRequest, TransactRequest};
-use protojson::{Error as JsonError, Json, Payloads};
+use protojson::{Error as JsonError, Json};
 
 use super::schedule::{read_timed, sentence, warn_if_ended};
 use crate::common::context::Context;
@@ -90,7 +90,7 @@ fn split(text: &str) -> Result<(TransactRequest, Vec<Json<'_>>), JsonError> {
         [body] if body.is_object() && body.get("operations")?.is_some() => {
             let list = body.get("operations")?.filter(|list| list.is_list());
             let list = list.ok_or_else(|| JsonError::field("operations", "expected a list"))?;
-            Ok((protojson::read(body.without(&["operations"])?, Payloads::Exact)?, list.items()?.collect()))
+            Ok((protojson::read(body.without(&["operations"])?)?, list.items()?.collect()))
         }
         _ => Ok((TransactRequest::default(), values)),
     }
@@ -99,7 +99,7 @@ fn split(text: &str) -> Result<(TransactRequest, Vec<Json<'_>>), JsonError> {
 fn operation(value: Json<'_>) -> Result<Operation, String> {
     let (wrong, failed) = (|wrong: JsonError| wrong.to_string(), |failure: Failure| failure.message().to_owned());
     let others = value.without(&["schedule", "reschedule"]).map_err(wrong)?;
-    let other: Operation = protojson::read(others, Payloads::Exact).map_err(wrong)?;
+    let other: Operation = protojson::read(others).map_err(wrong)?;
     let mut kinds = Vec::from_iter(other.operation);
     if let Some(object) = value.get("schedule").map_err(wrong)? {
         kinds.push(Kind::Schedule(read_timed(object, |it: &mut ScheduleRequest| &mut it.when).map_err(failed)?));

@@ -1,7 +1,7 @@
 //! Gives an id to a running cluster that has none.
 //!
 //! The leader of partition 0 chooses it when every member has replied that it has none, and the others copy it from
-//! that leader. An older release does not reply so, which postpones the choice until all nodes are upgraded.
+//! that leader.
 //!
 //! Two leaders cannot choose different ids. A leader confirms its term after the last reply, and gives no usable reply
 //! itself from then until it has stored the id. So a later leader finds that id, unless its owner is no longer a

@@ -46,7 +46,7 @@ impl GiftHandler {
             },
         };
         let gift = found.ok_or_else(|| not_found(partition.number(), "gift"))?;
-        let without_provider = turn_request::without_provider(partition, &message, &gift);
+        let without_provider = turn_request::without_provider(&message, &gift);
         if let Some(channel) = turn_request::busy(&message, &gift, &without_provider) {
             let channel = convert::shown_channel(channel).into();
             return Ok(v1::BeginSendResponse { busy: true, channel, ..Default::default() });
@@ -71,7 +71,7 @@ impl GiftHandler {
                 expires_at: moments.expires_at,
                 remind_at: moments.remind_at.clone(),
                 turn: message.turn,
-                nonce: turn_request::nonce(partition, &message),
+                nonce: message.nonce,
                 without_provider: without_provider.iter().copied().map(i32::from).collect(),
             });
             partition.commit(namespace, command)

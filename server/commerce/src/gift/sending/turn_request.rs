@@ -3,10 +3,8 @@
 use domain::gift::{Gift, NextChannel, State};
 use domain::notification::Channel;
 use node::error::Error;
-use node::partition::Replica;
 use node::wire::channel_of;
 use proto::gift::v1::BeginSendRequest;
-use scheduler::upgrade::LEVEL_0_4;
 
 /// The maximum number of channels in each list of a request.
 const CHANNELS_MAX: usize = 8;
@@ -24,22 +22,17 @@ pub(crate) fn check(request: &BeginSendRequest) -> Result<(), Error> {
     }
 }
 
-/// Returns the channels that the turn passes over if it can. There are none below feature level 4.
+/// Returns the channels that the turn passes over if it can.
 ///
 /// A gift of a restored cluster keeps its last channels, because it may have been sent there and must not simply fail.
-pub(crate) fn without_provider(partition: &Replica, request: &BeginSendRequest, gift: &Gift) -> Vec<Channel> {
+pub(crate) fn without_provider(request: &BeginSendRequest, gift: &Gift) -> Vec<Channel> {
     let channels = unconfigured(request);
     let is_in_doubt = gift.restored_at != 0 && gift.next_channel(&channels).channel.is_none();
-    if is_in_doubt || partition.writes_at() < LEVEL_0_4 { Vec::new() } else { channels }
+    if is_in_doubt { Vec::new() } else { channels }
 }
 
 fn unconfigured(request: &BeginSendRequest) -> Vec<Channel> {
     request.without_provider.iter().map(|channel| channel_of(*channel)).collect()
-}
-
-/// Returns the nonce of the request, or 0 below feature level 4.
-pub(crate) fn nonce(partition: &Replica, request: &BeginSendRequest) -> u64 {
-    if partition.writes_at() < LEVEL_0_4 { 0 } else { request.nonce }
 }
 
 /// Returns the channel of the turn, if the executor has no capacity on it or leaves it to others. A stale `gift` can

@@ -123,7 +123,7 @@ impl GiftHandler {
         let (mut begin, mut asked) = (Vec::new(), Vec::new());
         for (at, (found, (_, item))) in gifts.iter().zip(&group.items).enumerate() {
             let Some((gift, Some(draw))) = found else { continue };
-            let without_provider = turn_request::without_provider(&group.partition, item, gift);
+            let without_provider = turn_request::without_provider(item, gift);
             let next = gift.next_channel(&without_provider);
             // The usual way handles all other cases. It also replaces a link that was prepared with another gift key.
             if let Some(channel) = next.channel
@@ -136,7 +136,7 @@ impl GiftHandler {
                 begin.push(Begin {
                     gift: gift.id.clone(),
                     version: gift.version,
-                    nonce: turn_request::nonce(&group.partition, item),
+                    nonce: item.nonce,
                     expires_at: moments.expires_at,
                     remind_at: moments.remind_at,
                     channel: if next.passed_over.is_empty() { 0 } else { channel.into() },

@@ -4,12 +4,10 @@ use domain::sale::{self, Kind, ReissueVoucher};
 use node::cluster::at::Query;
 use node::error::{Error, invalid, not_found};
 use node::partition::Replica;
-use node::partition::commands::require_level;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::auth::session_token::slot_of_id;
 use rpc::calls::{At, Lead};
-use scheduler::upgrade::LEVEL_0_4;
 
 use crate::sale::{SaleHandler, convert};
 
@@ -29,7 +27,6 @@ impl Lead<v1::ReissueVoucherRequest> for SaleHandler {
         });
         let request = v.request_id("request_id", &message.request_id);
         let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request })?;
-        require_level(at.partition, LEVEL_0_4)?;
         self.check_holder(at, &command).await?;
         let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
         let order = self.with_codes(at, vault, (&command.sale, &command.order), 1, reissue).await?.answer;

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use input::number::grouped;
 use proto::v1::{Campaign, CampaignTopic, ListCampaignsRequest};
 
-use crate::calls::reason;
 use crate::context::Cx;
 use crate::format::timestamp;
 use crate::view::{Answer, Block, Cell, Figure, Line, Link, Notice, Page, Section, Tone};
@@ -26,10 +25,7 @@ pub async fn show(cx: &Cx) -> Answer {
         page_token: cx.param("page").into(),
         ..Default::default()
     };
-    let mut found = match cx.call(request).await {
-        Err(error) if reason(&error) == "UPGRADE_UNFINISHED" => return Ok(cx.live(during_upgrade(cx))),
-        found => found?,
-    };
+    let mut found = cx.call(request).await?;
     let is_whole = found.next_page_token.is_empty() && !cx.has("page");
     if let [only] = &found.campaigns[..]
         && is_whole
@@ -80,16 +76,6 @@ fn list_page(cx: &Cx, results: Vec<Section>) -> Page {
         "import",
         &[],
     )])
-}
-
-fn during_upgrade(cx: &Cx) -> Page {
-    let text = cx.t(
-        "진행 상황은 업그레이드가 끝난 뒤에 예약한 작업부터 집계됩니다. 캠페인은 평소대로 발송됩니다.",
-        "Progress is counted for work that is scheduled after the upgrade has finished. Campaigns are sent as usual.",
-    );
-    let notice = Notice::new(Tone::Info, cx.t("업그레이드 중입니다", "An upgrade is in progress"), [text.to_owned()]);
-    let change = change_link(cx, cx.param("name"), cx.param("topic"));
-    list_page(cx, vec![Section::new("", vec![notice.into(), Block::links([change])]).live("campaigns")])
 }
 
 fn table(cx: &Cx, campaigns: &[Campaign]) -> Block {

@@ -210,13 +210,7 @@ pub async fn change(cx: &Cx) -> Answer {
             if gift.version != expected_version && gift.recipient.is_none_or(|recipient| recipient.phone != phone) {
                 return Err(changed_meanwhile(cx));
             }
-            if !cx.call(ResendGiftRequest { gift_id, phone, reason, ..Default::default() }).await?.corrected {
-                let why = cx.t(
-                    "업그레이드가 끝나지 않아 번호를 바꾸지 못했고, 링크를 이전 번호로 다시 보냈습니다.",
-                    "The upgrade is not finished, so the number is unchanged, and the link was resent to it.",
-                );
-                return Err(Error::invalid("request", why));
-            }
+            cx.call(ResendGiftRequest { gift_id, phone, reason, ..Default::default() }).await?;
             cx.t("번호를 바로잡았습니다.", "The number is corrected.")
         }
         "refund" => cx

@@ -9,7 +9,7 @@ use proto::sale::v1::{PutSaleRequest, Sale, SaleState};
 
 use super::sale_forms::{check_closing, check_period, get};
 use super::sale_settings::{Setting, item_name};
-use super::stale::{changed_meanwhile, stamp};
+use super::stale::stamp;
 use crate::calls::reason;
 use crate::context::Cx;
 use crate::failure::no_such;
@@ -57,9 +57,8 @@ fn conflict(cx: &Cx, sale: &Sale, setting: Setting) -> Option<String> {
 
 /// Returns the form. Edited fields keep their input, and the others show the sale as it is now.
 pub fn form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
-    // A node of release 0.3.0 requires the version.
-    let (version, item_id) = (sale.version.to_string(), item.map_or("", |at| &sale.items[at].id));
-    let hidden = [("id", &*sale.id), ("item", item_id), ("version", &version), (WAS_STATE, sale.state().as_str_name())];
+    let item_id = item.map_or("", |at| &sale.items[at].id);
+    let hidden = [("id", &*sale.id), ("item", item_id), (WAS_STATE, sale.state().as_str_name())];
     let (mut form, mut rare) = (cx.form("sale-edit", &hidden, cx.t("다음", "Continue")), Vec::new());
     for setting in Setting::all(sale, item) {
         let (field, now) = (setting.field(cx, sale), setting.typed(cx, sale));
@@ -93,10 +92,6 @@ pub async fn show(cx: &Cx) -> Answer {
 }
 
 pub async fn submit(cx: &Cx) -> Answer {
-    // A form from a node of release 0.3.0 does not show which fields were edited.
-    if !cx.has(WAS_STATE) {
-        return Err(changed_meanwhile(cx));
-    }
     let mut attempt = 1;
     loop {
         match apply(cx).await {
@@ -120,16 +115,8 @@ async fn apply(cx: &Cx) -> Answer {
         let (title, button) = (cx.t("변경 내용 확인", "Check the changes"), tr!(cx, "{id} 변경", "Change {id}"));
         return Ok(cx.confirmation(title, changes(cx, &before, &after, &changed), button));
     }
-    let request = PutSaleRequest { sale: Some(after.clone()), expected_version: before.version, ..Default::default() };
-    let stored = cx.call(request).await?.sale.unwrap_or_default();
-    // A leader of release 0.3.0 drops the settings that it does not know.
-    if let Some(lost) = changed.iter().find(|setting| setting.typed(cx, &stored) != setting.typed(cx, &after)) {
-        let text = cx.t(
-            "업그레이드가 끝나지 않아 이 설정은 저장되지 않았습니다.",
-            "This setting was not saved, because the upgrade is not finished.",
-        );
-        return Err(Error::invalid(lost.name(&after), text));
-    }
+    let request = PutSaleRequest { sale: Some(after), expected_version: before.version, ..Default::default() };
+    cx.call(request).await?;
     Ok(cx.done(cx.t("판매를 변경했습니다.", "The sale is changed."), "sale", &[("id", id)]))
 }
 

@@ -106,16 +106,8 @@ pub async fn create(cx: &Cx) -> Answer {
             tr!(cx, "{coupons} 만들기", "Create {coupons}"),
         ));
     }
-    let close_when_sold_out = sale.close_when_sold_out;
-    let stored = cx.call(PutSaleRequest { sale: Some(sale), create_only: true, ..Default::default() }).await?.sale;
-    let mut notice = tr!(cx, "{coupons}을 만들었습니다.", "Created {coupons}.");
-    // A leader of release 0.3.0 drops the setting.
-    if stored.is_some_and(|stored| stored.close_when_sold_out != close_when_sold_out) {
-        notice += cx.t(
-            " 업그레이드가 끝나지 않아 매진되어도 자동으로 종료되지 않습니다.",
-            " The sale will not close when it is sold out, because the upgrade is not finished.",
-        );
-    }
+    cx.call(PutSaleRequest { sale: Some(sale), create_only: true, ..Default::default() }).await?;
+    let notice = tr!(cx, "{coupons}을 만들었습니다.", "Created {coupons}.");
     Ok(cx.done(notice, "sale", &[("id", &id)]))
 }
 

@@ -23,7 +23,7 @@ const TOKEN_CHARS: usize = 24;
 pub struct Found {
     pub gifts: Vec<Gift>,
     pub orders: Vec<Order>,
-    /// A list had further pages, or a node could not search it.
+    /// A list had further pages, or the time ran out.
     pub is_partial: bool,
     /// The page token with which the search for a phone number or an e-mail address continues.
     pub next: String,
@@ -194,18 +194,16 @@ impl<'a> Search<'a> {
     }
 
     /// Makes a call. A text that cannot have this meaning is like one that is not found.
-    async fn ask<R: Request>(&mut self, request: R) -> Result<R::Response, Error> {
+    async fn ask<R: Request>(&self, request: R) -> Result<R::Response, Error> {
         let error = match self.cx.part(request).await {
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
         match reason(&error) {
             // A cluster without the gift key has no codes and no links.
-            "NOT_FOUND" | "INVALID_FIELD" | "NOT_CONFIGURED" => {}
-            "UPGRADE_UNFINISHED" => self.found.is_partial = true,
-            _ => return Err(error),
+            "NOT_FOUND" | "INVALID_FIELD" | "NOT_CONFIGURED" => Ok(Default::default()),
+            _ => Err(error),
         }
-        Ok(Default::default())
     }
 }
 

@@ -59,7 +59,7 @@ async fn pause_state(cx: &Cx) -> Result<(bool, String), Error> {
         pause_sync::compare(node, COMPARE_WITHIN)
     );
     let newest = pause_sync::newest(node, &namespace(cx), cx.param("topic"))?;
-    // Stamps are 0 until an upgrade has finished.
+    // A pause from before release 0.4.0 has the stamp 0.
     Ok((newest.pause.is_some(), format!("{}-{}", newest.stamp, newest.pause.map_or(0, |pause| pause.since))))
 }
 

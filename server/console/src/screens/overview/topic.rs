@@ -141,8 +141,8 @@ fn now(
     lines.extend(findings.into_iter().filter(|(kind, _)| !is_shown(kind)).map(|(_, line)| line));
     if is_partial {
         let text = cx.t(
-            "일부 노드가 응답하지 않았거나 아직 업그레이드되지 않아, 수치가 실제보다 낮을 수 있습니다.",
-            "A node did not respond or has not been upgraded, so the figures may be too low.",
+            "일부 노드가 응답하지 않아, 수치가 실제보다 낮을 수 있습니다.",
+            "A node did not respond, so the figures may be too low.",
         );
         lines.push(text.to_owned().into());
     }

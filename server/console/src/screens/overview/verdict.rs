@@ -192,8 +192,8 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
         ),
         Kind::Unavailable | Kind::Unspecified if topic.is_empty() => (
             cx.t(
-                "응답하지 않거나 아직 업그레이드되지 않은 노드가 있어 일부 작업을 확인할 수 없습니다.",
-                "Some work cannot be checked, because a node does not respond or has not been upgraded yet.",
+                "응답하지 않는 노드가 있어 일부 작업을 확인할 수 없습니다.",
+                "Some work cannot be checked, because a node does not respond.",
             )
             .to_owned(),
             cluster_link(cx),

@@ -52,7 +52,7 @@ fn change(cx: &Cx) -> Result<BulkChange, Error> {
         return Err(Error::invalid("by", cx.t("10년 이내로 입력하세요.", "Enter at most ten years.")));
     }
     let by = by.and_then(|by| by.try_into().ok());
-    // A leader of release 0.3.0 would ignore these conditions, but it rejects a state.
+    // Release 0.4.0 sends these states too, and the token of a preview is valid only with the same filter.
     let guard = filter.dead_letters.is_some().then_some(TriggerState::DeadLettered);
     filter.states = Vec::from_iter(guard.or(filter.blocked.then_some(TriggerState::Scheduled)).map(i32::from));
     Ok(BulkChange { action: *action as i32, filter: Some(filter), by, earlier: cx.param("action") == "earlier" })

@@ -3,7 +3,8 @@
 use input::number::grouped;
 use node::error::Error;
 use proto::v1::{
-    DeadLetterFilter, ErrorGroup, ListDeadLettersRequest, ListDeadLettersResponse, SummarizeDeadLettersRequest, Trigger,
+    DeadLetterFilter, ErrorGroup, ListDeadLettersRequest, ListDeadLettersResponse, ListOrder,
+    SummarizeDeadLettersRequest, Trigger,
 };
 
 use super::actions::Action;
@@ -49,14 +50,6 @@ async fn groups(cx: &Cx, wanted: &DeadLetterFilter) -> Section {
     };
     let summary = match cx.part(request).await {
         Ok(summary) => summary,
-        Err(error) if pager::needs_upgrade(&error) => {
-            let note = tr!(
-                cx,
-                "업그레이드가 끝나면 오류별로 묶어 표시합니다.",
-                "Errors are grouped once the upgrade is complete."
-            );
-            return Section::new(title, Vec::new()).note(note);
-        }
         Err(error) => return cx.section_or_error(title, Err(error)),
     };
     let row = |it: &ErrorGroup| {
@@ -101,7 +94,7 @@ async fn groups(cx: &Cx, wanted: &DeadLetterFilter) -> Section {
 
 async fn list(cx: &Cx, wanted: &DeadLetterFilter) -> Result<Section, Error> {
     let title = cx.t("결과", "Results");
-    let request = |Paging { page_token, page_size, order, with_total }| ListDeadLettersRequest {
+    let request = |Paging { page_token, page_size, with_total }| ListDeadLettersRequest {
         topic: filter::topic(cx),
         error_contains: wanted.error_contains.clone(),
         error_group: wanted.error_group.clone(),
@@ -109,15 +102,12 @@ async fn list(cx: &Cx, wanted: &DeadLetterFilter) -> Result<Section, Error> {
         died_to: wanted.died_to,
         page_token,
         page_size,
-        order: order.into(),
+        order: ListOrder::Time.into(),
         with_total,
         ..Default::default()
     };
     let parts = |page: ListDeadLettersResponse| (page.triggers, page.next_page_token, page.total);
-    let listed = match Listed::read(cx, request, parts).await {
-        Err(error) if pager::needs_upgrade(&error) => return Ok(cx.section_or_error(title, Err(error))),
-        listed => listed?,
-    };
+    let listed = Listed::read(cx, request, parts).await?;
     let row = |it: &Trigger| {
         let error = input::text::cut(&it.last_error, ERROR_CHARS_SHOWN).to_owned();
         let cells = [

@@ -43,20 +43,20 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
         params.retain(|(name, _)| *name != "state");
         params.push(("state", filter::OPEN));
     }
-    let request = |Paging { page_token, page_size, order, with_total }| {
-        let mut filter = wanted.clone();
-        if order == ListOrder::Time && filter.states().eq([TriggerState::DeadLettered]) {
-            // This leaves out the dropped ones.
-            filter.dead_letters.get_or_insert_default();
-        }
-        let (filter, order) = (Some(filter), order.into());
-        ListRequest { filter, page_token, page_size, order, with_total, ..Default::default() }
+    if wanted.states().eq([TriggerState::DeadLettered]) {
+        // This leaves out the dropped ones.
+        wanted.dead_letters.get_or_insert_default();
+    }
+    let request = |Paging { page_token, page_size, with_total }| ListRequest {
+        filter: Some(wanted.clone()),
+        page_token,
+        page_size,
+        order: ListOrder::Time.into(),
+        with_total,
+        ..Default::default()
     };
     let parts = |page: ListResponse| (page.triggers, page.next_page_token, page.total);
-    let listed = match Listed::read(cx, request, parts).await {
-        Err(error) if pager::needs_upgrade(&error) => return Ok(Some(cx.section_or_error(title, Err(error)))),
-        listed => listed?,
-    };
+    let listed = Listed::read(cx, request, parts).await?;
     let table = selected::offer(cx, "triggers", table(cx, &listed), &listed.triggers);
     let bulk = filter::bulk_link(cx, cx.t("이 조건으로 일괄 변경", "Change all that match"), &params);
     let section = Section::new(title, vec![table, pager::links(cx, &listed.next, &filter::PARAMS)]);

@@ -4,9 +4,8 @@ use std::sync::OnceLock;
 
 use node::error::Error;
 use proto::calls::Request;
-use proto::v1::{ListOrder, ListTotal, Trigger};
+use proto::v1::{ListTotal, Trigger};
 
-use crate::calls::reason;
 use crate::context::Cx;
 use crate::view::{Block, PAGE_SIZE};
 
@@ -16,7 +15,7 @@ pub const PARAMS: [&str; 2] = ["page", "before"];
 const TRAIL_MAX: usize = 20;
 /// The value of `before` for the first page, which has no token.
 const FIRST: &str = "first";
-/// The prefix of the tokens of a list in time order. A list that began in the other order continues in it.
+/// The prefix of page tokens, without which a node of release 0.4.0 would not continue in time order.
 const BY_TIME: &str = "time-";
 
 /// Returns the links to the first, the previous and the next page of the list with the parameters `filters`.
@@ -35,15 +34,10 @@ pub fn links(cx: &Cx, next: &str, filters: &[&str]) -> Block {
     ])
 }
 
-pub fn needs_upgrade(error: &Error) -> bool {
-    reason(error) == "UPGRADE_UNFINISHED"
-}
-
 /// The paging fields of a request for triggers.
 pub struct Paging {
     pub page_token: String,
     pub page_size: u32,
-    pub order: ListOrder,
     pub with_total: bool,
 }
 
@@ -51,42 +45,28 @@ pub struct Paging {
 pub struct Listed {
     pub triggers: Vec<Trigger>,
     pub next: String,
-    /// `None` if the list is in the order of its partitions.
-    total: Option<ListTotal>,
+    total: ListTotal,
 }
 
 impl Listed {
-    /// Reads the request's page in time order. During an upgrade, it reads one partition after another.
+    /// Reads the request's page. `request` must ask for the order by time.
     pub async fn read<R: Request>(
         cx: &Cx,
         request: impl Fn(Paging) -> R + Send + Sync,
         parts: impl Fn(R::Response) -> (Vec<Trigger>, String, Option<ListTotal>) + Send + Sync,
     ) -> Result<Listed, Error> {
-        let (token, total) = (cx.param("page"), OnceLock::new());
-        let read = |token: &str, order: ListOrder| {
-            let (request, parts, total) = (&request, &parts, &total);
-            let request = move |page_token, page_size| {
-                let with_total = order == ListOrder::Time && total.get().is_none();
-                request(Paging { page_token, page_size, order, with_total })
-            };
-            cx.list((token.to_owned(), PAGE_SIZE), request, move |response| {
-                let (triggers, next, counted) = parts(response);
-                total.get_or_init(|| counted);
-                (triggers, next)
-            })
+        let token = cx.param("page").trim_start_matches(BY_TIME).to_owned();
+        let total = OnceLock::new();
+        let request =
+            |page_token, page_size| request(Paging { page_token, page_size, with_total: total.get().is_none() });
+        let parts = |response| {
+            let (triggers, next, counted) = parts(response);
+            total.get_or_init(|| counted.unwrap_or_default());
+            (triggers, next)
         };
-        if token.is_empty() || token.starts_with(BY_TIME) {
-            match read(token.trim_start_matches(BY_TIME), ListOrder::Time).await {
-                Err(error) if token.is_empty() && needs_upgrade(&error) => {}
-                result => {
-                    let (triggers, next) = result?;
-                    let next = if next.is_empty() { next } else { format!("{BY_TIME}{next}") };
-                    return Ok(Listed { triggers, next, total: total.get().copied().flatten() });
-                }
-            }
-        }
-        let (triggers, next) = read(token, ListOrder::Unspecified).await?;
-        Ok(Listed { triggers, next, total: None })
+        let (triggers, next) = cx.list((token, PAGE_SIZE), request, parts).await?;
+        let next = if next.is_empty() { next } else { format!("{BY_TIME}{next}") };
+        Ok(Listed { triggers, next, total: total.into_inner().unwrap_or_default() })
     }
 
     /// Returns whether the whole list is empty.
@@ -94,17 +74,10 @@ impl Listed {
         self.triggers.is_empty() && self.next.is_empty() && !cx.has("page")
     }
 
-    /// Returns the length of the whole list, or why it is unknown.
+    /// Returns the length of the whole list.
     pub fn note(&self, cx: &Cx) -> String {
-        let Some(total) = self.total else {
-            return tr!(
-                cx,
-                "업그레이드 중에는 파티션별로 읽으므로, 다음 페이지에 더 이른 트리거가 있을 수 있습니다.",
-                "During an upgrade, partitions are read one by one, so a later page may have earlier triggers."
-            );
-        };
-        let count = cx.triggers(total.count.max(self.triggers.len() as u64));
-        match total.at_least {
+        let count = cx.triggers(self.total.count.max(self.triggers.len() as u64));
+        match self.total.at_least {
             true => tr!(cx, "{count} 이상 (끝까지 세지 않음)", "At least {count}; the rest were not counted"),
             false => tr!(cx, "{count}, 시간순", "{count}, earliest first"),
         }

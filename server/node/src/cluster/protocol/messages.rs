@@ -55,7 +55,8 @@ pub struct Report {
     /// The copies that it makes as a leader.
     #[prost(message, repeated, tag = "75")]
     pub copies: Vec<proto::admin::v1::ReplicaCopy>,
-    /// Its free disk space above `storage.free_space_min`. Release 0.3.0 does not report it.
+    /// Its free disk space above `storage.free_space_min`. It is sent even if it is 0, because release
+    /// 0.4.0 takes its absence for unlimited space.
     #[prost(uint64, optional, tag = "76")]
     pub spare_bytes: Option<u64>,
     /// The size on disk of its replica of each partition.
@@ -90,7 +91,7 @@ pub struct ReplicaReport {
     pub voters: Vec<u64>,
     #[prost(uint64, repeated, tag = "8")]
     pub learners: Vec<u64>,
-    /// See [`raft::Group::behind`]. Release 0.3.0 never sets it.
+    /// See [`raft::Group::behind`].
     #[prost(uint64, optional, tag = "65")]
     pub behind: Option<u64>,
 }

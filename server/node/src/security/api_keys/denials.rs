@@ -4,7 +4,7 @@
 
 use serde::Deserialize;
 
-use super::{Keys, Role};
+use super::Role;
 
 /// A right that a key has unless its field `deny` lists it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -34,34 +34,4 @@ pub(super) fn check(role: Role, mut denied: Vec<Right>) -> Result<Vec<Right>, St
     denied.sort();
     denied.dedup();
     Ok(denied)
-}
-
-impl Keys {
-    /// Returns a warning if a key has denials that a node of 0.3.0 cannot read. Its keys file would still look equal.
-    pub(crate) fn denial_warning(&self, has_previous_release: bool) -> Option<String> {
-        let has_denials = self.file()?.keys.values().any(|key| !key.denied.is_empty());
-        (has_denials && has_previous_release).then(|| {
-            "api.keys_file has a key with `deny`, but a node still runs 0.3.0. That node rejects such a file, keeps \
-             its previous keys with all their rights, and cannot start again. Upgrade it"
-                .into()
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn denials_are_reported_until_all_nodes_can_read_them() {
-        let warning = |rest: &str, has_previous_release| {
-            let (secret, hash) = ("n".repeat(32), "a".repeat(64));
-            let file = tempfile::NamedTempFile::new().expect("a file");
-            let row = format!("id = 'kim'\nsha256 = '{hash}'\nrole = 'support'\n{rest}");
-            std::fs::write(&file, format!("node_secrets = ['{secret}']\n[[keys]]\n{row}")).expect("written");
-            Keys::open(Some(file.path())).expect("valid").denial_warning(has_previous_release)
-        };
-        assert!(warning("deny = ['full-data']", true).is_some());
-        assert_eq!((warning("deny = ['full-data']", false), warning("", true)), (None, None));
-    }
 }

@@ -135,7 +135,7 @@ async fn answer(
     if token.is_some() && query.extract_if(.., |(name, _)| name == "token").count() > 1 {
         return Err(JsonError::twice("token").into());
     }
-    let mut request = request::build(call, &names, query, &body, api.payloads())?;
+    let mut request = request::build(call, &names, query, &body)?;
     if let Some(token) = token {
         // Set it last, so that no other part of the request can replace the token that passed authentication.
         request.set_text("token", &token);

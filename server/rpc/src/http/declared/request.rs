@@ -5,33 +5,27 @@ use std::collections::BTreeSet;
 
 use proto::calls::Call;
 use protojson::prost_reflect::{Kind, MessageDescriptor};
-use protojson::{Document, Encoded, Error as JsonError, Json, Member, Payloads, called};
+use protojson::{Document, Encoded, Error as JsonError, Json, Member, called};
 
 use super::{Names, fields_in_path, inner, name_in_path, over_http, route, unreadable};
 use crate::http::Problem;
 use crate::http::json::check_as_in_path;
 
 /// Builds the message. A field that several parts of the request give must have the same value in all of them.
-pub(super) fn build(
-    call: &Call,
-    names: &Names,
-    query: Vec<(String, String)>,
-    body: &str,
-    payloads: Payloads,
-) -> Result<Encoded, Problem> {
+pub(super) fn build(call: &Call, names: &Names, query: Vec<(String, String)>, body: &str) -> Result<Encoded, Problem> {
     let (descriptor, body) = (protojson::describe(call.request)?, Document::parse(body)?);
     let query = parameters(call, &descriptor, query)?;
     let query = query.iter().map(|(name, value)| (Cow::from(name), value.json()));
     let (mut request, mut record) = match inner(&descriptor, call.body) {
-        None => (Encoded::read(call.request, body.json().members()?.chain(query), payloads)?, None),
+        None => (Encoded::read(call.request, body.json().members()?.chain(query))?, None),
         Some(of_record) => {
             // The body may mix fields of the request, such as expectedVersion, with those of its record.
             let is_beside = |(name, _): &Member<'_>| {
                 called(&of_record, name).is_none() && name != call.body && called(&descriptor, name).is_some()
             };
             let members = unwrapped(call, &descriptor, &of_record, body.json())?;
-            let request = Encoded::read(call.request, members.clone().filter(is_beside).chain(query), payloads)?;
-            let record = Encoded::read(of_record.full_name(), members.filter(|member| !is_beside(member)), payloads)?;
+            let request = Encoded::read(call.request, members.clone().filter(is_beside).chain(query))?;
+            let record = Encoded::read(of_record.full_name(), members.filter(|member| !is_beside(member)))?;
             (request, Some(record))
         }
     };
