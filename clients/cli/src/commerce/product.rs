@@ -5,7 +5,7 @@ use proto::product::v1::{CodeForm, GetProductRequest, ListProductsRequest, Produ
 
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
-use crate::common::failure::{Failure, UPGRADE};
+use crate::common::failure::Failure;
 use crate::common::omissions::{self, Omission, Rules};
 use crate::common::plural::plural;
 use crate::common::table::{Table, clean, cut};
@@ -90,7 +90,7 @@ pub enum Form {
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::Put(options) => {
-            let (topic, confirm) = (options.topic.clone(), options.confirm);
+            let confirm = options.confirm;
             let get = GetProductRequest { id: options.id.clone(), ..Default::default() };
             let mut request = request(*options);
             let stored = omissions::stored(context.client.get_product(get).await)?;
@@ -104,11 +104,6 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             request.expected_version = dropped.expected_version(request.expected_version, version);
             let product = context.client.put_product(request).await?;
             dropped.warn(context.out.format);
-            if product.topic != topic {
-                return Err(
-                    Failure::error("the server ignored --topic, and stored the product without it").or_hint(UPGRADE)
-                );
-            }
             let (id, version) = (clean(&product.id), product.version);
             let sale = if product.on_sale { "on sale" } else { "not on sale" };
             let price = money::price(product.price_won);

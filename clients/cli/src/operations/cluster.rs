@@ -135,10 +135,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
         Verb::TransferLeader { partition, to } => {
             let answer = client.transfer_leader(TransferLeaderRequest { partition, to }).await?;
-            let duration = match answer.pinned {
-                true => format!("it is pinned there until `bosingak cluster unpin-leader {partition}`"),
-                false => "the balancer may move it back until all nodes are upgraded".to_owned(),
-            };
+            let duration = format!("it is pinned there until `bosingak cluster unpin-leader {partition}`");
             let (leader, term) = (answer.leader, answer.term);
             let text = format!("partition {partition} is led by node {leader} in term {term}; {duration}");
             context.out.print(&answer, &text)?;

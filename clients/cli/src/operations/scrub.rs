@@ -8,9 +8,6 @@ use crate::common::output::remark;
 use crate::common::table::clean;
 use crate::common::timestamp;
 
-/// The lowest feature level of a node that reports erased data.
-const LEVEL_REPORTING: u32 = 4;
-
 pub async fn run(context: &mut Context) -> Result<u8, Failure> {
     let (client, mut request, mut shown) = (context.patient(), ScrubRequest::default(), Vec::new());
     let answer = loop {
@@ -33,9 +30,6 @@ pub async fn run(context: &mut Context) -> Result<u8, Failure> {
 }
 
 pub fn of_status(status: &StatusResponse) -> Vec<String> {
-    if status.nodes.iter().any(|node| node.node == status.node && (1..LEVEL_REPORTING).contains(&node.feature_level)) {
-        return vec![format!("erased data on disk is unknown: node {} runs an older release", status.node)];
-    }
     let of_node = |node: &ErasedData| {
         describe(node, &format!("will remove erased data from its disk by {}", timestamp::show(node.deadline)))
     };

@@ -14,7 +14,7 @@ use tonic::Code;
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::duration;
-use crate::common::failure::{Failure, UPGRADE};
+use crate::common::failure::Failure;
 use crate::common::output::{remark, warn};
 use crate::common::plural::plural;
 use crate::common::table::{Table, clean};
@@ -106,12 +106,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Get { name } => client.get_topic(GetTopicRequest { name, ..Default::default() }).await?,
         Verb::Update(update) => {
             let target = update.target.map(duration::proto);
-            let limits_run_time = update.max_run_time.is_some_and(|limit| !limit.is_zero());
             let topic = client.update_topic(update.request()).await?;
-            // Servers before 0.3.0 ignore the field.
-            if limits_run_time && topic.limits.unwrap_or_default().max_run_time.is_none() {
-                return Err(Failure::error("the server has ignored --max-run-time").or_hint(UPGRADE));
-            }
             let request = SetTopicTargetRequest { name: topic.name.clone(), target, ..Default::default() };
             if target.is_some() { client.send(request).await?.topic.unwrap_or_default() } else { topic }
         }

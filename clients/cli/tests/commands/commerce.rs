@@ -22,25 +22,6 @@ fn an_operator_cannot_move_money_without_an_id() {
 }
 
 #[test]
-fn options_of_sales_are_not_sent_to_a_node_that_would_ignore_them() {
-    let put = "sale put old --item a --stock 1 --opens 2027-01-01T00:00:00Z --closes 2028-01-01T00:00:00Z --yes";
-    for (line, is_rejected) in [
-        ("order cancel old order-1 --expect 500", true),
-        ("order cancel old order-1", false),
-        ("sale refund-all old --item coffee --yes", true),
-        ("sale update old --item tea --approval-topic check", true),
-        ("sale update old --item tea --stock 9", false),
-        (&format!("{put} --create-only"), true),
-        (&format!("{put} --fee 100"), true),
-        (put, false),
-    ] {
-        let output = run(&line.split(' ').collect::<Vec<_>>());
-        assert_eq!(output.status.code(), Some(is_rejected.into()), "{line}: {output:?}");
-        assert_eq!(text(&output.stderr).contains("the server would ignore"), is_rejected, "{line}: {output:?}");
-    }
-}
-
-#[test]
 fn a_payment_without_a_result_is_not_reported_as_a_plain_success() {
     let output = run(&["order", "pay", "noon", "order-1", "--payment-key", "slow", "--amount", "4500"]);
     assert!(text(&output.stderr).starts_with("warning: the payment has no result yet"), "{output:?}");

@@ -1,7 +1,6 @@
 //! `bosingak gift find`, `resend` and `refund`: the commands of customer support.
 
 use clap::Args;
-use client::{Client, Error};
 use proto::gift::v1::{FindGiftsRequest, RefundGiftRequest, ResendGiftRequest};
 
 use super::{decided, show};
@@ -59,9 +58,6 @@ pub async fn find(context: &mut Context, FindOptions { phone, limit }: FindOptio
 pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8, Failure> {
     let ResendOptions { id, phone, reason, request_id } = options;
     let corrects = phone.is_some();
-    if corrects {
-        require_corrections(&context.client, &id).await?;
-    }
     let [phone, reason, request_id] = [phone, reason, request_id].map(Option::unwrap_or_default);
     let request = ResendGiftRequest { gift_id: id.clone(), request_id, phone, reason, ..Default::default() };
     let answer = context.client.resend_gift(request).await?;
@@ -77,20 +73,6 @@ pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8,
     };
     context.out.print(&answer, &format!("the link of {} {what}{}", clean(&id), decided(answer.receipt)))?;
     Ok(0)
-}
-
-/// Fails if the gift's leader is of release 0.3.0, which would ignore the number and resend the link to the stranger.
-///
-/// Every node rejects the probe: a newer one for its number, and such a node for its request id.
-async fn require_corrections(client: &Client, id: &str) -> Result<(), Failure> {
-    let (phone, request_id) = ("probe".to_owned(), "x".repeat(129));
-    match client.resend_gift(ResendGiftRequest { gift_id: id.into(), request_id, phone, ..Default::default() }).await {
-        Err(Error::Refused(refusal)) if refusal.fields.iter().any(|one| one.field == "request_id") => {
-            Err(Failure::error("the server would ignore --phone; nothing was sent").or_hint(UPGRADE))
-        }
-        Err(Error::Refused(refusal)) if refusal.fields.iter().any(|one| one.field == "phone") => Ok(()),
-        other => Ok(other.map(drop)?),
-    }
 }
 
 pub async fn refund(context: &mut Context, options: RefundOptions) -> Result<u8, Failure> {

@@ -1,6 +1,5 @@
 //! `bosingak sale`: creates, changes and shows sales.
 
-mod compatibility;
 mod export;
 pub mod line;
 mod omissions;

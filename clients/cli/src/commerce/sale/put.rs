@@ -6,10 +6,9 @@ use clap::Args;
 use client::Reason;
 use proto::sale::v1::{Item, PutSaleRequest, Sale};
 
-use super::compatibility;
 use super::omissions::{Given, find};
 use super::settings::{ItemOptions, SaleOptions};
-use super::update::{check_stored, warn_if_reopened};
+use super::update::warn_if_reopened;
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
@@ -64,15 +63,11 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
         let hint = format!("{update}, or the same with --yes to remove them");
         return Err(Failure::usage("--yes", message, hint));
     }
-    if create_only {
-        compatibility::require(&context.client, &sale.id, "--create-only").await?;
-    } else {
+    if !create_only {
         super::postponement::ask(Confirm::new(yes), context.out.format, &before, &sale)?;
-        compatibility::require_for_settings(&context.client, &before, &sale).await?;
     }
-    let request = PutSaleRequest { sale: Some(sale.clone()), expected_version, create_only, ..Default::default() };
+    let request = PutSaleRequest { sale: Some(sale), expected_version, create_only, ..Default::default() };
     let after = context.client.send(request).await?.sale.unwrap_or_default();
-    check_stored(&sale, &after)?;
     dropped.warn(context.out.format);
     warn_if_reopened(context, &before, &after);
     Ok(after)

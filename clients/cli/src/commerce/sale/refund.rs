@@ -6,7 +6,7 @@ use clap::Args;
 use proto::payment::v1::{GetPaymentRequest, RefundObstacle};
 use proto::sale::v1::{CancelOrderRequest, Order, QuoteCancelRequest, RefundOrderRequest};
 
-use super::{compatibility, order};
+use super::order;
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
@@ -78,9 +78,6 @@ pub struct RefundOptions {
 
 pub(super) async fn cancel(context: &Context, options: CancelOptions) -> Result<Order, Failure> {
     let Cancellation { sale, id, units, seats, vouchers, in_full } = options.cancellation;
-    if options.expect.is_some() {
-        compatibility::require(&context.client, &sale, "--expect").await?;
-    }
     let request = CancelOrderRequest {
         sale_id: sale,
         order_id: id,

@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt};
 use proto::sale::v1::{CancelOrderRequest, Order, OrderState, Sale, Voucher, VoucherState};
 
 use super::order::is_used;
-use super::{compatibility, update};
+use super::update;
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
@@ -52,7 +52,6 @@ struct Preview {
     total: Total,
     /// The number of used vouchers that it would revoke.
     used: usize,
-    has_spent_card: bool,
 }
 
 pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
@@ -66,10 +65,7 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
     if let Some(show) = partly_covered_show(&sale, &items) {
         warn(context.out.format, &format!("the show has other items too; --show {show} covers them all"));
     }
-    let Preview { total: Total { orders, refund_won }, used, has_spent_card } = preview(client, &id, &items).await?;
-    if has_spent_card {
-        compatibility::require(client, &id, "what was spent of gift cards, and refund that too").await?;
-    }
+    let Preview { total: Total { orders, refund_won }, used } = preview(client, &id, &items).await?;
     let sum = money::price(refund_won);
     let (orders, used) = (plural(orders, "order"), plural(used, "used voucher"));
     confirm.ask(&format!("cancelling all {orders} of {names}, with {used}, and refunding {sum}"))?;
@@ -108,7 +104,6 @@ async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<Previe
             preview.total.orders += 1;
             preview.total.refund_won += full_refund(order);
             preview.used += valid_vouchers(order).filter(|voucher| is_used(voucher)).count();
-            preview.has_spent_card |= has_spent_card(order);
         }
     }
     Ok(preview)
@@ -141,9 +136,7 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &st
 
 async fn cancel(client: &Client, orders: Vec<Order>, reason: &str, total: &mut Total) -> Result<(), client::Error> {
     let calls = futures::stream::iter(orders).map(|order| async move {
-        // Before feature level 3 the server would refund the spent part of a gift card too. It rejects this field then.
         let request = CancelOrderRequest {
-            expected_refund_won: has_spent_card(&order).then(|| full_refund(&order)),
             sale_id: order.sale_id,
             order_id: order.id,
             in_full: true,
@@ -176,10 +169,6 @@ fn is_to_cancel(order: &Order, items: &[String]) -> bool {
 
 fn valid_vouchers(order: &Order) -> impl Iterator<Item = &Voucher> {
     order.vouchers.iter().filter(|voucher| voucher.state() != VoucherState::Revoked)
-}
-
-fn has_spent_card(order: &Order) -> bool {
-    valid_vouchers(order).any(|voucher| voucher.balance_won < voucher.value_won)
 }
 
 /// Returns the refund of a cancellation in full, which saves a call of QuoteCancel for every order.

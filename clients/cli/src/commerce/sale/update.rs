@@ -4,11 +4,11 @@ use clap::{Args, ValueEnum};
 use client::{Client, Reason};
 use proto::sale::v1::{Item, PutSaleRequest, Sale, SaleState};
 
+use super::postponement;
 use super::settings::{ItemOptions, SaleOptions};
-use super::{compatibility, postponement};
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
-use crate::common::failure::{Failure, UPGRADE};
+use crate::common::failure::Failure;
 use crate::common::output::warn;
 use crate::common::table::clean;
 use crate::common::timestamp;
@@ -98,35 +98,15 @@ pub(super) async fn change(
         if sale == before {
             return Ok((before, sale));
         }
-        compatibility::require_for_settings(client, &before, &sale).await?;
         attempts += 1;
-        let request =
-            PutSaleRequest { expected_version: before.version, sale: Some(sale.clone()), ..Default::default() };
+        let request = PutSaleRequest { expected_version: before.version, sale: Some(sale), ..Default::default() };
         let may_retry =
             |error: &client::Error| error.is_retryable() || error.reason() == Some(&Reason::VersionMismatch);
         match client.send(request).await {
             Err(error) if attempts < ATTEMPTS_MAX && may_retry(&error) => {}
-            answer => {
-                let after = answer?.sale.unwrap_or_default();
-                return check_stored(&sale, &after).map(|()| (before, after));
-            }
+            answer => return Ok((before, answer?.sale.unwrap_or_default())),
         }
     }
-}
-
-/// Fails if a node of release 0.3.0, which ignores fields that it does not know, has dropped settings.
-pub(super) fn check_stored(sent: &Sale, stored: &Sale) -> Result<(), Failure> {
-    let has_new_settings = |sale: &Sale| {
-        sale.close_when_sold_out
-            || !sale.rejection_topic.is_empty()
-            || sale.line.as_ref().is_some_and(|line| line.rejoin_max > 0 || line.restrict_reads)
-            || sale.items.iter().any(|item| !item.description.trim().is_empty() || item.duration.is_some())
-    };
-    if has_new_settings(sent) && !has_new_settings(stored) {
-        let message = "the server ignored the settings that release 0.4.0 adds, and stored the others";
-        return Err(Failure::error(message).or_hint(UPGRADE));
-    }
-    Ok(())
 }
 
 /// Prints the server's warnings about a change, and warns if it has reopened the sale.
@@ -298,8 +278,6 @@ mod tests {
     fn a_setting_that_would_have_no_effect_is_an_error() {
         let failure = updated("--remove line --line-rejoin 1").expect_err("no line");
         assert!(failure.message().starts_with("--line-rejoin"), "{}", failure.message());
-        let sent = Sale { close_when_sold_out: true, ..Sale::default() };
-        assert!(check_stored(&sent, &sent).is_ok() && check_stored(&sent, &Sale::default()).is_err());
     }
 
     #[test]

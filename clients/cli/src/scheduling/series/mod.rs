@@ -12,7 +12,7 @@ use proto::series::v1::{
 };
 
 use crate::common::context::Context;
-use crate::common::failure::{CONFLICT, Failure, UPGRADE};
+use crate::common::failure::{CONFLICT, Failure};
 use crate::common::plural::plural;
 use crate::common::table::clean;
 use crate::common::{omissions, paging};
@@ -102,13 +102,11 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::Preview(options) => {
             let request = options.request();
-            check_support(&client, request.series.as_ref()).await?;
             show::preview(&mut context.out, &client.send(request).await?)?;
         }
         Verb::Put(options) => {
             let confirm = options.confirm;
             let mut request = options.request()?;
-            check_support(&client, request.series.as_ref()).await?;
             let (omitted, version) = omitted::read(&client, request.series.clone().unwrap_or_default()).await?;
             let dropped =
                 omissions::ask(confirm, context.out.format, &omitted, "the same with the options of these settings")?;
@@ -150,20 +148,6 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Rejects fields that a server before 0.3.0 would ignore. Such a server reports no epoch.
-async fn check_support(client: &client::Client, series: Option<&Series>) -> Result<(), Failure> {
-    let has_new_fields = series.is_some_and(|series| series.cron_dialect != 0 || has_days_off(series));
-    if has_new_fields && client.leaders().await?.epoch.is_none() {
-        let error = "the server does not support --dialect, --calendar, --day-off and --weekend";
-        return Err(Failure::error(error).or_hint(UPGRADE));
-    }
-    Ok(())
-}
-
-fn has_days_off(series: &Series) -> bool {
-    series.day_off != 0 || !series.calendars.is_empty() || !series.weekend.is_empty()
-}
-
 async fn run_now(context: &mut Context, id: String, request_id: String) -> Result<u8, Failure> {
     let request = RunSeriesNowRequest { id: id.clone(), request_id, ..Default::default() };
     let answer = context.client.run_series_now(request).await?;
@@ -179,10 +163,6 @@ async fn run_now(context: &mut Context, id: String, request_id: String) -> Resul
 }
 
 async fn delete(context: &mut Context, id: String, abort_pending: bool) -> Result<(), Failure> {
-    // Servers before 0.3.0 would ignore the field and report success. They also report no epoch.
-    if abort_pending && context.client.leaders().await?.epoch.is_none() {
-        return Err(Failure::error("the server does not support --abort-pending; nothing was deleted").or_hint(UPGRADE));
-    }
     let request = DeleteSeriesRequest { id: id.clone(), abort_pending, ..Default::default() };
     let answer = context.client.delete_series(request).await?;
     let mut text = if answer.deleted { format!("{id} is deleted") } else { format!("there is no series {id}") };

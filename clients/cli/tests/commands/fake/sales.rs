@@ -133,11 +133,6 @@ impl SaleService for Fake {
     }
 
     async fn list_orders(&self, request: Request<ListOrdersRequest>) -> Answer<ListOrdersResponse> {
-        if request.get_ref().sale_id == "old" {
-            let vouchers = vec![Voucher { value_won: 500, balance_won: 100, ..Voucher::default() }];
-            let spent = Order { state: OrderState::Completed.into(), vouchers, ..order("order-1") };
-            return ok(ListOrdersResponse { orders: vec![spent], next_page_token: String::new() });
-        }
         let first = request.into_inner().page_token.is_empty();
         let (id, next_page_token) = if first { ("order-1", "more".to_owned()) } else { ("order-2", String::new()) };
         ok(ListOrdersResponse { orders: vec![order(id)], next_page_token })
@@ -161,11 +156,7 @@ impl SaleService for Fake {
         ok(ListShowsResponse { title: "Tour \u{1b}[31m".into(), shows: vec![show] })
     }
 
-    async fn quote_cancel(&self, request: Request<QuoteCancelRequest>) -> Answer<QuoteCancelResponse> {
-        // The sale "old" is on a node of release 0.2.0.
-        if request.into_inner().sale_id == "old" {
-            return Err(tonic::Status::unimplemented(""));
-        }
+    async fn quote_cancel(&self, _: Request<QuoteCancelRequest>) -> Answer<QuoteCancelResponse> {
         ok(QuoteCancelResponse { refund_won: 4_000, fee_won: 500, vouchers: vec![1], ..Default::default() })
     }
 
