@@ -6,7 +6,7 @@ use domain::payment::Outcome;
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use prost::Message;
-use scheduler::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4};
 
 use crate::support;
 use crate::world::*;
@@ -38,7 +38,7 @@ fn resolve_send(found: Found) -> Kind {
 /// Fails if no delivery check runs, its result is ignored, or an undelivered gift is not marked for review.
 #[test]
 fn an_undelivered_message_uses_the_next_channel_and_then_needs_manual_review() {
-    let mut world = taken_for(LEVEL_0_2, mistyped());
+    let mut world = taken_for(FEATURE_LEVEL, mistyped());
     for (failed, next) in [(Channel::Kakao, Some(Channel::Sms)), (Channel::Sms, None)] {
         let taken_at = world.now;
         let find = world.wait_for(Purpose::Find);
@@ -59,13 +59,20 @@ fn an_undelivered_message_uses_the_next_channel_and_then_needs_manual_review() {
 }
 
 #[test]
-fn a_gift_that_arrived_or_ended_is_unchanged() {
-    let mut world = taken_for(LEVEL_0_2, friend());
-    let (find, before) = (world.wait_for(Purpose::Find), world.gift("g1"));
-    world.done(&find, Some(resolve_send(Found::Sent)));
-    assert_eq!((world.gift("g1"), world.told()), (before, vec![]));
+fn a_gift_that_arrived_or_ended_needs_no_further_step() {
+    for level in LEVEL_0_2..=FEATURE_LEVEL {
+        let mut world = taken_for(level, friend());
+        let find = world.wait_for(Purpose::Find);
+        let mut expected = world.gift("g1");
+        world.done(&find, Some(resolve_send(Found::Sent)));
+        if level >= LEVEL_0_4 {
+            expected.arrived = true;
+            expected.version = world.gift("g1").version;
+        }
+        assert_eq!((world.gift("g1"), world.told()), (expected, vec![]), "level {level}");
+    }
     // The recipient got the link another way and transferred the gift, so the report is about an old link.
-    let mut world = taken_for(LEVEL_0_2, friend());
+    let mut world = taken_for(FEATURE_LEVEL, friend());
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
     world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("passed on");
     world.told();
@@ -79,7 +86,9 @@ fn a_gift_that_arrived_or_ended_is_unchanged() {
 
 #[test]
 fn a_message_that_is_unconfirmed_at_the_last_check_goes_to_manual_review() {
-    for (level, accepted, waits) in [(LEVEL_0_3, false, true), (LEVEL_0_3, true, false), (LEVEL_0_2, false, false)] {
+    for (level, accepted, waits) in
+        [(FEATURE_LEVEL, false, true), (FEATURE_LEVEL, true, false), (LEVEL_0_2, false, false)]
+    {
         let mut world = taken_for(level, friend());
         let accept = Kind::Accept(Accept { link: world.link("g1"), ..Accept::default() });
         if accepted {
@@ -99,7 +108,7 @@ fn a_message_that_is_unconfirmed_at_the_last_check_goes_to_manual_review() {
 
 #[test]
 fn only_the_message_to_the_current_holder_starts_a_review() {
-    let mut world = taken_for(LEVEL_0_3, friend());
+    let mut world = taken_for(FEATURE_LEVEL, friend());
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
     world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("transferred");
     assert!(world.ask(resolve_send(Found::Nothing)).expect("about the first holder").replayed);
@@ -125,7 +134,9 @@ fn untold(level: u32) -> World {
 /// Fails if an undelivered reminder ends the review, or a delivered one does not.
 #[test]
 fn a_gift_needs_manual_review_until_its_link_arrives() {
-    for (level, reminded, waits) in [(LEVEL_0_2, false, true), (LEVEL_0_2, true, false), (LEVEL_0_1, false, false)] {
+    for (level, reminded, waits) in
+        [(FEATURE_LEVEL, false, true), (FEATURE_LEVEL, true, false), (LEVEL_0_1, false, false)]
+    {
         let mut world = untold(level);
         let remind = world.wait_for(Purpose::Remind);
         world.run_internal(&remind);
@@ -137,7 +148,7 @@ fn a_gift_needs_manual_review_until_its_link_arrives() {
         assert_eq!(world.gift("g1").attention, waits, "{level} {reminded}");
     }
     // A reminder's trigger also becomes a dead letter and is requeued. The link is still undelivered.
-    let mut world = untold(LEVEL_0_2);
+    let mut world = untold(FEATURE_LEVEL);
     world.all_die(Purpose::Remind);
     let (namespace, id) = (SHOP.into(), world.gift("g1").clock_trigger);
     let requeue = scheduler::command::Requeue { namespace, id, ..Default::default() };
@@ -150,7 +161,7 @@ fn a_gift_needs_manual_review_until_its_link_arrives() {
 /// Fails if a gift that was transferred to a wrong address is lost, or its invalidated link still works.
 #[test]
 fn it_can_be_given_to_another_address() {
-    let mut world = untold(LEVEL_0_2);
+    let mut world = untold(FEATURE_LEVEL);
     let (void, old_code, draw) = (world.link("g1"), world.code("g1"), Some(world.draw()));
     let good = Edit { gift: "g1".into(), recipient: Some(friend()), draw, ..Edit::default() };
     for (field, wrong) in [
@@ -212,7 +223,7 @@ fn a_gift_that_has_arrived_stays_arrived() {
     ];
     for arrive in [accept, confirm] {
         for fail in failures {
-            let mut world = taken_for(LEVEL_0_4, mistyped());
+            let mut world = taken_for(FEATURE_LEVEL, mistyped());
             arrive(&mut world);
             fail(&mut world);
             assert_eq!((world.gift("g1").attention, world.told()), (false, vec![]));
@@ -223,7 +234,7 @@ fn a_gift_that_has_arrived_stays_arrived() {
 
 #[test]
 fn a_resend_still_falls_back_after_the_arrival() {
-    let mut world = taken_for(LEVEL_0_4, mistyped());
+    let mut world = taken_for(FEATURE_LEVEL, mistyped());
     accept(&mut world);
     world.ask(support::kind(&support::resend(1))).expect("resent");
     for (channel, id) in [(Channel::Kakao, "m-2"), (Channel::Sms, "m-3")] {
@@ -240,13 +251,13 @@ fn a_resend_still_falls_back_after_the_arrival() {
 /// The recipient may have opened the first message, which leaves no record.
 #[test]
 fn only_a_gift_whose_messages_all_failed_or_stayed_unconfirmed_is_redirected() {
-    let mut world = taken_for(LEVEL_0_4, mistyped());
+    let mut world = taken_for(FEATURE_LEVEL, mistyped());
     fail_a_resend(&mut world);
     assert_eq!(redirect(&mut world).expect_err("the first message has not failed").reason(), Reason::TooLate);
     confirm(&mut world);
     assert!(!world.gift("g1").attention);
 
-    let mut world = taken_for(LEVEL_0_4, mistyped());
+    let mut world = taken_for(FEATURE_LEVEL, mistyped());
     world.ask(resolve_send(Found::Nothing)).expect("the last check");
     world.told();
     redirect(&mut world).expect("unconfirmed");
@@ -255,7 +266,7 @@ fn only_a_gift_whose_messages_all_failed_or_stayed_unconfirmed_is_redirected() {
     assert_eq!(news, [News::Arrived, News::Withdrawn]);
 
     // A resend that was rejected after the last check changes nothing about that.
-    let mut world = taken_for(LEVEL_0_4, mistyped());
+    let mut world = taken_for(FEATURE_LEVEL, mistyped());
     world.ask(resolve_send(Found::Nothing)).expect("the last check");
     world.told();
     fail_a_resend(&mut world);
@@ -264,7 +275,7 @@ fn only_a_gift_whose_messages_all_failed_or_stayed_unconfirmed_is_redirected() {
 
 #[test]
 fn a_new_holder_does_not_inherit_the_arrival() {
-    let mut world = taken_for(LEVEL_0_4, friend());
+    let mut world = taken_for(FEATURE_LEVEL, friend());
     accept(&mut world);
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
     world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("transferred");
@@ -280,7 +291,7 @@ fn an_accepted_gift_that_an_earlier_release_marked_is_not_redirected() {
     accept(&mut world);
     fail_a_resend(&mut world);
     assert!(world.gift("g1").attention);
-    world.level = LEVEL_0_4;
+    world.level = FEATURE_LEVEL;
     assert_eq!(redirect(&mut world).expect_err("accepted").reason(), Reason::TooLate);
     world.ask(Kind::Own(domain::Own::of::<domain::gift::Cleanup>(&()))).expect("applied");
     assert!(!world.gift("g1").attention);

@@ -12,7 +12,7 @@ use scheduler::command::run_codec::{self, Success};
 use scheduler::command::{CompleteRun, Fail, Kind as Asked};
 use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 use crate::world::*;
 
@@ -138,7 +138,7 @@ fn a_sender_who_was_erased_before_the_gift_was_sent_goes_when_it_is_sent() {
 
 #[test]
 fn an_erased_sender_leaves_the_notifications_and_the_recipient_still_gets_the_link() {
-    let mut world = busy(LEVEL_0_4);
+    let mut world = busy(FEATURE_LEVEL);
     erase(&mut world, &Person::Email(ann().email));
     assert_gone(&world, &ann());
     let to_bob = world.news().into_iter().find(|notice| notice.to.is_some()).expect("the link");
@@ -149,7 +149,7 @@ fn an_erased_sender_leaves_the_notifications_and_the_recipient_still_gets_the_li
 
 #[test]
 fn an_erased_recipient_goes_as_soon_as_the_gift_cannot_be_used() {
-    let mut world = busy(LEVEL_0_4);
+    let mut world = busy(FEATURE_LEVEL);
     erase(&mut world, &Person::Phone(bob().phone));
     assert_eq!(world.gift("g1").recipient, Some(bob()));
     world.pass_to(world.gift("g1").expires_at);
@@ -162,7 +162,7 @@ fn an_erased_recipient_goes_as_soon_as_the_gift_cannot_be_used() {
 
 #[test]
 fn a_replaced_recipient_is_gone_without_an_erasure() {
-    let mut world = busy(LEVEL_0_4);
+    let mut world = busy(FEATURE_LEVEL);
     transfer(&mut world);
     assert_gone(&world, &bob());
     assert_eq!((traces(&world, &ann()).len(), traces(&world, &eve()).len()), (6, 6));
@@ -221,7 +221,7 @@ fn an_address_is_erased_from_exactly_the_gifts_that_a_search_finds() {
 fn a_number_is_found_in_a_kakao_address_and_an_id_in_a_recipient() {
     let by_kakao = Party { kakao: "010-5555-0022".into(), phone: String::new(), ..bob() };
     let by_id = Party { id: "u2".into(), name: bob().name, ..Party::default() };
-    for level in [LEVEL_0_3, LEVEL_0_4] {
+    for level in [LEVEL_0_3, FEATURE_LEVEL] {
         for (recipient, person) in [
             (by_kakao.clone(), Person::Phone(bob().phone)),
             (bob(), Person::Kakao("ryan".into(), Some(by_kakao.kakao.clone()))),
@@ -231,7 +231,7 @@ fn a_number_is_found_in_a_kakao_address_and_an_id_in_a_recipient() {
             let mut world = World::at_level(level);
             pay(&mut world, "g1", ann(), recipient);
             world.ask(Kind::Own(Own::of::<gift::Backfill>(&()))).expect("indexed");
-            world.level = LEVEL_0_4;
+            world.level = FEATURE_LEVEL;
             if level == LEVEL_0_3 {
                 world.ask(Kind::Own(Own::of::<Cleanup>(&()))).expect("applied");
             }
@@ -363,7 +363,7 @@ fn the_cleanup_completes_the_erasures_of_level_3() {
         let mut world = busy(LEVEL_0_3);
         story(&mut world);
         assert!(traces(&world, &person).contains(&person.phone), "level 3 keeps its rules");
-        world.level = LEVEL_0_4;
+        world.level = FEATURE_LEVEL;
         assert_eq!(gift::is_cleaned(&world.store), Ok(false));
         world.ask(Kind::Own(Own::of::<Cleanup>(&()))).expect("applied");
         assert_gone(&world, &person);

@@ -7,7 +7,7 @@ use domain::triggers::Purpose;
 use domain::{Kind, stored};
 use golden::Golden;
 use scheduler::read;
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 use serde_json::{Value, json};
 
 use crate::world::*;
@@ -148,7 +148,7 @@ fn the_topic_is_ignored_below_feature_level_3() {
     assert_eq!(put(&mut world, "gift.send").expect("put").topic, "");
     world.topic = "gift-events";
     world.accepted("g1");
-    world.level = LEVEL_0_3;
+    world.level = FEATURE_LEVEL;
     redeem(&mut world);
     assert_eq!((world.state("g1"), world.events()), (State::Used, vec![]));
 }

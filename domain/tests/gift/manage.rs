@@ -8,7 +8,7 @@ use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use scheduler::command::LocalTime;
 use scheduler::reply::Reply as Answer;
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 use crate::world::*;
 
@@ -35,9 +35,11 @@ fn taken_back_in_time() {
 
 #[test]
 fn the_history_names_the_seller_if_its_staff_cancels() {
-    for (level, by_seller, actor) in
-        [(LEVEL_0_4, true, "by the seller"), (LEVEL_0_4, false, "by the sender"), (LEVEL_0_3, true, "by the sender")]
-    {
+    for (level, by_seller, actor) in [
+        (FEATURE_LEVEL, true, "by the seller"),
+        (FEATURE_LEVEL, false, "by the sender"),
+        (LEVEL_0_3, true, "by the sender"),
+    ] {
         let mut world = World::at_level(level);
         let cancel = |id: &str| Kind::Cancel(Cancel { gift: id.into(), by_seller, ..Cancel::default() });
         world.paid("g1");

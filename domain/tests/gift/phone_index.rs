@@ -6,7 +6,7 @@ use domain::gift::{self, Edit, Party, Redeem, Reserve, Transfer};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
 use domain::{Kind, keys};
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::privacy::erase;
 use crate::time_index::{backfill, pages};
@@ -46,7 +46,7 @@ fn a_number_has_the_same_gifts_before_during_and_after_the_backfill() {
     let reserve = |number: u32| business(reserve_for(&format!("g{number}"), phone(number)));
     let mut world = World::at_level(LEVEL_0_2);
     world.entry((0..240).map(reserve).collect());
-    world.level = LEVEL_0_3;
+    world.level = FEATURE_LEVEL;
     world.entry((240..250).map(reserve).collect());
     for is_indexed in [false, false, true] {
         assert_eq!(gift::is_indexed(&world.store), Ok(is_indexed));
@@ -93,7 +93,7 @@ fn an_old_gift_that_changes_before_the_backfill_is_found_by_its_new_numbers() {
     let mut world = World::at_level(LEVEL_0_2);
     world.ask(reserve_for("g1", LEE)).expect("reserved");
     world.provider(Purpose::Pay, Outcome::Captured, PRICE);
-    world.level = LEVEL_0_3;
+    world.level = FEATURE_LEVEL;
     world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient: person(PARK), ..Edit::default() })).expect("edited");
     assert_eq!(counts(&world), [1, 0, 1]);
     assert!(backfill(&mut world));

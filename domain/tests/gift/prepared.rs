@@ -12,7 +12,7 @@ use prost::Message;
 use scheduler::lane::{Class, Position};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 use crate::world::*;
 
@@ -262,7 +262,7 @@ fn the_leader_finds_the_unprepared_gifts_of_busy_minutes_in_the_last_hour() {
 /// Fails if settling forgets a channel that was passed over: an executor that has it would send the gift again.
 #[test]
 fn a_first_turn_passes_over_channels_without_a_provider_from_level_4_on() {
-    for (level, channel) in [(LEVEL_0_3, Channel::Kakao), (LEVEL_0_4, Channel::Sms)] {
+    for (level, channel) in [(LEVEL_0_3, Channel::Kakao), (FEATURE_LEVEL, Channel::Sms)] {
         let mut world = World::at_level(level);
         let send_at = world.paid("g1");
         prepare(&mut world, "g1", 1);

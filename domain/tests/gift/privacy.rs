@@ -14,7 +14,7 @@ use domain::{Kind, Own, Reason, Refusal, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2, LEVEL_0_3};
 
 use crate::world::*;
 
@@ -100,7 +100,7 @@ fn a_deleted_gift_leaves_only_its_amounts() {
 /// Fails if a comparison with the provider cannot explain the refund once the gift's history is gone.
 #[test]
 fn a_deleted_gift_leaves_the_fact_of_a_refund_by_other_means() {
-    for (level, is_manual) in [(LEVEL_0_3, true), (LEVEL_0_4, true), (LEVEL_0_4, false)] {
+    for (level, is_manual) in [(LEVEL_0_3, true), (FEATURE_LEVEL, true), (FEATURE_LEVEL, false)] {
         let mut world = World::at_level(level);
         world.paid("g1");
         cancel(&mut world, "g1");
@@ -108,8 +108,8 @@ fn a_deleted_gift_leaves_the_fact_of_a_refund_by_other_means() {
         if is_manual {
             world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("resolved");
         }
-        assert_eq!(world.payment("g1").refunded_manually, is_manual && level == LEVEL_0_4);
-        world.level = LEVEL_0_4;
+        assert_eq!(world.payment("g1").refunded_manually, is_manual && level == FEATURE_LEVEL);
+        world.level = FEATURE_LEVEL;
         world.pass(7 * DAY);
         assert!(delete(&mut world, "g1"));
         let summary = payment::archived(&world.store, SHOP, "g1").expect("read").expect("a summary");
@@ -236,13 +236,13 @@ fn an_erasure_leaves_a_gift_alone_that_has_changed_since_the_search() {
 #[test]
 fn the_erasure_of_a_user_clears_the_fingerprint_from_level_3_on() {
     use domain::users::{Command, Kind as Asked, Users};
-    for (level, fingerprint) in [(2, 7), (3, 0)] {
+    for (level, fingerprint) in [(LEVEL_0_2, 7), (LEVEL_0_3, 0), (FEATURE_LEVEL, 0)] {
         let mut world = World::at_level(level);
         world.accepted("g1");
         let command = Command { user: sender().id, kind: Some(Asked::EraseGifts(0)) };
         world.ask(Kind::Own(Own::of::<Users>(&command))).expect("erased");
         assert_eq!(world.gift("g1").fingerprint, fingerprint);
-        world.level = 3;
+        world.level = FEATURE_LEVEL;
         erase(&mut world, "g1", false);
         assert_eq!((world.gift("g1").fingerprint, world.gift("g1").sender().phone.as_str()), (0, ""));
     }

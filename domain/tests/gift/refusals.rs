@@ -6,6 +6,7 @@ use domain::product::{Product, PutProduct};
 use domain::{Kind, Reason, payment, product};
 use scheduler::command::{Business, Kind as Asked, LocalTime};
 use scheduler::reply::Reply as Answer;
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1};
 
 use crate::world::*;
 
@@ -205,7 +206,7 @@ fn products_have_versions() {
 /// Fails if this build accepts, at level 1, a text that the first release rejects. Their rows would differ.
 #[test]
 fn texts_may_have_more_code_points_from_level_2_on() {
-    for (level, factor, over) in [(1, 1, 0), (1, 1, 1), (2, 4, 0), (2, 4, 1)] {
+    for (level, factor, over) in [(LEVEL_0_1, 1, 0), (LEVEL_0_1, 1, 1), (FEATURE_LEVEL, 4, 0), (FEATURE_LEVEL, 4, 1)] {
         let text = |chars: usize| "가".repeat(chars * factor + over);
         let named = || Some(Party { name: text(60), ..friend() });
         let put = |product| Kind::PutProduct(PutProduct { product: Some(product), expected_version: 0 });

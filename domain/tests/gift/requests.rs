@@ -4,6 +4,7 @@ use domain::Kind;
 use domain::gift::{Cancel, Edit, Redeem};
 use domain::payment::{Outcome, RefundOutcome, RefundState, RetryRefund};
 use domain::triggers::Purpose;
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::world::*;
 
@@ -62,17 +63,17 @@ fn an_old_retry_of_a_refund_does_not_call_the_provider_again() {
 
 #[test]
 fn a_request_from_before_the_upgrade_is_still_known() {
-    let mut world = World::at_level(2);
+    let mut world = World::at_level(LEVEL_0_2);
     world.paid("g1");
     world.ask(Kind::Edit(edit(1))).expect("edited");
-    world.level = 3;
+    world.level = FEATURE_LEVEL;
     (2..=20).for_each(|number| drop(world.ask(Kind::Edit(edit(number))).expect("edited")));
     assert!(world.ask(Kind::Edit(edit(1))).expect("a repeat").replayed);
 }
 
 #[test]
 fn a_cancelled_gift_is_withdrawn_with_its_request_at_level_2() {
-    let mut world = World::at_level(2);
+    let mut world = World::at_level(LEVEL_0_2);
     let cancel = Kind::Cancel(Cancel { gift: "g1".into(), request: request(1), ..Cancel::default() });
     world.reserved("g1");
     world.ask(cancel.clone()).expect("cancelled");

@@ -6,7 +6,7 @@ use domain::payment::RefundOutcome;
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use scheduler::reply::Reply as Answer;
-use scheduler::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1, LEVEL_0_3};
 
 use crate::world::*;
 
@@ -305,7 +305,7 @@ fn reports_of_an_earlier_round_change_nothing() {
 fn a_report_about_an_earlier_turn_does_not_count() {
     // Executors of the first release report turn 0.
     for (level, turn, counts) in
-        [(LEVEL_0_2, 1, false), (LEVEL_0_2, 2, true), (LEVEL_0_2, 0, true), (LEVEL_0_1, 1, true)]
+        [(FEATURE_LEVEL, 1, false), (FEATURE_LEVEL, 2, true), (FEATURE_LEVEL, 0, true), (LEVEL_0_1, 1, true)]
     {
         let begun = || {
             let mut world = due_at(World::at_level(level));

@@ -4,13 +4,14 @@ use domain::gift::State;
 use domain::payment::{self, Outcome};
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::world::*;
 
 #[test]
 fn a_payment_that_no_executor_works_on_can_be_resolved_after_a_day() {
     for is_unknown in [false, true] {
-        let mut world = World::at_level(2);
+        let mut world = World::at_level(LEVEL_0_2);
         world.reserved("g1");
         if is_unknown {
             world.provider(Purpose::Pay, Outcome::Unknown, 0);
@@ -18,7 +19,7 @@ fn a_payment_that_no_executor_works_on_can_be_resolved_after_a_day() {
         world.pass(DAY);
         let not_captured = Kind::ResolvePayment(resolve("g1", false, 0));
         assert_eq!(world.ask(not_captured.clone()).expect_err("as released").reason(), Reason::WrongState);
-        world.level = 3;
+        world.level = FEATURE_LEVEL;
         world.ask(not_captured).expect("resolved");
         assert_eq!((world.state("g1"), world.money()), (State::Failed, [0; 4]));
     }

@@ -7,7 +7,7 @@ use domain::{Kind, Own, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::world::*;
 
@@ -52,7 +52,7 @@ fn every_period_has_the_same_gifts_before_during_and_after_the_backfill() {
     let gift = |number: u64| (format!("g{}", number * 7 % 250), MIDNIGHT + number * 12 * HOUR);
     let mut world = World::at_level(LEVEL_0_2);
     reserve_all(&mut world, (0..240).map(gift));
-    world.level = LEVEL_0_3;
+    world.level = FEATURE_LEVEL;
     reserve_all(&mut world, (240..250).map(gift));
     let periods = [
         MIDNIGHT..MIDNIGHT + DAY,

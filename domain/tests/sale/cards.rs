@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use domain::keys;
 use domain::sale::{self, CancelOrder, Kind, OrderState, ReturnVoucher, ShopKey, UseVoucher};
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::paid::{capture, product};
 use crate::refunds::{bought, cancel, card, spend};
@@ -132,7 +132,7 @@ fn uses_from_before_level_three_are_counted_once_they_change() {
     world.place(order("order-1", "kim")).expect("placed");
     let used = UseVoucher { amount_won: 0, ..use_of(&world, 1) };
     world.ask(Kind::UseVoucher(used.clone())).expect("used");
-    world.level = LEVEL_0_3;
+    world.level = FEATURE_LEVEL;
     world.ask(Kind::ReturnVoucher(ReturnVoucher { code: used.code, ..ReturnVoucher::default() })).expect("returned");
     assert_eq!(world.counts().used, 0);
     world.ask(using(&world.order("order-1"), 2)).expect("used");

@@ -4,7 +4,7 @@ use domain::keys;
 use domain::sale::{self, CancelOrder, Item, PlaceOrder, Sale};
 use domain::triggers::Purpose;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 use serde_json::{Value, json};
 
 use crate::paid::{capture, product};
@@ -93,7 +93,7 @@ fn a_ticket_can_be_refunded_after_its_expiry_only_while_its_show_waits_for_a_new
 
 #[test]
 fn a_ticket_does_not_expire_while_its_show_waits_for_a_new_date() {
-    for (level, is_valid) in [(LEVEL_0_3, false), (LEVEL_0_4, true)] {
+    for (level, is_valid) in [(LEVEL_0_3, false), (FEATURE_LEVEL, true)] {
         let mut world = World::at_level(level);
         world.put(vec![on(31)]).expect("put");
         world.now = OPENS;
@@ -149,7 +149,7 @@ fn a_move_at_level_3_is_corrected_while_the_order_still_has_its_first_start() {
     assert_eq!((cancel(&mut world, some(1, 1)), expiry(&world, "order-1")), (Ok(700), march(12, 0, 0)));
     assert_eq!(world.order("order-1").terms.expect("terms").latest_start, 0, "0.3.0 stores the same bytes");
     assert_eq!(refunds(&world, "order-2", [5]), [700]);
-    world.level = LEVEL_0_4;
+    world.level = FEATURE_LEVEL;
     assert_eq!(refunds(&world, "order-2", [5, 30, 31]), [1_000, 700, 0]);
 }
 

@@ -7,7 +7,7 @@ use domain::{keys, stored};
 use proptest::prelude::*;
 use scheduler::overlay::Overlay;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::line::{all, command, line, line_status, make, opened, place, set, terms};
 use crate::paid::cancel;
@@ -132,7 +132,7 @@ fn a_line_of_level_2_keeps_its_rules_until_level_3_and_then_goes_on() {
     assert_eq!(line_status(&world, 1).place.expect("a place").ends_at, OPENS + 310_000);
     assert_eq!((place(&world, 2).1, line(&world).waiting(), rows(&world, keys::LEAVERS)), (4, 4, 0));
 
-    world.level = LEVEL_0_3;
+    world.level = FEATURE_LEVEL;
     all(&mut world, Move::Join, [3]);
     all(&mut world, Move::Leave, [4, 1]);
     assert_eq!((place(&world, 3).1, line(&world).offers()), (1, 1), "the first number of user 2 gets its offer");

@@ -5,6 +5,7 @@ use domain::payment::{self, Outcome, PaymentState, RefundState, Resolve};
 use domain::sale::{self, OrderState};
 use domain::triggers::Purpose;
 use prost::Message;
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::paid::{pay, product, provider, units};
 use crate::world::*;
@@ -39,7 +40,7 @@ fn not_captured(request: u8) -> Resolve {
 #[test]
 fn a_withdrawn_payment_fails_its_order_in_either_order_of_the_log() {
     for is_end_first in [false, true] {
-        let mut world = overdue(3);
+        let mut world = overdue(FEATURE_LEVEL);
         let (confirm, end) = (world.due(Purpose::Pay).remove(0), world.due(Purpose::End).remove(0));
         assert_eq!(sale::withdrawal(&world.store, SHOP, &confirm.id).expect("read"), None);
         let withdrawal = sale::withdrawal(&world.store, SHOP, &end.id).expect("read").expect("a withdrawal");
@@ -56,7 +57,7 @@ fn a_withdrawn_payment_fails_its_order_in_either_order_of_the_log() {
 
 #[test]
 fn a_payment_that_is_being_queried_is_never_withdrawn() {
-    let mut world = overdue(3);
+    let mut world = overdue(FEATURE_LEVEL);
     provider(&mut world, Purpose::Pay, Outcome::Unknown, 0);
     let end = world.due(Purpose::End).remove(0);
     assert_eq!(sale::withdrawal(&world.store, SHOP, &end.id).expect("read"), None);
@@ -67,7 +68,7 @@ fn a_payment_that_is_being_queried_is_never_withdrawn() {
 
 #[test]
 fn a_payment_that_an_executor_may_have_becomes_unknown_and_can_still_succeed() {
-    let mut world = overdue(3);
+    let mut world = overdue(FEATURE_LEVEL);
     world.run_internal();
     assert_eq!((state(&world), units(&world)), (Some(PaymentState::Unknown), (1, 0)));
     assert_eq!(unknown(&world), [PAYMENT]);
@@ -79,15 +80,16 @@ fn a_payment_that_an_executor_may_have_becomes_unknown_and_can_still_succeed() {
 
 #[test]
 fn an_operator_ends_it_even_if_the_hold_ended_before_the_upgrade() {
-    for (level, expected) in [(2, PaymentState::InProgress), (3, PaymentState::Unknown)] {
+    for level in LEVEL_0_2..=FEATURE_LEVEL {
+        let expected = if level == LEVEL_0_2 { PaymentState::InProgress } else { PaymentState::Unknown };
         let mut world = overdue(level);
         world.run_internal();
         assert_eq!(state(&world), Some(expected));
         assert_eq!(refused(world.command(Asked::ResolvePayment(not_captured(1)))), "payment", "too early");
         world.now += 5 * MINUTE;
-        if level == 2 {
+        if level == LEVEL_0_2 {
             assert_eq!(refused(world.command(Asked::ResolvePayment(not_captured(1)))), "payment");
-            world.level = 3;
+            world.level = FEATURE_LEVEL;
         }
         world.command(Asked::ResolvePayment(not_captured(1))).expect("resolved");
         assert_eq!((world.order("order-1").state(), units(&world)), (OrderState::Failed, (0, 0)));
@@ -106,6 +108,6 @@ fn an_operator_ends_it_even_if_the_hold_ended_before_the_upgrade() {
 
 #[test]
 fn a_duplicate_payment_with_another_amount_is_rejected() {
-    assert_eq!(refused(pay(&mut overdue(3), "order-1", "key", 999)), "amount_won");
-    assert!(pay(&mut overdue(2), "order-1", "key", 999).expect("as released").replayed);
+    assert_eq!(refused(pay(&mut overdue(FEATURE_LEVEL), "order-1", "key", 999)), "amount_won");
+    assert!(pay(&mut overdue(LEVEL_0_2), "order-1", "key", 999).expect("as released").replayed);
 }

@@ -5,7 +5,7 @@ use domain::sale::{self, Block, CancelOrder, Item, Kind, PlaceOrder};
 use domain::triggers::Purpose;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::paid::{capture, pay, product, provider, units};
 use crate::world::*;
@@ -140,7 +140,7 @@ fn sections_with_hyphens_or_spaces_need_level_3() {
         let mut world = World::at_level(LEVEL_0_2);
         let items = vec![hall(&[block(section, 1, 1, 1)])];
         assert_eq!(refused(world.put(items.clone())), "sale.items");
-        world.level = LEVEL_0_3;
+        world.level = FEATURE_LEVEL;
         world.put(items).expect("put");
     }
 }

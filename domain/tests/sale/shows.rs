@@ -3,7 +3,7 @@
 use domain::Reason;
 use domain::sale::{self, CancelOrder, Item, Kind, PlaceOrder, PutSale, Stocked, UseVoucher};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 use crate::paid::{self, capture, product};
 use crate::refunds::{bought, cancel, ticket};
@@ -105,7 +105,7 @@ fn items_with_orders_join_a_show_with_their_seats_and_limits() {
     capture(&mut world, "kim-adult");
     let items = || vec![class("adult", "A"), class("child", "A"), class("lawn", "L"), class("vip", "V")];
     assert_eq!(refused(world.put(items())), "WRONG_STATE");
-    world.level = LEVEL_0_4;
+    world.level = FEATURE_LEVEL;
     world.put(items()).expect("the show is given");
     assert_eq!(["adult", "child", "lawn", "vip"].map(|item| plan(&world, item)), ["s..", "s..", "...", "h.."]);
     assert_eq!(refused(world.place(seat("child", "lee", "A-1-1"))), "SEAT_TAKEN");
@@ -129,7 +129,7 @@ fn items_with_orders_join_a_show_with_their_seats_and_limits() {
 
 #[test]
 fn a_hold_from_before_the_show_is_taken_over_by_another_class() {
-    let mut world = without_show(LEVEL_0_4, &[("adult", "A")]);
+    let mut world = without_show(FEATURE_LEVEL, &[("adult", "A")]);
     world.put(vec![class("adult", "A"), class("child", "A")]).expect("the show is given");
     world.now = world.order("kim-adult").expires_at;
     world.place(seat("child", "lee", "A-1-1")).expect("taken over");
@@ -140,7 +140,7 @@ fn a_hold_from_before_the_show_is_taken_over_by_another_class() {
 
 #[test]
 fn items_that_sold_the_same_seats_separately_cannot_share_a_show() {
-    let mut world = without_show(LEVEL_0_4, &[("adult", "A"), ("child", "A")]);
+    let mut world = without_show(FEATURE_LEVEL, &[("adult", "A"), ("child", "A")]);
     assert_eq!(refused(world.put(vec![class("adult", "A"), class("child", "A")])), "WRONG_STATE");
 }
 

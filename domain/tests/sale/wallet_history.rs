@@ -5,6 +5,7 @@ use domain::{Kind as Asked, Own, ledger};
 use prost::Message;
 use scheduler::command::{Business, Kind as Proposed};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::world::*;
 
@@ -31,8 +32,8 @@ fn listed(world: &World, size: usize) -> Vec<String> {
 
 #[test]
 fn the_history_has_every_movement_from_before_and_after_the_upgrade() {
-    let (mut world, mut expected) = (World::at_level(2), Vec::new());
-    for level in [2, 3] {
+    let (mut world, mut expected) = (World::at_level(LEVEL_0_2), Vec::new());
+    for level in [LEVEL_0_2, FEATURE_LEVEL] {
         world.level = level;
         // The ids sort against the order of time, also within an entry.
         for entry in (0..20).rev() {
@@ -75,5 +76,5 @@ fn corrections_and_payouts_act_once_and_keep_the_ledger_balanced() {
 
 #[test]
 fn a_payout_halts_below_its_level_as_on_an_older_node() {
-    assert!(World::at_level(2).apply(vec![proposed(moving(Kind::Payout, "a", 1))]).is_err());
+    assert!(World::at_level(LEVEL_0_2).apply(vec![proposed(moving(Kind::Payout, "a", 1))]).is_err());
 }

@@ -7,7 +7,7 @@ use domain::payment::{self, Outcome, Payment, RefundState, ResolveRefund, RetryR
 use domain::sale::{self, CancelOrder, Item, OrderState, PlaceOrder};
 use domain::triggers::Purpose;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 use crate::adjustments::refund;
 use crate::paid::{pay, product};
@@ -55,7 +55,7 @@ fn assert_is_refunded_at_once(world: &mut World, won: u64) {
 #[test]
 fn the_whole_is_refunded_whether_the_part_fails_before_or_after_the_rest_is_owed() {
     for (is_reported, fails_first) in [(true, true), (true, false), (false, true), (false, false)] {
-        let mut world = paid_at(LEVEL_0_4, is_reported, 0);
+        let mut world = paid_at(FEATURE_LEVEL, is_reported, 0);
         cancel(&mut world, some(1, 1)).expect("cancelled");
         if fails_first {
             provider(&mut world, Refused);
@@ -85,7 +85,7 @@ fn waiving_the_fee_makes_the_refund_whole() {
 
 #[test]
 fn a_part_that_was_paid_by_other_means_is_not_refunded_again() {
-    let mut world = paid_at(LEVEL_0_4, true, 0);
+    let mut world = paid_at(FEATURE_LEVEL, true, 0);
     cancel(&mut world, some(1, 1)).expect("cancelled");
     provider(&mut world, Refused);
     world.command(Asked::ResolveRefund(ResolveRefund { payment: PAYMENT.into(), ..Default::default() })).expect("paid");
@@ -97,7 +97,7 @@ fn a_part_that_was_paid_by_other_means_is_not_refunded_again() {
 
 #[test]
 fn a_rejected_full_refund_waits_for_an_operator() {
-    let mut world = paid_at(LEVEL_0_4, true, 0);
+    let mut world = paid_at(FEATURE_LEVEL, true, 0);
     for request in [1, 2] {
         cancel(&mut world, some(1, request)).expect("cancelled");
     }
@@ -114,7 +114,7 @@ fn parts_that_level_3_left_waiting_are_merged_by_a_retry() {
     provider(&mut world, Refused);
     cancel(&mut world, some(1, 2)).expect("cancelled");
     assert!(payment(&world).can_merge_refunds() && world.due(Purpose::Refund).is_empty());
-    world.level = LEVEL_0_4;
+    world.level = FEATURE_LEVEL;
     world.command(Asked::RetryRefund(RetryRefund { payment: PAYMENT.into(), ..Default::default() })).expect("retried");
     assert_is_refunded_at_once(&mut world, 2_000);
 }
@@ -130,7 +130,7 @@ fn the_parts_of_a_wallet_are_never_merged() {
 #[test]
 fn obstacles_are_known_before_a_cancellation() {
     let obstacle = |world: &World, won, at| payment(world).refund_obstacle(won, Timestamp::from_millis(at));
-    let mut world = paid_at(LEVEL_0_4, true, CLOSES);
+    let mut world = paid_at(FEATURE_LEVEL, true, CLOSES);
     let found =
         [(0, CLOSES), (1_999, OPENS), (2_000, CLOSES - 1), (2_000, CLOSES)].map(|(won, at)| obstacle(&world, won, at));
     assert_eq!(found, [None, Some(WholeOnly), None, Some(DeadlinePassed)]);
@@ -138,7 +138,7 @@ fn obstacles_are_known_before_a_cancellation() {
     assert_eq!([obstacle(&world, 900, OPENS), obstacle(&world, 1_000, OPENS)], [Some(WholeOnly), None]);
 
     // An executor of release 0.3.0 reports nothing with the capture.
-    let mut world = paid_at(LEVEL_0_4, false, 0);
+    let mut world = paid_at(FEATURE_LEVEL, false, 0);
     cancel(&mut world, some(1, 1)).expect("cancelled");
     assert_eq!(obstacle(&world, 900, OPENS), None);
     world.command(report(1, Refused, "NOT_ALLOWED_PARTIAL_REFUND: no")).expect("rejected");

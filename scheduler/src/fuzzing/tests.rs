@@ -190,7 +190,10 @@ fn linked_log() -> Vec<u8> {
             new(1, after(4, false), IfExists::Restart),
         ],
     ];
-    let entries = (1..).zip(log).map(|(second, kinds)| entry_at_level(4, second * 1_000, kinds)).collect();
+    let entries = (1..)
+        .zip(log)
+        .map(|(second, kinds)| entry_at_level(crate::upgrade::FEATURE_LEVEL, second * 1_000, kinds))
+        .collect();
     Log { entries }.encode_to_vec()
 }
 

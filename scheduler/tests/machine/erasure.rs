@@ -5,6 +5,7 @@ use scheduler::keys;
 use scheduler::read::erasure;
 use scheduler::store::Write;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4};
 
 use crate::machine::harness::*;
 
@@ -15,7 +16,7 @@ fn reaching_level_four_counts_as_an_erasure_if_there_are_business_rows() {
         if has_rows {
             replica.store.write(vec![Write::Put { key: vec![keys::DOMAIN_FIRST + 2], value: Vec::new() }]);
         }
-        for (index, level) in [(1, 3), (2, 4), (3, 4)] {
+        for (index, level) in [(1, LEVEL_0_3), (2, LEVEL_0_4), (3, FEATURE_LEVEL)] {
             replica.apply_bytes(index, entry_at_level(level, index * 1_000, Vec::new())).unwrap();
         }
         let first_after = |index| erasure::first_after(&replica.store, index).unwrap();

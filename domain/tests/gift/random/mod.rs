@@ -17,7 +17,7 @@ mod staff;
 use std::collections::BTreeSet;
 
 use domain::gift::State;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_PREVIOUS};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 use crate::world::*;
 use run::Run;
@@ -71,8 +71,9 @@ fn all_commands_in_any_order_agree_with_the_model() {
     });
     let mut reached = BTreeSet::new();
     for seed in seeds {
-        // Every fourth run begins with the rules and rows of the previous release.
-        let mut run = Run::new(seed, if seed % 4 == 3 { LEVEL_PREVIOUS } else { FEATURE_LEVEL });
+        // Every fourth run begins with the rules and rows of an earlier release, from 0.3.0 on.
+        let earlier = LEVEL_0_3 + (seed / 4) as u32 % (FEATURE_LEVEL - LEVEL_0_3);
+        let mut run = Run::new(seed, if seed % 4 == 3 { earlier } else { FEATURE_LEVEL });
         for step in 0..STEPS {
             if step == STEPS / 2 {
                 run.upgrade();

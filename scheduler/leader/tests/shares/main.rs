@@ -5,7 +5,7 @@ mod world;
 use std::collections::BTreeSet;
 
 use scheduler::record::default_settings;
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3, LEVEL_0_4};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2, LEVEL_0_3};
 use world::{LEASE_MS, World};
 
 /// Returns a cluster with these limits, whose leaders are past their grace period.
@@ -161,7 +161,8 @@ fn a_slot_that_is_not_accounted_for_waits_for_its_executor_and_not_for_a_lease()
 fn work_from_before_a_lower_lease_keeps_the_longer_one_with_a_new_leader() {
     // The new leader either adopts the lease, or keeps its slot for an executor that is absent.
     for has_stream in [true, false] {
-        for (level, is_older, is_kept) in [(LEVEL_0_4, true, true), (LEVEL_0_4, false, false), (LEVEL_0_3, true, false)]
+        for (level, is_older, is_kept) in
+            [(FEATURE_LEVEL, true, true), (FEATURE_LEVEL, false, false), (LEVEL_0_3, true, false)]
         {
             let mut world = World::new(1, 1);
             (world.level, world.job_ms) = (level, (LEASE_MS * 100, LEASE_MS * 100));
@@ -215,7 +216,7 @@ fn even_shares_apply_until_the_feature_level_rises() {
     schedule_everywhere(&mut world, 3);
     world.run(700);
     assert_eq!((world.running(), world.shares().len()), (4, 0));
-    world.level = LEVEL_0_3;
+    world.level = FEATURE_LEVEL;
     world.run(1_500);
     assert_eq!((world.running(), world.shares().len()), (1, 4));
     world.finish();
