@@ -73,7 +73,6 @@ FILTER='all()'
 
 # Only plain `cargo test` skips the tests that are marked as ignored.
 nextest() {
-    if [ "$PROFILE" = dev ]; then local -x RUSTC_WRAPPER=${RUSTC_WRAPPER-$PWD/scripts/rustc-for-tests}; fi
     cargo nextest "$1" --cargo-profile "$PROFILE" "${TARGETS[@]}" --ignore-default-filter --run-ignored all "${@:2}"
 }
 
