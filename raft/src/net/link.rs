@@ -38,7 +38,7 @@ pub(super) const CLUSTER_ID: &str = "bosingak-cluster-id";
 /// The called node as the caller's membership lists it, if it does. See [`claim`].
 pub(super) const MEMBER: &str = "bosingak-member-bin";
 
-const CONNECT_DEADLINE: Duration = Duration::from_secs(1);
+const CONNECT_DEADLINE: Duration = timeouts::CONNECT;
 
 /// How long requests fail at once after a connection failed. Otherwise every group would reconnect.
 const REST: Duration = Duration::from_millis(50);
@@ -442,8 +442,8 @@ fn endpoint(address: &str) -> Result<Endpoint, String> {
     Ok(Endpoint::from_shared(format!("http://{address}"))
         .map_err(|e| format!("address {address:?}: {e}"))?
         .connect_timeout(CONNECT_DEADLINE)
-        .http2_keep_alive_interval(Duration::from_secs(2))
-        .keep_alive_timeout(Duration::from_secs(3))
+        .http2_keep_alive_interval(timeouts::PING_INTERVAL)
+        .keep_alive_timeout(timeouts::PING_TIMEOUT)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(8 << 20))
