@@ -15,6 +15,7 @@ use openraft::raft::{
 };
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
+use tokio::sync::Notify;
 
 use super::link::{Answer, Link, Links, OnReply, OpenLink, Unreachable};
 use super::snapshot::SendError;
@@ -63,6 +64,7 @@ impl Network {
             node: node.clone(),
             lane,
             known,
+            heartbeat_accepted: (lane == Lane::Control).then(Arc::default),
         }
     }
 }
@@ -96,6 +98,8 @@ pub(crate) struct Client {
     known: u64,
     appends: Arc<Link>,
     control: Arc<Link>,
+    /// On the control lane: signals that the follower has accepted a heartbeat. See [`reply_or_earlier`].
+    heartbeat_accepted: Option<Arc<Notify>>,
 }
 
 fn unreachable(e: Unreachable) -> RPCError<TypeConfig> {
@@ -139,11 +143,15 @@ impl Client {
         use appended::Result::{Conflict, Partial, Success};
         let (host, acks, target, sent) =
             (self.network.host.clone(), self.network.acks.clone(), self.target, BootTime::now());
+        let heartbeat_accepted = self.heartbeat_accepted.clone();
         Box::new(move |frame| {
             let Some(Body::Appended(answer)) = &frame.body else { return };
             let loyal = matches!(appended::Result::try_from(answer.result), Ok(Success | Partial | Conflict));
             if loyal && host.heard(frame.from).is_ok() {
                 acks.note(target, term, sent);
+                if let Some(accepted) = heartbeat_accepted.filter(|_| answer.result() != Conflict) {
+                    accepted.notify_one();
+                }
             }
         })
     }
@@ -161,6 +169,20 @@ impl Client {
 async fn within(timeout: Timeout<TypeConfig>, answer: Answer) -> Result<Frame, RPCError<TypeConfig>> {
     let frame = tokio::time::timeout(timeout.timeout, answer.get()).await;
     frame.map_err(|_| RPCError::Timeout(timeout))?.map_err(unreachable)
+}
+
+/// Waits for the reply to an append. For a heartbeat, returns `None` once the follower accepts it or an earlier one.
+///
+/// openraft abandons a heartbeat when the next one is due, and rejects writes if none has succeeded for a while. With a
+/// longer round trip, none ever would. So a late reply answers the heartbeat that is waiting then. That only keeps
+/// openraft accepting writes. The lease counts from when the acknowledged request was really sent (`acks`).
+async fn reply_or_earlier<T>(reply: impl Future<Output = T>, heartbeat_accepted: Option<Arc<Notify>>) -> Option<T> {
+    let Some(accepted) = heartbeat_accepted else { return Some(reply.await) };
+    tokio::select! {
+        biased;
+        () = accepted.notified() => None,
+        reply = reply => Some(reply),
+    }
 }
 
 /// Records the sender of a reply and returns its body.
@@ -233,7 +255,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
                         }),
                     };
                     let begun = match self.network.silent.load(Ordering::Relaxed) {
-                        true => Err(Unreachable("this leader has no majority and has paused its appends".into())),
+                        true => Err(Unreachable("this leader has paused its appends".into())),
                         // openraft purges no entry that a running stream needs, so the stream must end.
                         false
                             if self.lane == Lane::Log && self.network.copies.is_paused(self.target, Instant::now()) =>
@@ -251,12 +273,15 @@ impl RaftNetworkV2<TypeConfig> for Client {
                     let (host, gate) = (self.network.host.clone(), self.network.gate.clone());
                     let (id, target) = (self.network.me, self.target);
                     let timeout = Timeout { action: RPCTypes::AppendEntries, id, target, timeout: APPEND_DEADLINE };
+                    let heartbeat_accepted = self.heartbeat_accepted.clone();
                     async move {
-                        let frame = within(timeout, answer.map_err(unreachable)?).await?;
+                        let reply = within(timeout, answer.map_err(unreachable)?);
+                        let frame = reply_or_earlier(reply, heartbeat_accepted).await.transpose()?;
                         // openraft's heartbeat task outlives the core, and would pass the reply to it.
                         if gate.is_closed() {
                             return Err(unreachable(Unreachable("this replica is stopping".into())));
                         }
+                        let Some(frame) = frame else { return Ok(Ok(prev)) };
                         match accept(&*host, frame)? {
                             Body::Appended(answer) => {
                                 let answer: AppendEntriesResponse<TypeConfig> = answer.try_into().map_err(odd)?;
