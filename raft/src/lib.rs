@@ -101,6 +101,7 @@ pub use machine::{Committed, StateMachine};
 pub use net::admission::Admission;
 pub use net::transport::{Accepted, Connection, Plain, Transport};
 pub use node::{CallHandler, Checkpoints, Config, Node, Timing, scrub};
+pub use raft_tuning::fitness;
 pub use replica::copies::CopyStatus;
 pub use status::{GroupStatus, Health, Leadership, ReplicaStatus};
 pub use store::{Batch, CompactionFilter, InMemory, ReadRows, Snapshot, Store, StoreConfig};

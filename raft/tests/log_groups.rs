@@ -70,7 +70,8 @@ async fn requests_queued_during_a_sync_share_the_next_one() {
         assert_eq!(indexes(&read(group).await), vec![1], "readable before it is durable");
         waiting.push(told);
     }
-    assert!(log.stats().syncing.is_some());
+    let latency = log.write_latency();
+    assert!(!latency.is_zero() && log.write_latency() >= latency, "the running sync counts");
     assert!((&mut first).now_or_never().is_none(), "not durable yet");
     assert!(waiting.iter_mut().all(|told| told.now_or_never().is_none()), "not durable yet");
     drop(gate);

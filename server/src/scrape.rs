@@ -7,6 +7,7 @@
 //! Write each metric's header even if it has no values: docs/reference/metrics.md is generated from the headers.
 
 use commerce::Commerce;
+use node::cluster::fitness::Cause;
 use node::leadership::canary;
 use node::metrics::gauges::Page;
 use node::partition::{Partition, Replica};
@@ -23,6 +24,7 @@ pub async fn page(node: &Node) -> String {
     let led = node.led();
     node.tls().figures(&mut page);
     node.ports().figures(&mut page);
+    fitness(&mut page, node);
     partitions(&mut page, node);
     canaries(&mut page, &led);
     forecast(&mut page, &led, node.clock().wall());
@@ -33,6 +35,17 @@ pub async fn page(node: &Node) -> String {
     crate::backup::age(&mut page, node);
     crate::admin::scrub::write_metric(&mut page, node).await;
     page.into_text()
+}
+
+fn fitness(page: &mut Page, node: &Node) {
+    page.gauge(
+        m::UNFIT,
+        "1 while this node is unfit to serve, because of its disk, clock, network or one link. Labels: cause.",
+    );
+    let cause = node.fitness().cause().map(Cause::label);
+    for label in [Cause::Disk, Cause::Clock, Cause::Network, Cause::Link(0)].map(Cause::label) {
+        page.value(&[("cause", label.into())], (cause == Some(label)).into());
+    }
 }
 
 fn partitions(page: &mut Page, node: &Node) {

@@ -7,6 +7,7 @@ use openraft_rt::WatchReceiver;
 
 use crate::group::GroupInner;
 use crate::group::placement::View;
+use crate::replica::RunningReplica;
 use crate::status::{Health, Leadership};
 
 /// The newest hint about a group. Its membership is committed.
@@ -68,6 +69,23 @@ impl GroupInner {
         self.publish_hint(hinted, is_fresh, health);
     }
 
+    /// Publishes a new leader whose messages have arrived. The core does that only after it has stored the new term, so
+    /// with a hung disk this node would keep its callers waiting for a former leader, or for itself.
+    pub(crate) fn follow_contact(&self, replica: &RunningReplica) {
+        let Some((term, node)) = replica.contact.leader() else { return };
+        let is_news = {
+            let known = self.leadership.borrow();
+            term > known.term || (term == known.term && known.leader.as_ref().is_none_or(|leader| leader.node != node))
+        };
+        if is_news
+            && let Some(membership) = self.membership()
+            && let Some((_, member)) = membership.nodes().find(|(_, member)| member.node == node)
+        {
+            let leadership = Leadership { term, leader: Some(member.clone().into()), we_lead: false };
+            self.publish_hint(leadership, true, Health::Running);
+        }
+    }
+
     /// Publishes a hinted leadership, if the group still has the `health` for which the caller has chosen it.
     fn publish_hint(&self, hinted: Leadership, is_fresh: bool, health: Health) {
         self.leadership.send_if_modified(|known| {
@@ -81,7 +99,7 @@ impl GroupInner {
                 Health::Running => is_fresh && hinted.term >= known.term,
                 Health::Rebuilding | Health::Halted(_) | Health::Stopped => false,
             };
-            let changes = applies && !known.we_lead && *known != hinted;
+            let changes = applies && (!known.we_lead || hinted.term > known.term) && *known != hinted;
             if changes {
                 *known = hinted;
             }

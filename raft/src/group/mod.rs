@@ -416,6 +416,12 @@ impl GroupInner {
         Some(self.replica().ok()?.raft_metrics())
     }
 
+    /// Returns openraft's metrics if this node leads. A core that waits for its disk may not know that it was replaced.
+    pub(crate) fn leader_metrics(&self) -> Option<RaftMetrics<TypeConfig>> {
+        let term = self.leadership.borrow().term;
+        self.metrics().filter(|raft_metrics| leads(raft_metrics) && raft_metrics.vote.leader_id.term >= term)
+    }
+
     pub(crate) fn lease(&self, replica: &RunningReplica) -> Lease {
         Lease {
             raft: replica.raft.clone(),

@@ -21,6 +21,7 @@ pub(crate) mod fuzzing;
 mod golden;
 mod group;
 mod io;
+mod latency;
 mod marks;
 mod membership;
 pub mod metrics;
@@ -41,12 +42,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use self::group::State;
+use self::latency::WriteLatency;
 use self::queue::Queue;
 use self::segment::Segment;
 use self::spare::Spares;
@@ -133,9 +135,6 @@ pub struct Stats {
     /// Size of the entry cache after a recent write.
     pub cached_bytes: usize,
     pub queued_bytes: usize,
-    /// How long the running sync has taken so far. A hung disk reports no error, so this is how a node notices that it
-    /// should give up leadership.
-    pub syncing: Option<Duration>,
 }
 
 /// The log of a node. Dropping it writes and syncs the queued requests and waits for that. A remaining [`GroupLog`] can
@@ -182,7 +181,7 @@ impl Log {
             segments: Mutex::new(segments.into_iter().map(|s| (s.seq, Arc::new(s))).collect()),
             fresh: AtomicU32::new(0),
             cached_bytes: AtomicUsize::new(0),
-            sync_began: Mutex::new(None),
+            write_latency: Mutex::default(),
             failed: watch::Sender::new(None),
         });
         let writer = Writer::new(shared.clone(), spares, end, marks);
@@ -221,8 +220,12 @@ impl Log {
             pinned_bytes: self.shared.groups().into_iter().map(|(gid, g)| (gid, pinned(&g))).collect(),
             cached_bytes: self.shared.cached_bytes.load(Ordering::Relaxed),
             queued_bytes: self.shared.queue.bytes(),
-            syncing: self.shared.sync_began.lock().map(|began| began.elapsed()),
         }
+    }
+
+    /// Returns how long a write takes at present. It keeps growing while the disk hangs, and is zero for an idle log.
+    pub fn write_latency(&self) -> Duration {
+        self.shared.write_latency.lock().current()
     }
 
     /// Watches for a failed write or sync. After one the node must exit, because it can acknowledge nothing more.
@@ -259,7 +262,7 @@ struct Shared {
     /// The segment with which the last scrub continued the log, or 0.
     fresh: AtomicU32,
     cached_bytes: AtomicUsize,
-    sync_began: Mutex<Option<Instant>>,
+    write_latency: Mutex<WriteLatency>,
     failed: watch::Sender<Option<Arc<Error>>>,
 }
 

@@ -87,7 +87,9 @@ impl Writer {
         loop {
             self.shared.queue.take(BATCH_BYTES_MAX, &mut batch);
             let closed = batch.is_empty();
+            self.shared.write_latency.lock().busy_since = Some(Instant::now());
             let result = if closed { self.close() } else { self.step(&mut batch) };
+            self.shared.write_latency.lock().busy_since = None;
             match result {
                 Ok(()) if closed => return,
                 Ok(()) => {}
@@ -220,9 +222,8 @@ impl Writer {
                 crash::point("vote-written");
             }
             let began = Instant::now();
-            *self.shared.sync_began.lock() = Some(began);
             self.segment.file.sync().map_err(Error::io("sync", &self.segment.path))?;
-            *self.shared.sync_began.lock() = None;
+            self.shared.write_latency.lock().record_sync();
             let took = began.elapsed();
             self.metrics.synced(took);
             if took > SLOW_SYNC {

@@ -10,7 +10,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
@@ -280,13 +280,13 @@ async fn control<H: Host>(host: Arc<H>, caller: Caller, mut frames: Streaming<Fr
     while let Some(Ok(mut frame)) = frames.next().await
         && host.admit(caller.sending(&frame, host.member().node)).is_ok()
     {
-        let Ok(permit) = room.clone().acquire_owned().await else {
+        let Ok(mut permit) = room.clone().acquire_owned().await else {
             return;
         };
         let (host, out) = (host.clone(), out.clone());
         tokio::spawn(async move {
             let body = frame.body.take();
-            let body = match handle(host, node, &frame, body).await {
+            let body = match handle(host, node, &frame, body, &mut permit).await {
                 Ok(body) => body,
                 Err(reason) => refusal(reason),
             };
@@ -297,11 +297,24 @@ async fn control<H: Host>(host: Arc<H>, caller: Caller, mut frames: Streaming<Fr
     host.parted(node);
 }
 
-async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Body>) -> Result<Body, String> {
+/// Handles a control request. One that waits for a core exchanges the lane's `permit` for that of its replica.
+/// Otherwise a hung disk would block the whole lane, and the node could not even report its fault.
+async fn handle<H: Host>(
+    host: Arc<H>,
+    node: u64,
+    frame: &Frame,
+    body: Option<Body>,
+    permit: &mut OwnedSemaphorePermit,
+) -> Result<Body, String> {
     let replica = || {
         check_sender(node, frame.from)?;
         let replica = host.replica(frame.group, frame.to)?;
         host.heard(frame.from)?;
+        Ok::<_, String>(replica)
+    };
+    let mut responsive_replica = || {
+        let replica = replica()?;
+        *permit = replica.control_permit()?;
         Ok::<_, String>(replica)
     };
     let odd = |e: wire::Malformed| e.to_string();
@@ -311,21 +324,22 @@ async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Bo
             let replica = replica()?;
             replica.lag.note_heartbeat(&request);
             replica.contact.note(request.vote.leader_id.term, node);
+            *permit = replica.control_permit()?;
             let response = replica.gate.call(replica.raft.append_entries(request)).await;
             let response = response.map_err(|e| e.to_string())?;
             Ok(Body::Appended(Appended::from(response)))
         }
         Some(Body::Vote(ballot)) => {
-            let reply = replica()?.vote(ballot.try_into().map_err(odd)?).await?;
+            let reply = responsive_replica()?.vote(ballot.try_into().map_err(odd)?).await?;
             Ok(Body::BallotReply(reply.into()))
         }
         Some(Body::PreVote(ballot)) => {
-            let reply = replica()?.pre_vote(ballot.try_into().map_err(odd)?).await?;
+            let reply = responsive_replica()?.pre_vote(ballot.try_into().map_err(odd)?).await?;
             Ok(Body::BallotReply(reply.into()))
         }
         Some(Body::Transfer(transfer)) => {
             let request = transfer.try_into().map_err(odd)?;
-            let replica = replica()?;
+            let replica = responsive_replica()?;
             let reply = replica.gate.call(replica.raft.handle_transfer_leader(request)).await;
             Ok(Body::TransferReply(reply.map_err(|e| e.to_string())?.into()))
         }

@@ -9,6 +9,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::Config as RaftConfig;
 use parking_lot::{Mutex, RwLock};
+use raft_tuning::fitness::Candidacy;
 use tokio::sync::{MutexGuard, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -61,8 +62,8 @@ pub(crate) struct NodeInner {
     pub(crate) full: AtomicBool,
     /// See [`Node::set_spare_bytes`](crate::Node::set_spare_bytes).
     pub(crate) spare_bytes: AtomicU64,
-    /// See [`Node::set_unhealthy`](crate::Node::set_unhealthy).
-    pub(crate) unhealthy: AtomicBool,
+    /// See [`Node::set_candidacy`](crate::Node::set_candidacy).
+    pub(crate) candidacy: watch::Sender<Candidacy>,
     /// Whether another node has reported a membership without this one. See `removal`.
     pub(crate) removed: AtomicBool,
     /// The node to which each partition is pinned, or 0.
@@ -99,6 +100,11 @@ impl NodeInner {
     /// Returns whether the log has failed. That ends the process, so the caller need not report or retry anything.
     pub(crate) fn log_failed(&self) -> bool {
         self.log().is_ok_and(|log| log.failed().borrow().is_some())
+    }
+
+    /// See [`Log::write_latency`].
+    pub(crate) fn write_latency(&self) -> Duration {
+        self.log().map(|log| log.write_latency()).unwrap_or_default()
     }
 
     /// Signals that the process must exit. The first reason is kept.

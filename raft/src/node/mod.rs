@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use raft_tuning::fitness::Candidacy;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -240,9 +241,18 @@ impl<M: StateMachine> Node<M> {
         self.inner.set_draining(draining);
     }
 
-    /// Marks this node as unhealthy or healthy. An unhealthy node leads only if no other node can.
-    pub fn set_unhealthy(&self, unhealthy: bool) {
-        self.inner.unhealthy.store(unhealthy, Ordering::Relaxed);
+    /// Sets whether this node may lead, as its [fitness](crate::fitness) demands.
+    pub fn set_candidacy(&self, candidacy: Candidacy) {
+        self.inner.candidacy.send_if_modified(|known| std::mem::replace(known, candidacy) != candidacy);
+    }
+
+    /// See [`Log::write_latency`](crate::log::Log::write_latency).
+    pub fn write_latency(&self) -> Duration {
+        self.inner.write_latency()
+    }
+
+    pub fn timing(&self) -> &Timing {
+        &self.inner.config.timing
     }
 
     /// Makes the balancer prefer a node for a partition, or its own choice again with `None`. Every node needs the

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
+use raft_tuning::fitness::Candidacy;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -103,7 +104,7 @@ impl NodeInner {
                 draining: AtomicBool::new(false),
                 full: AtomicBool::new(false),
                 spare_bytes: AtomicU64::new(u64::MAX),
-                unhealthy: AtomicBool::new(false),
+                candidacy: watch::Sender::new(Candidacy::Willing),
                 removed: AtomicBool::new(false),
                 pinned,
                 stop,
@@ -142,8 +143,8 @@ impl NodeInner {
         let serve = tonic::transport::Server::builder()
             .initial_stream_window_size(8 << 20)
             .initial_connection_window_size(8 << 20)
-            .http2_keepalive_interval(Some(Duration::from_secs(2)))
-            .http2_keepalive_timeout(Some(Duration::from_secs(3)))
+            .http2_keepalive_interval(Some(timeouts::PING_INTERVAL))
+            .http2_keepalive_timeout(Some(timeouts::PING_TIMEOUT))
             // After a stall, all streams that peers reset in the meantime arrive at once. By default, 20 of them close
             // the connection.
             .http2_max_pending_accept_reset_streams(Some(16_384))
@@ -247,7 +248,9 @@ impl NodeInner {
 
     /// Returns whether this node should lead only groups that no other node can lead.
     pub(crate) fn avoids_leadership(&self) -> bool {
-        [&self.draining, &self.full, &self.unhealthy].iter().any(|reason| reason.load(Ordering::Relaxed))
+        self.draining.load(Ordering::Relaxed)
+            || self.full.load(Ordering::Relaxed)
+            || *self.candidacy.borrow() != Candidacy::Willing
     }
 
     pub(crate) fn set_draining(&self, draining: bool) {

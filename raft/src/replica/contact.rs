@@ -74,6 +74,11 @@ impl Contact {
         self.0.lock().is_some()
     }
 
+    /// Returns the newest term in which a leader has made contact, and that leader's node.
+    pub(crate) fn leader(&self) -> Option<(u64, u64)> {
+        self.0.lock().as_ref().map(|heard| (heard.term, heard.node))
+    }
+
     /// Returns how long the leader of `term` has been silent, or `None` if it sent nothing since this replica started.
     pub(crate) fn silence(&self, term: u64) -> Option<Duration> {
         self.0.lock().as_ref().filter(|heard| heard.term == term).map(|heard| heard.at.elapsed())
@@ -92,7 +97,7 @@ impl Heard {
         // openraft also waits for its own timeout, which is at least this plus one heartbeat.
         let least = timing.election_min - timing.heartbeat;
         let pause = if self.disconnected { Duration::ZERO } else { self.pauses.1.max(self.pauses.2) };
-        now.saturating_duration_since(self.at) >= (pause * 2).clamp(least, timing.election_max * 3) + longer
+        now.saturating_duration_since(self.at) >= (pause * 2).clamp(least, timing.patience_max()) + longer
     }
 }
 

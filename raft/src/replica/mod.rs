@@ -22,7 +22,7 @@ use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::{Config as RaftConfig, Raft, RaftMetrics, RaftNetworkFactory};
 use openraft_rt::WatchReceiver;
 use raft_tuning::timing::Timing;
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::error::{Error, Halt};
 use crate::log::Log;
@@ -41,6 +41,9 @@ use crate::types::{FOUNDING, LogId, StoredMembership, TypeConfig, Vote, leads, l
 
 /// How often a stuck apply is logged, and how long shutdown waits for it.
 pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 30_000 });
+
+/// Most heartbeats and votes that wait for one core.
+const CONTROL_REQUESTS_MAX: usize = 32;
 
 /// The parameters of [`RunningReplica::start`].
 pub(crate) struct Start<'a, N> {
@@ -77,6 +80,7 @@ pub(crate) struct RunningReplica {
     pub(crate) silent: Arc<AtomicBool>,
     pub(crate) contact: Arc<Contact>,
     pub(crate) lag: Arc<Lag>,
+    control_permits: Arc<Semaphore>,
     /// Whether it ran before, and was not created just now.
     is_reopened: bool,
     /// Whether it has applied the entry that made it a full member, or was one from the start.
@@ -155,6 +159,7 @@ impl RunningReplica {
             silent: start.silent,
             contact: Arc::default(),
             lag: Arc::new(Lag::new(promised)),
+            control_permits: Arc::new(Semaphore::new(CONTROL_REQUESTS_MAX)),
             is_reopened: promised,
             is_filled: AtomicBool::new(is_filled),
             is_removed: AtomicBool::new(false),
@@ -274,6 +279,11 @@ impl RunningReplica {
         }
         let last = self.raft.data_metrics().borrow_watched().last_log;
         Some(VoteResponse::new(self.current_vote(), last, false))
+    }
+
+    /// Returns the permit for a heartbeat or a vote to wait for the core. Fails if the core is stuck.
+    pub(crate) fn control_permit(&self) -> Result<OwnedSemaphorePermit, &'static str> {
+        self.control_permits.clone().try_acquire_owned().map_err(|_| "the replica has not answered earlier requests")
     }
 
     /// Handles a vote request.

@@ -4,6 +4,8 @@
 //!
 //! - [`timing`]: the timeouts, the leader lease derived from them, and openraft's configuration.
 //! - [`commits`]: batching of commit notifications to followers. Its tests are in the crate `raft`.
+//! - [`fitness`]: the decision which nodes are fit to serve.
 
 pub mod commits;
+pub mod fitness;
 pub mod timing;

@@ -40,6 +40,17 @@ impl Timing {
     pub fn trust(&self) -> Duration {
         self.lease() * 2 / 3
     }
+
+    /// Returns the longest round trip with which a leader can work. An acknowledgement counts from when its request was
+    /// sent, so a slower one leaves almost nothing of the leader's [`trust`](Self::trust).
+    pub fn round_trip_max(&self) -> Duration {
+        self.trust() * 5 / 6
+    }
+
+    /// Returns the longest silence that a follower allows a leader that has been busy.
+    pub fn patience_max(&self) -> Duration {
+        self.election_max * 3
+    }
 }
 
 /// Builds openraft's configuration. Fails if openraft rejects the timeouts.

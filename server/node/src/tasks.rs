@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 
 use crate::cluster::{feature_levels, quota, reserved_topics};
 use crate::config::Config;
-use crate::health::{forwarding, warnings, watch};
+use crate::health::{warnings, watch};
 use crate::node::Node;
 use crate::partition::Partition;
 use crate::peers::{self, pause_sync, settings_sync};
@@ -61,7 +61,7 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
         node.layout().clone().run(node.raft().clone()).boxed(),
         feature_levels::ask(node.raft().clone(), node.levels().clone(), node.partitions().to_vec(), initial).boxed(),
         warnings::exchange(node.clone()).boxed(),
-        forwarding::run(node.clone()).boxed(),
+        peers::probes::run(node.clone()).boxed(),
         watch::run(node.clone()).boxed(),
         quota::report(node.quotas().clone(), node.raft().clone()).boxed(),
         peers::shares::run(node.clone()).boxed(),

@@ -72,7 +72,8 @@ fn status(node: &Node, service: &str) -> ServingStatus {
         // A liveness probe must not restart a drained node, and an operator has to reach it.
         "" | "bosingak.admin.v1.ClusterService" => Some(true),
         "bosingak.v1.ExecutorService" => {
-            Some(node.wants_calls() && node.has_caught_up() && node.partitions().iter().any(Partition::has_leader))
+            let has_work = node.has_caught_up() && node.partitions().iter().any(Partition::has_leader);
+            Some(has_work && node.wants_calls() && node.fitness().is_fit())
         }
         name if protojson::POOL.get_service_by_name(name).is_some() => Some(node.is_available()),
         name => canary_health(node, name),

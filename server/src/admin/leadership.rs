@@ -32,9 +32,6 @@ impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
         let survey = report::survey(&self.node, report::QUICK).await;
         let status = partition.group().status();
         let target = target(&status, self.node.raft().id(), message.to, &survey)?;
-        if let Some(alarm) = node::health::forwarding::failure(&self.node, target) {
-            return Err(wrong_state(partition.number(), alarm));
-        }
         // A leader that starts a transfer to a dead node accepts no writes until the next election.
         if matches!(survey.get(&target), Some(Err(Missing::Unreachable))) {
             self.check_reachable(partition.number(), target, "lead", report::PATIENT).await?;
@@ -99,16 +96,20 @@ impl AdminHandler {
                 .into()),
             };
         }
-        let (dir, drained) = (self.node.config().data.clone(), !message.undo);
+        let drained = !message.undo;
         // The change takes effect even if the disk fails: that is a common reason for a drain.
         self.node.drained().set(message.node, drained);
         self.node.raft().set_draining(drained);
-        let marked = tokio::task::spawn_blocking(move || node::cluster::drained::mark(&dir, drained)).await;
+        let node = self.node.clone();
+        let marking = tokio::task::spawn_blocking(move || node.drained().save(message.node, &node.config().data));
         if drained {
             self.hand_over_to_unfit_voters().await?;
             self.members_changed(|node| async move { node.raft().drain().await }).await?;
         }
-        if let Err(error) = marked.unwrap_or_else(|panic| Err(panic.into())) {
+        // A disk that hangs must not make the drain hang. The mark is written when the disk responds again.
+        if let Ok(marked) = tokio::time::timeout(report::PATIENT, marking).await
+            && let Err(error) = marked.unwrap_or_else(|panic| Err(panic.into()))
+        {
             let node = message.node;
             let reason =
                 format!("the change lasts only until node {node} restarts: its data directory failed: {error}");

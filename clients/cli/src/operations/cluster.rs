@@ -286,6 +286,7 @@ fn nodes(status: &StatusResponse) -> Table {
             (false, _) => "UNREACHABLE",
             (true, _) if node.lost_data => "EMPTY",
             (true, true) => "DRAINING",
+            (true, false) if !node.unfit.is_empty() => "UNFIT",
             (true, false) => "UP",
         };
         table.row([

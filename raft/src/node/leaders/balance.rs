@@ -16,7 +16,7 @@ use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::node::leaders::spread;
 use crate::store::Backlog;
-use crate::types::{Member, TypeConfig, leads};
+use crate::types::{Member, TypeConfig};
 use crate::wire::admin_reply::Result as Kind;
 use crate::wire::admin_request::Action;
 
@@ -24,6 +24,9 @@ use crate::wire::admin_request::Action;
 const SETTLED: Duration = Duration::from_secs(5);
 
 const ASK: Duration = Duration::from_millis(500);
+
+/// Most transfers at once. On a sick node each may wait for a timeout, so they must not all wait in turn.
+const TRANSFERS_MAX: usize = 16;
 
 pub(crate) async fn may_lead(node: &Arc<NodeInner>, group: &GroupInner, member: &Member) -> bool {
     let asked = node.send_admin(member, group.partition, Action::MayLead(true), ASK).await;
@@ -44,18 +47,20 @@ pub(crate) async fn best_target(
     None
 }
 
+/// Transfers leadership of a group to its best other voter. Returns its partition if this node still leads it.
+async fn give_up(node: &Arc<NodeInner>, group: &GroupInner) -> Option<u32> {
+    if let Some(member) = best_target(node, group, &group.leader_metrics()?).await {
+        report(group, transfer(group, member.node).await);
+    }
+    group.leader_metrics().map(|_| group.partition)
+}
+
 /// Transfers leadership of every group that this node leads. Returns the partitions that it still leads.
 pub(crate) async fn transfer_all(node: &Arc<NodeInner>) -> Vec<u32> {
     let mut left = Vec::new();
-    for group in &node.groups {
-        let Some(raft_metrics) = group.metrics().filter(leads) else { continue };
-        let moved = match best_target(node, group, &raft_metrics).await {
-            Some(member) => transfer(group, member.node).await.is_ok(),
-            None => false,
-        };
-        if !moved {
-            left.push(group.partition);
-        }
+    for groups in node.groups.chunks(TRANSFERS_MAX) {
+        let transfers = groups.iter().map(|group| give_up(node, group));
+        left.extend(futures::future::join_all(transfers).await.into_iter().flatten());
     }
     left
 }
@@ -108,13 +113,23 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
     let mut beat = tokio::time::interval(Duration::from_secs(1));
     beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    while node.stop.run_until_cancelled(beat.tick()).await.is_some() {
+    let mut candidacy = node.candidacy.subscribe();
+    loop {
+        tokio::select! {
+            () = node.stop.cancelled() => return,
+            _ = beat.tick() => {}
+            _ = candidacy.changed() => {}
+        }
+        let avoids_leadership = node.avoids_leadership();
+        if avoids_leadership {
+            transfer_all(&node).await;
+        }
         let backlog = node.groups.iter().map(|group| group.backlog()).fold(Backlog::default(), Backlog::and);
         metrics::stores(node.shared.write_buffer_bytes(), node.shared.cache_bytes(), backlog);
         let mut choice = None;
         for (group, since) in node.groups.iter().zip(&mut since) {
             metrics::status(&group.status());
-            let Some(raft_metrics) = group.metrics().filter(leads) else {
+            let Some(raft_metrics) = group.leader_metrics() else {
                 *since = None;
                 continue;
             };
@@ -125,11 +140,10 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             }
             // A leader that was elected in the middle of a membership change may have lost its vote by finishing it.
             let is_voter = raft_metrics.membership_config.voter_ids().any(|id| id == raft_metrics.id);
-            if node.avoids_leadership() || !is_voter {
-                if let Some(member) = best_target(&node, group, &raft_metrics).await {
-                    report(group, transfer(group, member.node).await);
-                }
-            } else if node.config.balance && since.is_some_and(|(_, at)| at.elapsed() >= SETTLED) {
+            if !is_voter {
+                give_up(&node, group).await;
+            } else if node.config.balance && !avoids_leadership && since.is_some_and(|(_, at)| at.elapsed() >= SETTLED)
+            {
                 // A new leader would have to start the copy for a new replica again.
                 if group.changing.try_lock().is_err() {
                     continue;

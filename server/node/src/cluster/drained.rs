@@ -10,18 +10,28 @@ use parking_lot::Mutex;
 
 /// The nodes that an operator has drained, as far as this node knows. Clones share the set.
 #[derive(Clone, Debug, Default)]
-pub struct Drained(Arc<Mutex<BTreeSet<u64>>>);
+pub struct Drained {
+    nodes: Arc<Mutex<BTreeSet<u64>>>,
+    /// Held while the marker file is written.
+    saving: Arc<Mutex<()>>,
+}
 
 impl Drained {
     pub fn contains(&self, node: u64) -> bool {
-        self.0.lock().contains(&node)
+        self.nodes.lock().contains(&node)
+    }
+
+    /// Makes the marker file show the present state of this node, even if earlier calls still wait for the disk. Blocks.
+    pub fn save(&self, me: u64, dir: &Path) -> io::Result<()> {
+        let _turn = self.saving.lock();
+        mark(dir, self.contains(me))
     }
 
     pub fn set(&self, node: u64, drained: bool) {
         if drained {
-            self.0.lock().insert(node);
+            self.nodes.lock().insert(node);
         } else {
-            self.0.lock().remove(&node);
+            self.nodes.lock().remove(&node);
         }
     }
 }
@@ -35,7 +45,7 @@ pub fn is_marked(dir: &Path) -> bool {
 }
 
 /// Creates or removes the marker file durably. Blocks.
-pub fn mark(dir: &Path, drained: bool) -> io::Result<()> {
+fn mark(dir: &Path, drained: bool) -> io::Result<()> {
     if drained {
         File::create(dir.join(FILE))?.sync_all()?;
     } else if let Err(error) = fs::remove_file(dir.join(FILE))

@@ -3,6 +3,7 @@
 //! - `at`: queries to a partition, wherever its replicas are, and to a node. `protocol` has those with an opcode.
 //! - `gossip`: values that all nodes store and send to each other.
 //! - `clocks`, `feature_levels`, `reports`: the clock, the build and the key files of each node.
+//! - `fitness`: which nodes are fit to serve.
 //! - `drained`, `pins`: the operator's choices of where leaders run.
 //! - `layout`: the number of replicas of each partition, and the zone of each node.
 //! - `pauses`: the newest pauses and resumes that any partition has stored.
@@ -13,6 +14,7 @@ pub mod at;
 pub(crate) mod clocks;
 pub mod drained;
 pub(crate) mod feature_levels;
+pub mod fitness;
 pub mod forward;
 mod gossip;
 pub mod layout;

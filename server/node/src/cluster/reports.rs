@@ -21,7 +21,7 @@ pub struct Known {
     pub others: BTreeMap<u64, Other>,
     /// The number of reports so far whose zone data differed from this node's.
     pub zone_differences: u64,
-    /// The alarm about each member whose client port has failed this node's latest probes.
+    /// The alarm about each member whose client port has failed this node's latest probe.
     pub forwarding: BTreeMap<u64, String>,
 }
 

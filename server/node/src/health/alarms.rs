@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::report::{Missing, Report, Survey, groups, unreachable};
+use crate::cluster::fitness::Cause;
 use crate::cluster::{add_command, partition_list, replace_command};
 use crate::node::{Node, SILENT_MAX};
 
@@ -35,6 +36,7 @@ pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
     if !is_placed {
         alarms.extend(vacant(&groups));
     }
+    alarms.extend(members.iter().filter_map(|member| unfit(node, member.node, &unreachable)));
     alarms.extend(unreachable.iter().map(|id| absent(node, *id)));
     for member in &members {
         let report = survey.get(&member.node).and_then(|report| report.as_ref().ok());
@@ -58,10 +60,29 @@ pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
     alarms
 }
 
+/// Returns the alarm for a member that is unfit to serve, unless another alarm names the cause.
+fn unfit(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
+    match node.fitness().cause_of(id)? {
+        Cause::Network if unreachable.contains(&id) => None,
+        Cause::Link(other) => Some(format!(
+            "the link between nodes {} and {} is slow or broken: node {id} stands aside until it works again",
+            id.min(other),
+            id.max(other)
+        )),
+        cause => Some(format!("node {id} is unfit to serve: {cause}")),
+    }
+}
+
 /// Returns the alarm for an unreachable member, with the reason if it runs but cannot work with this node.
 fn absent(node: &Node, id: u64) -> String {
+    let me = node.raft().id();
+    let own_cause = node.fitness().cause();
+    // A node that has just stopped also has good links in the latest reports, but not yet a bad one here.
+    let is_link = node.fitness().has_bad_link(id) && node.fitness().monitor().is_reached_by_others(id);
     node.levels().alarm(id).unwrap_or_else(|| match node.raft().rejection(id) {
         Some(reason) => format!("node {id} is unreachable: its address rejects connections with \"{reason}\""),
+        None if own_cause == Some(Cause::CutOff) => format!("node {id} is unreachable from node {me}"),
+        None if is_link => format!("node {me} cannot reach node {id}"),
         None => format!("node {id} is unreachable"),
     })
 }
@@ -72,6 +93,11 @@ pub fn own(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Ve
     if let Err(error) = node.disk().check() {
         alarms.push(format!("writes are refused: {error}"));
     }
+    // If the other disks hang too, or there is no other node, this one is not unfit.
+    let write_latency = node.raft().write_latency();
+    if write_latency > SILENT_MAX && node.fitness().cause() != Some(Cause::Disk) {
+        alarms.push(format!("the disk is slow or hangs: a write has taken {} s", write_latency.as_secs()));
+    }
     for partition in node.partitions() {
         if let Some(hold) = partition.clock_hold() {
             alarms.push(format!("clock of partition {}: {hold}", partition.number()));
@@ -79,7 +105,11 @@ pub fn own(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Ve
     }
     let named = alarms.into_iter().map(|text| format!("node {}: {text}", node.raft().id()));
     let named = named.chain(catching_up(node.raft().id(), groups)).chain(super::forwarding::alarms(node, unreachable));
-    named.chain(silent(groups, unreachable)).collect()
+    // The alarm about an unfit node also explains the silence between it and the others.
+    let is_explained =
+        |id: &u64| unreachable.contains(id) || !node.fitness().is_fit() || node.fitness().cause_of(*id).is_some();
+    let explained: Vec<u64> = node.raft().members().iter().map(|member| member.node).filter(is_explained).collect();
+    named.chain(silent(groups, &explained)).collect()
 }
 
 /// Returns the alarm for a node whose replicas are behind their leaders.

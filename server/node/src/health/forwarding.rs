@@ -6,19 +6,15 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft::fitness::Port;
 use tonic::{Code, Status};
 
-use super::report;
 use crate::cluster::forward;
 use crate::error::Error;
 use crate::node::{Node, SILENT_MAX};
 
 /// The method that returns the [`Identity`] of a node. It is not a part of the public API.
 pub const PATH: &str = "/bosingak.admin.internal.NodeService/Identify";
-
-const PROBE_EVERY: Duration = Duration::from_secs(1);
-/// The pause after a failure. It is short, so that the alarm ends soon after its cause.
-const RETRY_EVERY: Duration = Duration::from_millis(200);
 
 /// The response to a probe.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -37,65 +33,31 @@ impl Identity {
 
 /// Returns the alarms for the reachable members to which this node cannot forward calls.
 pub(super) fn alarms(node: &Node, unreachable: &[u64]) -> Vec<String> {
-    let known = node.reports().lock();
-    known.forwarding.iter().filter(|(id, _)| !unreachable.contains(id)).map(|(_, alarm)| alarm.clone()).collect()
+    let mut failures = node.reports().lock().forwarding.clone();
+    failures.retain(|id, _| !unreachable.contains(id) && node.fitness().monitor().has_silent_client_port(*id));
+    failures.into_values().collect()
 }
 
-/// Probes all other members until dropped.
-pub async fn run(node: Node) {
-    loop {
-        // The loops start anew when a member or an address changes.
-        let members = node.raft().members();
-        node.reports().lock().forwarding.retain(|id, _| members.iter().any(|member| member.node == *id));
-        let others = members.iter().filter(|member| member.node != node.raft().id());
-        let probes = futures::future::join_all(others.map(|member| watch(&node, member)));
-        let changed = async {
-            while node.raft().members() == members {
-                tokio::time::sleep(RETRY_EVERY).await;
-            }
-        };
-        tokio::select! {
-            _ = futures::future::join(probes, std::future::pending::<()>()) => {}
-            () = changed => {}
+/// Sends the probe of one round to a member, and records the result.
+pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u64, timeout: Duration) {
+    match probe(&node, &member, timeout).await {
+        Ok(()) => {
+            node.fitness().monitor().record_answer(member.node, Port::Client, round);
+            node.reports().lock().forwarding.remove(&member.node)
         }
-    }
-}
-
-async fn watch(node: &Node, member: &raft::Member) {
-    loop {
-        let mut outcome = probe(node, member).await;
-        let pause = if outcome.is_ok() { PROBE_EVERY } else { RETRY_EVERY };
-        if outcome.is_err() {
-            // A node that is down has another alarm. One failure may be a connection that was being closed.
-            outcome = if report::answers(node, member.node, RETRY_EVERY * 5).await {
-                probe(node, member).await
-            } else {
-                Ok(())
-            };
+        Err(failure) => {
+            node.reports().lock().forwarding.insert(member.node, alarm(node.raft().id(), &member, &failure))
         }
-        match outcome {
-            Ok(()) => node.reports().lock().forwarding.remove(&member.node),
-            Err(failure) => {
-                node.reports().lock().forwarding.insert(member.node, alarm(node.raft().id(), member, &failure))
-            }
-        };
-        tokio::time::sleep(pause).await;
-    }
+    };
 }
 
 /// Returns who responds at a member's client address, if that is certainly another node.
 pub async fn stranger_at(node: &Node, member: &raft::Member) -> Option<String> {
-    probe(node, member).await.err().filter(|it| it.code() == Code::NotFound).map(|it| it.message().to_owned())
+    let failure = probe(node, member, SILENT_MAX / 2).await.err()?;
+    (failure.code() == Code::NotFound).then(|| failure.message().to_owned())
 }
 
-/// Returns the alarm of this node, if it cannot forward calls to this member.
-pub fn failure(node: &Node, member: u64) -> Option<String> {
-    node.reports().lock().forwarding.get(&member).cloned()
-}
-
-async fn probe(node: &Node, member: &raft::Member) -> Result<(), Status> {
-    // Two probes in a row must fail.
-    let within = SILENT_MAX / 2;
+async fn probe(node: &Node, member: &raft::Member, within: Duration) -> Result<(), Status> {
     let found = tokio::time::timeout(within, identify(node, member)).await;
     let found = found.map_err(|_| Status::deadline_exceeded("it does not respond"))??;
     if found.cluster != node.config().cluster {

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use raft::fitness::Candidacy;
+
 use super::alarms;
 use crate::cluster::protocol;
 pub use crate::cluster::protocol::{ReplicaReport, Report};
@@ -45,11 +47,6 @@ impl Report {
             behind: group.behind,
         });
         let drained = node.drained().contains(me);
-        let reasons = [
-            (drained, "it is drained"),
-            (node.disk().check().is_err(), "its disk is nearly full"),
-            (node.clock_verdict().wrong.contains(&me), "its clock is wrong"),
-        ];
         let mut alarms = alarms::own(node, &groups, &unreachable);
         alarms.truncate(ALARMS_MAX);
         Report {
@@ -57,7 +54,7 @@ impl Report {
             replicas: replicas.collect(),
             unreachable,
             drained,
-            unfit: reasons.into_iter().find(|(applies, _)| *applies).map_or("", |(_, reason)| reason).to_owned(),
+            unfit: reason_not_to_lead(node),
             gift_key_alarms: super::warnings::gift_key_alarms(node),
             node: me,
             zone: node.config().zone.clone(),
@@ -80,6 +77,18 @@ impl Report {
     /// Returns whether the node has no data at all. Every member has partition 0.
     pub fn is_empty(&self) -> bool {
         self.replica(0).is_some_and(|replica| replica.vacant)
+    }
+}
+
+/// Returns why this node hands leadership to others, or an empty text if it does not.
+fn reason_not_to_lead(node: &Node) -> String {
+    let candidacy = node.fitness().monitor().candidacy();
+    match node.fitness().cause() {
+        _ if node.drained().contains(node.raft().id()) => "it is drained".into(),
+        _ if node.disk().check().is_err() => "its disk is nearly full".into(),
+        Some(cause) => cause.to_string(),
+        None if candidacy != Candidacy::Willing => "it has had a fault in the last seconds".into(),
+        None => String::new(),
     }
 }
 

@@ -77,6 +77,7 @@ pub const UNSERVED: &str = "bosingak_unserved_triggers";
 pub const CLOCK_OFFSET: &str = "bosingak_clock_offset_seconds";
 pub const PEER_RTT: &str = "bosingak_raft_peer_rtt_seconds";
 pub const CLOCK_HELD: &str = "bosingak_clock_held";
+pub const UNFIT: &str = "bosingak_node_unfit";
 pub const DISK_FREE: &str = "bosingak_disk_free_bytes";
 pub const ALLOCATED: &str = "bosingak_memory_allocated_bytes";
 pub const BUILD_INFO: &str = "bosingak_build_info";

@@ -65,7 +65,7 @@ impl Node {
             return false;
         }
         self.0.is_new.store(false, Ordering::Relaxed);
-        self.wants_calls()
+        self.wants_calls() && self.fitness().is_fit()
     }
 
     /// Returns the partitions that lack a voter and have none here, while this node is new. It may be the replacement

@@ -15,6 +15,7 @@ use crate::cluster::at::Queries;
 use crate::cluster::clocks::{Clocks, Verdict};
 use crate::cluster::drained::Drained;
 use crate::cluster::feature_levels::Levels;
+use crate::cluster::fitness::Fitness;
 use crate::cluster::forward::Forwarder;
 use crate::cluster::layout::Layout;
 use crate::cluster::pauses::Pauses;
@@ -78,6 +79,7 @@ struct Shared {
     pauses: Pauses,
     layout: Layout,
     clocks: Clocks,
+    fitness: Fitness,
     /// Whether this node is an initial member whose bootstrap has not ended.
     is_bootstrapping: AtomicBool,
     /// Whether this node started empty to join a cluster, and has not been available yet.
@@ -200,6 +202,10 @@ impl Node {
             Some(companions) => companions.iter().filter_map(Weak::upgrade).map(Node).collect(),
             None => vec![self.clone()],
         }
+    }
+
+    pub fn fitness(&self) -> &Fitness {
+        &self.0.fitness
     }
 
     /// Returns the set of drained nodes.

@@ -73,6 +73,7 @@ impl Node {
             pins: Pins::open(&config.data, config.partitions),
             layout: Layout::open(&config.data),
             clocks: Clocks::default(),
+            fitness: Fitness::new(me.node, raft.timing()),
             is_bootstrapping: AtomicBool::new(!config.join),
             is_new: AtomicBool::new(config.join && raft.groups().iter().all(raft::Group::is_vacant)),
             leaving: CancellationToken::new(),

@@ -2,6 +2,7 @@
 //! `cluster::protocol` lists the requests.
 
 pub mod pause_sync;
+pub mod probes;
 pub mod read_index;
 pub mod series_revision;
 pub mod settings_sync;
@@ -35,11 +36,12 @@ pub(crate) struct Responder {
 }
 
 impl raft::CallHandler for Responder {
-    fn call(&self, _from: u64, request: Bytes) -> Result<Bytes, String> {
+    fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String> {
         let node = &self.node.upgrade().ok_or("this node is stopping")?;
         let (request, quotas) = (&request[..], node.quotas());
         protocol::CLOCK
             .answer(request, |()| Ok(clock_report(node)))
+            .or_else(|| protocol::FITNESS.answer(request, |it| Ok(probes::answer(node, from, it))))
             .or_else(|| protocol::WARNINGS.answer(request, |()| node.reports().own()))
             .or_else(|| protocol::LEVEL.answer(request, |()| Ok(Level(build_level()))))
             .or_else(|| protocol::APPLIED.answer(request, |()| Ok(read_index::applied(node))))
@@ -92,7 +94,6 @@ pub async fn ask(node: Node) {
         // Poll faster at first: the other nodes are starting too, and time is held until a majority has responded.
         let fresh = started.elapsed() < FRESH_FOR;
         tokio::time::sleep(if fresh { ASK_EVERY / 16 } else { ASK_EVERY }).await;
-        node.raft().set_unhealthy(node.clock_verdict().wrong.contains(&me));
         let (members, silent) = (node.raft().members(), node.unreachable());
         let responding: Vec<u64> = members.iter().map(|member| member.node).filter(|id| !silent.contains(id)).collect();
         node.partitions().iter().for_each(|partition| partition.set_responding(&responding));

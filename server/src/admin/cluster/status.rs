@@ -1,6 +1,7 @@
 //! The status of the cluster and of its partitions.
 
 use node::call::Call;
+use node::cluster::fitness::Cause;
 use node::error::Error;
 use node::health::alarms;
 use node::health::report::{self, Survey};
@@ -72,6 +73,10 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
             },
             zone: self.node.layout().zone(member.node).unwrap_or_default(),
             lost_data: has_lost_data(&survey, member.node),
+            unfit: match self.node.fitness().cause_of(member.node) {
+                None | Some(Cause::Link(_)) => String::new(),
+                Some(cause) => cause.to_string(),
+            },
         });
         Ok(v1::StatusResponse {
             cluster: self.node.config().cluster.clone(),

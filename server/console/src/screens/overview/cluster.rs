@@ -53,6 +53,7 @@ fn nodes(cx: &Cx, status: &StatusResponse) -> Block {
             NodeStatus { reachable: false, .. } => cx.badge(Tone::Bad, "응답 없음", "Unreachable"),
             NodeStatus { lost_data: true, .. } => cx.badge(Tone::Bad, "데이터 유실", "Data lost"),
             NodeStatus { draining: true, .. } => cx.badge(Tone::Warning, "드레인 중", "Drained"),
+            NodeStatus { unfit, .. } if !unfit.is_empty() => cx.badge(Tone::Bad, "서비스 부적합", "Unfit"),
             _ => cx.badge(Tone::Good, "정상", "Up"),
         };
         let count = |has: &dyn Fn(&PartitionStatus) -> bool| {

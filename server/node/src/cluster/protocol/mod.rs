@@ -9,7 +9,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::{CallError, Member};
+use raft::{CallError, Member, fitness};
 use scheduler::command::{SetNamespace, SetTopic};
 
 use crate::replica::machine::Adapter;
@@ -21,6 +21,8 @@ pub(crate) const WARNINGS: Opcode<(), WarningReport> = opcode(b'h');
 pub(crate) const LEVEL: Opcode<(), Level> = opcode(b'l');
 /// Requests the node's last applied index of each partition.
 pub(crate) const APPLIED: Opcode<(), Indexes> = opcode(b'a');
+/// The one exception to the closed list: this probe must measure the connection of the heartbeats.
+pub(crate) const FITNESS: Opcode<fitness::Report, fitness::Report> = opcode(b'f');
 pub const HEALTH: Opcode<(), Report> = opcode(b's');
 pub const BOOTSTRAP_OPTIONS: Opcode<(), BootstrapOptions> = opcode(b'F');
 /// Asks a leader to propose the settings of a topic.

@@ -1,0 +1,247 @@
+//! Decides which nodes are fit to serve.
+//!
+//! Raft replaces a leader that is dead. It keeps one whose disk hangs, whose links are slow, or to which other nodes
+//! cannot forward calls. So in every **round**, each node probes both ports of each other node, times its own disk, and
+//! sends the results to all of them as a [`Report`]. Every node applies the same rule to these reports (`verdict`), and
+//! so knows whether it must stand aside without asking a coordinator.
+//!
+//! The caller sends the probes, and calls [`Monitor::end_round`] every [`Timing::round_trip_max`]. Time is counted in
+//! rounds, so a node that was suspended does not blame the others for its absence.
+
+mod report;
+#[cfg(test)]
+mod tests;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::timing::Timing;
+pub use report::Report;
+use report::Suspicion;
+pub use verdict::Cause;
+
+/// The most rounds that a probe may take, however busy the nodes are.
+pub const PROBE_ROUNDS_MAX: u32 = 12;
+/// The rounds for which a report counts. It expires before the loss of its sender can lead to a verdict.
+const REPORT_ROUNDS: u64 = 7;
+/// The rounds for which a node must have been fit before it leads again.
+const RECOVERY_ROUNDS: u64 = 36;
+/// About how often a probe and its response wait for a thread.
+const TASK_SWITCHES: u64 = 8;
+/// A slow disk is a fault only if its writes take this many times as long as those of the other nodes.
+const DISK_RATIO: u64 = 4;
+
+/// The facts that a node knows about itself at the end of a round.
+#[derive(Clone, Debug, Default)]
+pub struct LocalState {
+    /// The ids of all nodes.
+    pub members: Vec<u64>,
+    /// How long a write to the log takes at present.
+    pub write_latency: Duration,
+    /// How long a task waits for a thread at present. A busy node responds late although its links are good.
+    pub task_delay: Duration,
+    pub has_wrong_clock: bool,
+    /// Whether some partition works for this node even if most nodes are down. That needs placed replicas.
+    pub can_serve_in_minority: bool,
+}
+
+/// A node's attitude to leadership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Candidacy {
+    Willing,
+    /// It transfers its partitions, and leads only those that no other node can.
+    Reluctant,
+    /// It also forces an election where a transfer does not succeed.
+    Unfit,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Port {
+    Peer,
+    Client,
+}
+
+/// One node's view of the fitness of all nodes.
+#[derive(Debug)]
+pub struct Monitor {
+    me: u64,
+    round_ms: u64,
+    round: u64,
+    report: Report,
+    disk: Suspicion,
+    peers: BTreeMap<u64, Peer>,
+    findings: BTreeMap<u64, Finding>,
+    /// The first round in which this node may lead again.
+    recovered_round: u64,
+}
+
+#[derive(Debug)]
+struct Peer {
+    /// For each port, the newest round whose probe was answered.
+    answered_rounds: [u64; 2],
+    link: Suspicion,
+    report: Option<Report>,
+    /// The round in which the peer's latest message arrived.
+    contact_round: u64,
+}
+
+/// A cause that the rule has found in each of the latest rounds.
+#[derive(Debug)]
+struct Finding {
+    cause: Cause,
+    rounds: u64,
+}
+
+impl Monitor {
+    /// `process_id` must differ from that of the node's previous start.
+    pub fn new(me: u64, process_id: u64, timing: &Timing) -> Monitor {
+        Monitor {
+            me,
+            round_ms: millis(timing.round_trip_max()).max(1),
+            round: 0,
+            report: Report { process_id, ..Report::default() },
+            disk: Suspicion::default(),
+            peers: BTreeMap::new(),
+            findings: BTreeMap::new(),
+            recovered_round: 0,
+        }
+    }
+
+    /// Returns this node's report, which its probes of peer ports and its responses carry.
+    pub fn report(&self) -> &Report {
+        &self.report
+    }
+
+    /// Records that a node has answered the probe that was sent in `round`.
+    pub fn record_answer(&mut self, node: u64, port: Port, round: u64) {
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        let newest = &mut peer.answered_rounds[port as usize];
+        *newest = round.max(*newest);
+        if port == Port::Peer {
+            peer.contact_round = self.round;
+        }
+    }
+
+    pub fn record_report(&mut self, node: u64, report: Report) {
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        if peer.report.as_ref().is_none_or(|previous| previous.process_id != report.process_id) {
+            // The node has just started. The probes that it missed while it was down say nothing about its links.
+            *peer = Peer::new(self.round);
+            self.findings.remove(&node);
+            self.report.links.insert(node, 0);
+        }
+        peer.report = Some(report);
+        peer.contact_round = self.round;
+    }
+
+    /// Judges the round that ends now, and returns the number of the next one.
+    pub fn end_round(&mut self, local: &LocalState) -> u64 {
+        self.peers.retain(|node, _| local.members.contains(node));
+        for node in local.members.iter().filter(|node| **node != self.me) {
+            self.peers.entry(*node).or_insert_with(|| Peer::new(self.round));
+        }
+        self.report.has_wrong_clock = local.has_wrong_clock;
+        self.measure_links(local.task_delay);
+        self.measure_disk(local.write_latency);
+        self.update_findings(local);
+        self.round += 1;
+        if self.candidacy() == Candidacy::Unfit {
+            self.recovered_round = self.round + RECOVERY_ROUNDS;
+        }
+        self.round
+    }
+
+    fn measure_links(&mut self, task_delay: Duration) {
+        self.report.task_delay_ms = millis(task_delay);
+        for peer in self.peers.values_mut() {
+            let their_delay_ms = peer.recent_report(self.round).map_or(0, |report| report.task_delay_ms);
+            let busy_ms = their_delay_ms.max(self.report.task_delay_ms).saturating_mul(TASK_SWITCHES);
+            let excused_rounds = (busy_ms / self.round_ms).min(PROBE_ROUNDS_MAX.into());
+            let [peer_port, client_port] = peer.answered_rounds.map(|answered| self.round - answered);
+            // No lease depends on the client port, so it may take twice as long.
+            peer.link.observe(peer_port > excused_rounds || client_port > excused_rounds + 1);
+        }
+        self.report.links = self.peers.iter().map(|(node, peer)| (*node, peer.link.0)).collect();
+    }
+
+    fn measure_disk(&mut self, write_latency: Duration) {
+        let mut others_ms: Vec<u64> = self.peer_reports().map(|(_, report)| report.write_latency_ms).collect();
+        others_ms.sort_unstable();
+        let median_ms = others_ms.get(others_ms.len() / 2).copied().unwrap_or(0);
+        let limit_ms = median_ms.saturating_mul(DISK_RATIO).max(self.round_ms * 2);
+        self.report.write_latency_ms = millis(write_latency);
+        self.disk.observe(self.report.write_latency_ms > limit_ms);
+        self.report.has_slow_disk = self.disk.is_fault();
+    }
+
+    fn update_findings(&mut self, local: &LocalState) {
+        let in_contact = self.peers.values().filter(|peer| peer.has_contact(self.round)).count() + 1;
+        let causes = if in_contact * 2 <= self.peers.len() + 1 && !local.can_serve_in_minority {
+            BTreeMap::from([(self.me, Cause::CutOff)])
+        } else {
+            verdict::unfit_nodes(&local.members, &self.peer_reports().chain([(self.me, &self.report)]).collect())
+        };
+        let previous = std::mem::take(&mut self.findings);
+        for (node, cause) in causes {
+            let rounds = previous.get(&node).map_or(0, |finding| finding.rounds) + 1;
+            self.findings.insert(node, Finding { cause, rounds });
+        }
+    }
+
+    fn peer_reports(&self) -> impl Iterator<Item = (u64, &Report)> {
+        self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.recent_report(self.round)?)))
+    }
+
+    /// Returns why a node is unfit, if it is.
+    pub fn cause(&self, node: u64) -> Option<Cause> {
+        let finding = self.findings.get(&node)?;
+        // The reports are not of the same instant. While a node fails or recovers, they may show only one of its links.
+        let rounds_needed = if matches!(finding.cause, Cause::Link(_)) { 9 } else { 3 };
+        (finding.rounds >= rounds_needed).then_some(finding.cause)
+    }
+
+    pub fn candidacy(&self) -> Candidacy {
+        match self.cause(self.me) {
+            // If the other nodes are down, a node that seems cut off must be able to lead as soon as one returns.
+            Some(cause) if cause != Cause::CutOff => Candidacy::Unfit,
+            _ if self.round < self.recovered_round || Cause::reported(&self.report).is_some() => Candidacy::Reluctant,
+            _ => Candidacy::Willing,
+        }
+    }
+
+    /// Returns whether this node's probes of another one keep failing or being late.
+    pub fn has_bad_link(&self, node: u64) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.link.is_fault())
+    }
+
+    /// Returns whether some other node reports a good link with `node`.
+    pub fn is_reached_by_others(&self, node: u64) -> bool {
+        let mut links = self.peer_reports().filter_map(|(_, report)| report.links.get(&node));
+        links.any(|points| Suspicion(*points) < Suspicion::DOUBT)
+    }
+
+    /// Returns whether a node's client port has stopped answering, although its peer port has not.
+    pub fn has_silent_client_port(&self, node: u64) -> bool {
+        let answered_rounds = self.peers.get(&node).map(|peer| peer.answered_rounds);
+        answered_rounds.is_some_and(|[peer_port, client_port]| peer_port > client_port + REPORT_ROUNDS)
+    }
+}
+
+impl Peer {
+    fn new(round: u64) -> Peer {
+        Peer { answered_rounds: [round; 2], link: Suspicion::default(), report: None, contact_round: round }
+    }
+
+    fn has_contact(&self, round: u64) -> bool {
+        round - self.contact_round < REPORT_ROUNDS
+    }
+
+    fn recent_report(&self, round: u64) -> Option<&Report> {
+        self.report.as_ref().filter(|_| self.has_contact(round))
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    duration.as_millis() as u64
+}

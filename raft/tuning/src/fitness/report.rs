@@ -1,0 +1,45 @@
+//! The measurements that nodes exchange.
+
+use std::collections::BTreeMap;
+
+/// One node's measurements. The field numbers are a protocol between nodes.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Report {
+    /// A number that changes when the node restarts.
+    #[prost(fixed64, tag = "1")]
+    pub(super) process_id: u64,
+    /// The `Suspicion` of the link to each other node.
+    #[prost(btree_map = "uint64, uint32", tag = "2")]
+    pub(super) links: BTreeMap<u64, u32>,
+    #[prost(uint64, tag = "3")]
+    pub(super) task_delay_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub(super) write_latency_ms: u64,
+    #[prost(bool, tag = "5")]
+    pub(super) has_slow_disk: bool,
+    #[prost(bool, tag = "6")]
+    pub(super) has_wrong_clock: bool,
+}
+
+/// The evidence against a link or a disk. A bad round adds two points and a good one removes one, so a fault that comes
+/// and goes is found if it is present for more than a third of the time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Suspicion(pub u32);
+
+impl Suspicion {
+    pub const DOUBT: Suspicion = Suspicion(4);
+    const FAULT: Suspicion = Suspicion(12);
+    /// A fault jumps to this value, so that it ends only after more than ten good rounds in a row.
+    const MAX: Suspicion = Suspicion(22);
+
+    pub fn observe(&mut self, is_bad: bool) {
+        self.0 = if is_bad { self.0 + 2 } else { self.0.saturating_sub(1) };
+        if is_bad && self.is_fault() {
+            *self = Suspicion::MAX;
+        }
+    }
+
+    pub fn is_fault(self) -> bool {
+        self >= Suspicion::FAULT
+    }
+}

@@ -1,0 +1,188 @@
+use prost::Message;
+
+use super::*;
+
+const LOST: u64 = u64::MAX / 2;
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Monitors that exchange probes. Node n is at index n - 1.
+struct Cluster {
+    monitors: Vec<Monitor>,
+    states: Vec<LocalState>,
+    probes: Vec<Probe>,
+    now: u64,
+    /// Every node that any monitor has ever found unfit.
+    blamed: Vec<u64>,
+}
+
+struct Probe {
+    arrival: u64,
+    from: u64,
+    to: u64,
+    port: Port,
+    round: u64,
+    request: Report,
+    response: Report,
+}
+
+impl Cluster {
+    fn new(nodes: u64) -> Cluster {
+        let state = LocalState { members: (1..=nodes).collect(), ..LocalState::default() };
+        let monitors = (1..=nodes).map(|node| Monitor::new(node, 1, &Timing::default())).collect();
+        let mut cluster =
+            Cluster { monitors, states: vec![state; nodes as usize], probes: vec![], now: 0, blamed: vec![] };
+        cluster.run(4, healthy);
+        cluster
+    }
+
+    /// Runs rounds in which a probe is late by `delay(from, to, port)` rounds.
+    fn run(&mut self, rounds: u64, delay: impl Fn(u64, u64, Port) -> u64) {
+        let nodes = 1..=self.monitors.len() as u64;
+        for _ in 0..rounds {
+            self.now += 1;
+            for from in nodes.clone() {
+                let round = self.monitors[from as usize - 1].end_round(&self.states[from as usize - 1]);
+                for to in nodes.clone() {
+                    if self.node(from).cause(to).is_some() && !self.blamed.contains(&to) {
+                        self.blamed.push(to);
+                    }
+                    for port in [Port::Peer, Port::Client] {
+                        let [request, response] = [from, to].map(|node| self.node(node).report().clone());
+                        let arrival = self.now + delay(from, to, port);
+                        self.probes.push(Probe { arrival, from, to, port, round, request, response });
+                    }
+                }
+            }
+            let arrived: Vec<Probe> = self.probes.extract_if(.., |probe| probe.arrival <= self.now).collect();
+            for probe in arrived {
+                self.node(probe.from).record_answer(probe.to, probe.port, probe.round);
+                if probe.port == Port::Peer {
+                    self.node(probe.to).record_report(probe.from, probe.request);
+                    self.node(probe.from).record_report(probe.to, probe.response);
+                }
+            }
+        }
+    }
+
+    fn node(&mut self, node: u64) -> &mut Monitor {
+        &mut self.monitors[node as usize - 1]
+    }
+
+    #[track_caller]
+    fn assert_all_blame(&self, node: u64, cause: Cause) {
+        assert!(self.monitors.iter().all(|monitor| monitor.cause(node) == Some(cause)), "{:#?}", self.monitors);
+        assert_eq!(self.blamed, [node]);
+    }
+}
+
+fn healthy(_: u64, _: u64, _: Port) -> u64 {
+    0
+}
+
+fn links_of(node: u64, delay: u64) -> impl Fn(u64, u64, Port) -> u64 {
+    move |from, to, _| if from == node || to == node { delay } else { 0 }
+}
+
+#[test]
+fn a_fault_of_either_port_in_either_direction_is_blamed_on_its_node() {
+    for (nodes, sick) in [(3, 1), (3, 3), (5, 2)] {
+        for (bad_port, delay) in [(Port::Peer, 1), (Port::Peer, LOST), (Port::Client, 2), (Port::Client, LOST)] {
+            for end in [0, 1] {
+                let mut cluster = Cluster::new(nodes);
+                cluster.run(12, |from, to, port| if [from, to][end] == sick && port == bad_port { delay } else { 0 });
+                cluster.assert_all_blame(sick, Cause::Network);
+                cluster.run(16, healthy);
+                assert_eq!(cluster.node(sick).candidacy(), Candidacy::Reluctant);
+                cluster.run(RECOVERY_ROUNDS, healthy);
+                assert_eq!(cluster.node(sick).candidacy(), Candidacy::Willing);
+                assert_eq!(cluster.blamed, [sick]);
+            }
+        }
+    }
+}
+
+#[test]
+fn one_end_of_a_broken_link_stands_aside() {
+    for nodes in [3, 5] {
+        let mut cluster = Cluster::new(nodes);
+        cluster.run(18, |from, to, _| if from + to == 3 { LOST } else { 0 });
+        cluster.assert_all_blame(2, Cause::Link(1));
+    }
+}
+
+#[test]
+fn a_fault_that_comes_and_goes_is_found_but_a_short_one_is_not() {
+    let mut cluster = Cluster::new(3);
+    cluster.run(4, links_of(1, LOST));
+    cluster.run(20, healthy);
+    assert_eq!(cluster.blamed, []);
+    for _ in 0..4 {
+        cluster.run(4, links_of(1, LOST));
+        cluster.run(4, healthy);
+    }
+    cluster.assert_all_blame(1, Cause::Network);
+}
+
+#[test]
+fn a_hung_disk_and_a_wrong_clock_are_named() {
+    for cause in [Cause::Disk, Cause::Clock] {
+        let mut cluster = Cluster::new(3);
+        cluster.states[1].write_latency = SECOND * u32::from(cause == Cause::Disk);
+        cluster.states[1].has_wrong_clock = cause == Cause::Clock;
+        cluster.run(10, healthy);
+        cluster.assert_all_blame(2, cause);
+        assert_eq!(cluster.node(2).candidacy(), Candidacy::Unfit);
+    }
+}
+
+#[test]
+fn nothing_changes_if_all_nodes_are_slow_or_one_is_busy() {
+    let mut cluster = Cluster::new(3);
+    cluster.run(40, |_, _, _| 3);
+    cluster.run(40, healthy);
+    cluster.states.iter_mut().zip(1..).for_each(|(state, seconds)| state.write_latency = SECOND * seconds);
+    cluster.run(40, healthy);
+    cluster.states[0].task_delay = SECOND / 5;
+    cluster.run(40, links_of(1, 3));
+    assert_eq!(cluster.blamed, []);
+    assert!(cluster.monitors.iter().all(|monitor| monitor.candidacy() == Candidacy::Willing));
+}
+
+#[test]
+fn a_node_that_is_cut_off_blames_only_itself_and_a_restart_clears_it() {
+    let mut cluster = Cluster::new(3);
+    cluster.run(12, links_of(1, LOST));
+    assert_eq!(cluster.node(1).cause(1), Some(Cause::CutOff));
+    assert_eq!(cluster.node(2).cause(1), Some(Cause::Network));
+    assert_eq!(std::mem::take(&mut cluster.blamed), [1]);
+    *cluster.node(1) = Monitor::new(1, 2, &Timing::default());
+    cluster.run(1, healthy);
+    cluster.blamed.clear();
+    cluster.run(20, healthy);
+    assert_eq!(cluster.blamed, []);
+}
+
+#[test]
+fn the_survivors_of_a_placed_cluster_stay_fit() {
+    let mut cluster = Cluster::new(5);
+    cluster.states.iter_mut().for_each(|state| state.can_serve_in_minority = true);
+    cluster.run(40, |from, to, _| if from.max(to) > 2 { LOST } else { 0 });
+    assert_eq!(cluster.blamed, []);
+}
+
+/// Nodes of different builds exchange these bytes, so they must not change.
+#[test]
+fn the_encoding_is_stable() {
+    let report = Report {
+        process_id: 1,
+        links: [(2, 9)].into(),
+        task_delay_ms: 3,
+        write_latency_ms: 4,
+        has_slow_disk: true,
+        has_wrong_clock: true,
+    };
+    assert_eq!(
+        report.encode_to_vec(),
+        b"\x09\x01\0\0\0\0\0\0\0\x12\x04\x08\x02\x10\x09\x18\x03\x20\x04\x28\x01\x30\x01"
+    );
+}

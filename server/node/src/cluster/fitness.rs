@@ -1,0 +1,67 @@
+//! The answer to whether this node, or another one, is fit to serve. [`raft::fitness`] has the rule, and
+//! `peers::probes` takes the measurements.
+
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
+pub use raft::fitness::Cause;
+use raft::fitness::{LocalState, Monitor};
+use tokio::sync::watch;
+
+/// This node's view of the fitness of all nodes. Clones share it.
+#[derive(Clone)]
+pub struct Fitness {
+    me: u64,
+    monitor: Arc<Mutex<Monitor>>,
+    own_cause: watch::Sender<Option<Cause>>,
+}
+
+impl Fitness {
+    pub(crate) fn new(me: u64, timing: &raft::Timing) -> Fitness {
+        let monitor = Monitor::new(me, rand::random(), timing);
+        Fitness { me, monitor: Arc::new(monitor.into()), own_cause: watch::Sender::default() }
+    }
+
+    pub fn is_fit(&self) -> bool {
+        self.cause().is_none()
+    }
+
+    /// Returns why this node is unfit, if it is.
+    pub fn cause(&self) -> Option<Cause> {
+        *self.own_cause.borrow()
+    }
+
+    /// Returns why any member is unfit, if it is.
+    pub fn cause_of(&self, node: u64) -> Option<Cause> {
+        self.monitor().cause(node)
+    }
+
+    /// Waits until this node is unfit.
+    pub async fn unfit(&self) {
+        // The channel cannot close, because `self` has a sender.
+        let _ = self.own_cause.subscribe().wait_for(Option::is_some).await;
+    }
+
+    /// See [`Monitor::has_bad_link`].
+    pub fn has_bad_link(&self, node: u64) -> bool {
+        self.monitor().has_bad_link(node)
+    }
+
+    pub(crate) fn monitor(&self) -> MutexGuard<'_, Monitor> {
+        self.monitor.lock()
+    }
+
+    /// Judges a round of probes, publishes the result, and returns the number of the next round.
+    pub(crate) fn end_round(&self, local: &LocalState) -> u64 {
+        let round = self.monitor().end_round(local);
+        let cause = self.cause_of(self.me);
+        if cause != self.cause() {
+            self.own_cause.send_replace(cause);
+            match cause {
+                Some(cause) => tracing::info!("this node is unfit to serve: {cause}"),
+                None => tracing::info!("this node is fit to serve again"),
+            }
+        }
+        round
+    }
+}

@@ -1,0 +1,71 @@
+//! Runs the rounds of probes from which [`raft::fitness`] decides which nodes are fit to serve.
+
+use std::time::Duration;
+
+use raft::CallError;
+use raft::fitness::{LocalState, PROBE_ROUNDS_MAX, Port, Report};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::cluster::protocol;
+use crate::health::forwarding;
+use crate::node::Node;
+
+/// Probes until dropped. The rounds run on Raft's threads, so a node whose request handlers are stuck still stands aside.
+pub async fn run(node: Node) {
+    let rounds = node.raft().runtime().spawn(run_rounds(node.clone(), Handle::current()));
+    let _ = AbortOnDropHandle::new(rounds).await;
+}
+
+async fn run_rounds(node: Node, handlers: Handle) {
+    let raft = node.raft();
+    let interval = raft.timing().round_trip_max();
+    let timeout = interval * PROBE_ROUNDS_MAX;
+    let task_delay = watch::Sender::new(Duration::ZERO);
+    let mut probes = JoinSet::new();
+    loop {
+        let members = raft.members();
+        let latest_delay = *task_delay.borrow();
+        let round = node.fitness().end_round(&LocalState {
+            members: members.iter().map(|member| member.node).collect(),
+            write_latency: raft.write_latency(),
+            task_delay: latest_delay,
+            has_wrong_clock: node.clock_verdict().wrong.contains(&raft.id()),
+            can_serve_in_minority: raft.is_placed() && raft.groups().iter().any(raft::Group::is_led),
+        });
+        raft.set_candidacy(node.fitness().monitor().candidacy());
+        for member in members.into_iter().filter(|member| member.node != raft.id()) {
+            probes.spawn(probe_peer_port(node.clone(), member.node, round, timeout));
+            probes.spawn_on(forwarding::probe_client_port(node.clone(), member, round, timeout), &handlers);
+        }
+        let round_end = Instant::now() + interval;
+        tokio::time::sleep_until(round_end).await;
+        // This delay includes one wait for a thread of each runtime.
+        let task_delay = task_delay.clone();
+        probes.spawn_on(async move { task_delay.send_modify(|delay| *delay = round_end.elapsed()) }, &handlers);
+        while probes.try_join_next().is_some() {}
+    }
+}
+
+async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
+    let own_report = node.fitness().monitor().report().clone();
+    let response = protocol::FITNESS.ask(node.raft(), peer, &own_report, timeout).await;
+    let mut monitor = node.fitness().monitor();
+    match response {
+        Ok(report) => monitor.record_report(peer, report),
+        // A node that is starting, or that runs release 0.4.0, has no report. Its link works all the same.
+        Err(CallError::Refused(_)) => {}
+        Err(_) => return,
+    }
+    monitor.record_answer(peer, Port::Peer, round);
+}
+
+/// Answers a probe. Reports travel both ways, so a node that cannot open connections still learns of its fault.
+pub(super) fn answer(node: &Node, from: u64, report: Report) -> Report {
+    let mut monitor = node.fitness().monitor();
+    monitor.record_report(from, report);
+    monitor.report().clone()
+}
