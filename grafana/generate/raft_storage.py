@@ -50,6 +50,14 @@ LEADERS = [
         ],
         width=6,
     ),
+    graph(
+        "Unfit nodes",
+        "short",
+        """1 while a node leaves its partitions to the others, because of its disk, its clock, its network or one link.
+        Normal is 0. A fault that lasts raises BosingakNodeUnfit.""",
+        query(f"max by (node, cause) (bosingak_node_unfit{{{NODES}}})", "node {{node}}, {{cause}}"),
+        width=24,
+    ),
 ]
 
 PROPOSALS = [

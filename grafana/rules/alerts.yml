@@ -131,6 +131,17 @@ groups:
             Clients get UNAVAILABLE and retry.
           runbook_url: docs/runbooks/BosingakProposalsFailing.md
 
+      - alert: BosingakNodeUnfit
+        # The average also finds a fault that comes and goes.
+        expr: avg by (cluster, node, cause) (avg_over_time(bosingak_node_unfit[5m])) > 0.5
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} is unfit to serve because of its {{ $labels.cause }}
+          description: It leaves its partitions to the other nodes. One more failure may stop some of them.
+          runbook_url: docs/runbooks/BosingakNodeUnfit.md
+
       - alert: BosingakSyncSlow
         expr: histogram_quantile(0.99, sum by (cluster, node, le) (rate(bosingak_log_sync_seconds_bucket[5m]))) > 0.5
         for: 10m

@@ -223,3 +223,20 @@ tests:
               summary: 'The disk of node 3 of cluster c is filling up'
               description: 'At the rate of the last hour, it will have less than 512 MiB free within four hours. The node then rejects writes with DISK_LOW.'
               runbook_url: 'docs/runbooks/BosingakDiskFillsIn4h.md'
+  - name: 'the disk of node 1 hangs, and node 2 is cut off for one scrape'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_node_unfit{cluster="c", node="1", cause="disk"}', values: '0x10 1x10'}
+      - {series: 'bosingak_node_unfit{cluster="c", node="2", cause="network"}', values: '0x12 1 0x10'}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: BosingakNodeUnfit
+        exp_alerts: []
+      - eval_time: 16m
+        alertname: BosingakNodeUnfit
+        exp_alerts:
+          - exp_labels: {cluster: 'c', node: '1', cause: 'disk', severity: 'warning'}
+            exp_annotations:
+              summary: 'Node 1 of cluster c is unfit to serve because of its disk'
+              description: 'It leaves its partitions to the other nodes. One more failure may stop some of them.'
+              runbook_url: 'docs/runbooks/BosingakNodeUnfit.md'
