@@ -149,7 +149,7 @@ const HEADINGS: &[(&str, &[&str])] = &[
     ("Gifts, sales and users", &[
         "gifts_", "line_", "orders_", "password_", "payment", "remote_", "sale_", "terminal", "user_", "wallet_",
     ]),
-    ("Raft", &["apply_", "bare_", "clock_", "commands_", "entries_", "entry_", "given_up_", "overloaded_", "raft_"]),
+    ("Raft", &["apply_", "bare_", "clock_", "commands_", "entries_", "entry_", "given_up_", "node_", "overloaded_", "raft_"]),
     ("Storage and process", &["backup_", "build_", "disk_", "log_", "memory_", "process_", "rocksdb_", "tzdb_"]),
     ("Triggers and delivery", &[""]),
 ];
