@@ -20,8 +20,9 @@ declare -A NEEDED_BY=(
     [prometheus]='^bosingak-e2e::grafana (faults::|healthy::|tonight::|rules::promtool)'
     [nginx]='^bosingak-e2e::gift proxy::'
     [browser]='in_a_browser$'
-    [chaos]='^bosingak-chaos::short (every_fault|a_disk|a_crash|a_move)'
+    [chaos]='^bosingak-chaos::short (every_fault|a_disk|a_crash|a_move|a_sick)'
 )
+NEEDED_BY[python]+='|^bosingak-chaos::short a_sick'
 
 # install_into NAME GROUP FOLDER: installs tools into the cache, unless BOSINGAK_NAME names their folder already.
 install_into() {

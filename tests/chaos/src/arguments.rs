@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 
 use crate::drill::Runbook;
 use crate::faults::{Fault, REPLICAS};
 use crate::nemesis::moves::{Interruption, Party};
+use crate::sick_node::Kind;
 
 /// The average duration of a fault, from before its injection until the cluster has recovered.
 const FAULT_LASTS: Duration = Duration::from_secs(5);
@@ -45,8 +46,18 @@ pub struct Arguments {
     #[arg(long, value_delimiter = ',', value_parser = fault)]
     pub allow_skip: Vec<Fault>,
     /// Inject only these comma-separated faults. Leaving out the others does not fail the run.
-    #[arg(long, value_delimiter = ',', value_parser = fault)]
-    pub only: Vec<Fault>,
+    #[arg(long, value_delimiter = ',')]
+    pub only: Vec<String>,
+    /// Check that writes, jobs and the status are on time while one node is sick, under light load.
+    ///
+    /// This run has its own faults for --only. Each runs at least once, which takes about 8 minutes. It uses the
+    /// configuration of `bosingak setup`, and always keeps its logs.
+    #[arg(long, conflicts_with_all = ["crash_points", "moves", "drill", "allow_skip", "lie_about_syncs"])]
+    #[arg(conflicts_with_all = ["triggers_only", "report"])]
+    pub sick_node: bool,
+    /// With --sick-node, report only lasting failures, which an overloaded machine does not cause.
+    #[arg(long, requires = "sick_node")]
+    pub busy_machine: bool,
     /// Crash nodes at every crash point instead of injecting faults.
     ///
     /// A node is killed or loses power at each point at least once, however short --minutes is. Each further pass
@@ -97,6 +108,11 @@ fn fault(text: &str) -> Result<Fault, String> {
     Fault::named(text).ok_or_else(|| format!("no fault {text:?}; there are {}", known()))
 }
 
+fn sick_node_kind(text: &str) -> Result<Kind, String> {
+    let known = || Vec::from_iter(Kind::value_variants().iter().map(Kind::to_string)).join(", ");
+    Kind::named(text).ok_or_else(|| format!("no fault {text:?} with --sick-node; there are {}", known()))
+}
+
 impl Arguments {
     /// Returns whether links, gifts and sales run beside the triggers.
     #[must_use]
@@ -110,12 +126,16 @@ impl Arguments {
         self.nodes > REPLICAS
     }
 
-    /// Fails if the arguments ask for moves or faults that need more nodes.
+    /// Fails if the arguments ask for an unknown fault, or for moves or faults that need more nodes.
     pub fn check(&self) -> Result<(), String> {
         if !self.is_placed() && self.moves.is_some() {
             return Err(format!("--nodes {}: moves need more than {REPLICAS} nodes", self.nodes));
         }
-        if let Some(fault) = self.only.iter().find(|fault| self.nodes < fault.nodes_min()) {
+        if self.sick_node {
+            return self.only.iter().try_for_each(|name| sick_node_kind(name).map(drop));
+        }
+        let only: Vec<Fault> = self.only.iter().map(|name| fault(name)).collect::<Result<_, _>>()?;
+        if let Some(fault) = only.iter().find(|fault| self.nodes < fault.nodes_min()) {
             return Err(format!("--nodes {}: {fault} needs at least {} nodes", self.nodes, fault.nodes_min()));
         }
         Ok(())
@@ -133,12 +153,21 @@ impl Arguments {
     /// Returns the faults that this run must inject.
     #[must_use]
     pub fn listed(&self) -> Vec<Fault> {
-        let listed = |fault: &Fault| self.only.is_empty() || self.only.contains(fault);
         let is_possible = |fault: &Fault| self.nodes >= fault.nodes_min();
         Fault::ALL
             .into_iter()
-            .filter(|it| !self.crash_points && self.moves.is_none() && is_possible(it) && listed(it))
+            .filter(|it| !self.crash_points && self.moves.is_none() && is_possible(it) && self.selects(it.name()))
             .collect()
+    }
+
+    /// Returns the kinds of fault that a run with `--sick-node` must inject.
+    #[must_use]
+    pub fn sick_node_kinds(&self) -> Vec<Kind> {
+        Kind::value_variants().iter().copied().filter(|kind| self.selects(&kind.to_string())).collect()
+    }
+
+    fn selects(&self, fault: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|name| name == fault)
     }
 
     /// Returns the approximate duration of the fault injection.
@@ -165,7 +194,9 @@ mod tests {
 
     #[test]
     fn invalid_options_are_rejected_by_name() {
-        assert!(read(&["--only", "flood"]).unwrap_err().contains("no fault \"flood\"; there are kill-leader"));
+        let rejection = |words: &[&str]| read(words).unwrap().check().unwrap_err();
+        assert!(rejection(&["--sick-node", "--only", "kill-all"]).contains("there are slow-disk, hung-disk"));
+        assert!(rejection(&["--only", "flood"]).contains("no fault \"flood\"; there are kill-leader"));
         assert!(read(&["--minutes", "ten"]).unwrap_err().contains("expected minutes, got \"ten\""));
         assert!(read(&["--minutes", "-1"]).is_err());
     }

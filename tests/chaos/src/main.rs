@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use chaos::arguments::Arguments;
-use chaos::outcome::{Conclusion, Outcome};
+use chaos::outcome::Conclusion;
 use chaos::run::{self, Ground};
 use clap::Parser;
 
@@ -43,11 +43,11 @@ fn main() -> ExitCode {
     if arguments.is_permitted {
         return ExitCode::SUCCESS;
     }
-    match on_runtime(&arguments, ground) {
-        Ok(outcome) => {
-            print!("{outcome}");
-            if outcome.conclusion() == Conclusion::Proven { ExitCode::SUCCESS } else { ExitCode::FAILURE }
-        }
+    let is_proven =
+        if arguments.sick_node { run_sick_node(&arguments, &ground) } else { run_faults(&arguments, ground) };
+    match is_proven {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
         Err(error) => {
             eprintln!("error: {error}");
             EXIT_USAGE.into()
@@ -55,12 +55,22 @@ fn main() -> ExitCode {
     }
 }
 
-fn on_runtime(arguments: &Arguments, ground: Ground) -> Result<Outcome, harness::Error> {
+/// Prints the outcome of a run, and returns whether it is proven.
+fn run_faults(arguments: &Arguments, ground: Ground) -> harness::Result<bool> {
     let outcome = until_signal(run::run(arguments, ground))?;
     if let Some(file) = &arguments.report {
         std::fs::write(file, format!("{:#}\n", outcome.json()))?;
     }
-    Ok(outcome)
+    print!("{outcome}");
+    Ok(outcome.conclusion() == Conclusion::Proven)
+}
+
+/// Like [`run_faults`], for `--sick-node`.
+fn run_sick_node(arguments: &Arguments, ground: &Ground) -> harness::Result<bool> {
+    let run = chaos::sick_node::run(arguments, ground);
+    let report = until_signal(async { run.await.map_err(|error| harness::Error(format!("{error:#}"))) })?;
+    print!("\n{report}");
+    Ok(report.is_proven())
 }
 
 fn until_signal<T>(work: impl Future<Output = harness::Result<T>>) -> harness::Result<T> {

@@ -40,8 +40,15 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How long a healed cluster may take to agree on leaders.
 const HEALED_WITHIN: Duration = Duration::from_secs(60);
 /// A link so slow that a snapshot transfer can be observed.
-const SLOW: Line =
-    Line { cut: false, delay: Duration::from_millis(150), jitter: Duration::ZERO, loss_per_mille: 0, filter: None };
+const SLOW: Line = Line {
+    cut: false,
+    delay: Duration::from_millis(150),
+    jitter: Duration::ZERO,
+    loss_per_mille: 0,
+    filter: None,
+    only_port: None,
+    drops_old_connections: false,
+};
 
 /// The system under test, with everything that faults act on.
 pub struct World {

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 use crate::arguments::Arguments;
 use crate::environment::clocks::{NodeClock, Shim};
-use crate::environment::disks::Disk;
+use crate::environment::disks::{self, Disk};
 use crate::environment::network::{self, Network};
 use crate::faults::{Fault, REPLICAS, ZONED_NODES, ZONES};
 use crate::findings::Findings;
@@ -49,10 +49,10 @@ const HELD_BACK_US: i64 = 35_000_000;
 
 /// The namespaces and disks of a run. They must exist before the async runtime starts.
 pub struct Ground {
-    network: Network,
-    disks: Vec<Disk>,
+    pub(crate) network: Network,
+    pub(crate) disks: Vec<Disk>,
     // This field comes last, so that the disks are unmounted before it is removed.
-    directory: tempfile::TempDir,
+    pub(crate) directory: tempfile::TempDir,
 }
 
 impl Ground {
@@ -60,9 +60,11 @@ impl Ground {
     /// callers' namespace. If the platform does not allow it, removes what was created and returns an error.
     pub fn prepare(arguments: &Arguments) -> io::Result<Ground> {
         let directory = tempfile::Builder::new().prefix("bosingak-chaos-").tempdir_in(&arguments.dir)?;
-        let hosts = arguments.nodes + SPARE_HOSTS;
-        let disks =
-            (1..=hosts).map(|node| Disk::make(directory.path(), &format!("disk-{node}"))).collect::<io::Result<_>>()?;
+        let hosts = if arguments.sick_node { arguments.nodes } else { arguments.nodes + SPARE_HOSTS };
+        let bytes = if arguments.sick_node { disks::LARGE_BYTES } else { disks::SMALL_BYTES };
+        let disks = (1..=hosts)
+            .map(|node| Disk::make(directory.path(), &format!("disk-{node}"), bytes))
+            .collect::<io::Result<_>>()?;
         let network = Network::start(hosts, arguments.seed)?;
         Ok(Ground { network, disks, directory })
     }

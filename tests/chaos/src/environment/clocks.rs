@@ -20,11 +20,8 @@ pub struct Shim(PathBuf);
 impl Shim {
     /// Compiles the library into `directory`. With `lies`, syncs do nothing. Fails if there is no C compiler.
     pub fn compile(directory: &Path, lies: bool) -> io::Result<Shim> {
-        let (source, library) = (directory.join("shim.c"), directory.join("shim.so"));
-        std::fs::write(&source, if lies { [CLOCK, LIE].concat() } else { CLOCK.to_owned() })?;
-        let paths = [&library, &source].map(|path| path.to_string_lossy().into_owned());
-        os::command("cc", &["-shared", "-fPIC", "-O2", "-o", &paths[0], &paths[1]])?;
-        Ok(Shim(library))
+        let source = if lies { [CLOCK, LIE].concat() } else { CLOCK.to_owned() };
+        os::compile_library(directory, &source).map(Shim)
     }
 }
 

@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 
 use crate::environment::os;
 
-/// The size of a disk. The file is sparse, and a node uses about 300 MiB of it.
-const BYTES: u64 = 1 << 30;
+/// The size of a disk that is quick to fill. The file is sparse, and a node uses about 300 MiB of it.
+pub const SMALL_BYTES: u64 = 1 << 30;
+/// The size of a disk for a node with the default storage settings.
+pub const LARGE_BYTES: u64 = 8 << 30;
 /// The size of each write that fills a disk.
 const CHUNK: usize = 1 << 20;
 
@@ -20,9 +22,9 @@ pub struct Disk {
 
 impl Disk {
     /// Creates and mounts the disk `name` in `directory`. Fails if the platform does not allow it.
-    pub fn make(directory: &Path, name: &str) -> io::Result<Disk> {
+    pub fn make(directory: &Path, name: &str, bytes: u64) -> io::Result<Disk> {
         let (image, mounted) = (directory.join(format!("{name}.ext4")), directory.join(name));
-        File::create(&image)?.set_len(BYTES)?;
+        File::create(&image)?.set_len(bytes)?;
         std::fs::create_dir(&mounted)?;
         os::command("mkfs.ext4", &["-q", "-F", "-E", "lazy_itable_init=1", &image.to_string_lossy()])?;
         let disk = Disk { image, mounted };
@@ -36,6 +38,11 @@ impl Disk {
 
     fn unmount(&self) -> io::Result<()> {
         os::command("umount", &[&*self.mounted.to_string_lossy()]).map(drop)
+    }
+
+    #[must_use]
+    pub fn mount_point(&self) -> &Path {
+        &self.mounted
     }
 
     /// Returns the node's data directory on this disk.

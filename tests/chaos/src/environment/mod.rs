@@ -1,6 +1,7 @@
 //! The network, disk, clock and log of each node.
 
 pub mod clocks;
+pub mod disk_delays;
 pub mod disks;
 pub mod logs;
 pub mod network;

@@ -4,7 +4,7 @@
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// `IFF_NO_PI` in linux/if_tun.h: packets are read and written without the header of flags and protocol.
 const NO_HEADER: libc::c_short = 0x1000;
@@ -65,6 +65,15 @@ pub fn cut_power(mounted: &Path) -> io::Result<()> {
     #[expect(unsafe_code, reason = "the argument is a __u32 that outlives the call")]
     let cut = unsafe { libc::ioctl(directory.as_raw_fd(), EXT4_SHUTDOWN, &raw mut flags) };
     if cut == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+/// Compiles C source into a shared library in `directory`, and returns its path.
+pub fn compile_library(directory: &Path, source: &str) -> io::Result<PathBuf> {
+    let file = directory.join("shim.c");
+    let library = directory.join("shim.so");
+    std::fs::write(&file, source)?;
+    command("cc", &["-shared", "-fPIC", "-O2", "-o", &library.to_string_lossy(), &file.to_string_lossy()])?;
+    Ok(library)
 }
 
 /// Runs a command and returns its standard output. If the command fails, the error contains its standard error.

@@ -2,7 +2,7 @@
 //!
 //! It exists because kernels without netem cannot delay or drop packets themselves.
 
-use std::collections::BinaryHeap;
+use std::collections::{BinaryHeap, HashSet};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::sync::Arc;
@@ -28,6 +28,10 @@ pub struct Line {
     pub loss_per_mille: u32,
     /// A rule that drops some packets.
     pub filter: Option<Filter>,
+    /// Whether only connections that are opened from now on work, as behind a firewall that has lost its state.
+    pub drops_old_connections: bool,
+    /// The only destination port to which all of the above applies.
+    pub only_port: Option<u16>,
 }
 
 /// A rule that drops the packets to one TCP port, as a firewall or a link with too small an MTU does.
@@ -40,10 +44,41 @@ pub struct Filter {
 
 impl Filter {
     fn drops(self, packet: &[u8]) -> bool {
-        // The destination port is the second field after the IP header, whose length is given in words.
-        let header = packet.first().map_or(0, |first| usize::from(first & 0x0f) * 4);
-        packet.len() > self.bytes_max && packet.get(header + 2..header + 4) == Some(&self.port.to_be_bytes())
+        packet.len() > self.bytes_max && is_to_port(packet, self.port)
     }
+}
+
+/// The fields of a TCP header that the switch uses.
+struct TcpHeader {
+    source_port: u16,
+    destination_port: u16,
+    is_syn: bool,
+}
+
+impl TcpHeader {
+    fn of(packet: &[u8]) -> Option<TcpHeader> {
+        // It follows the IP header, whose length is given in words.
+        let start = usize::from(packet.first()? & 0x0f) * 4;
+        let header = packet.get(start..start + 14)?;
+        Some(TcpHeader {
+            source_port: u16::from_be_bytes([header[0], header[1]]),
+            destination_port: u16::from_be_bytes([header[2], header[3]]),
+            is_syn: header[13] & 0x02 != 0,
+        })
+    }
+}
+
+fn is_to_port(packet: &[u8], port: u16) -> bool {
+    TcpHeader::of(packet).is_some_and(|header| header.destination_port == port)
+}
+
+/// One direction of a TCP connection.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Flow {
+    from: usize,
+    to: usize,
+    source_port: u16,
+    destination_port: u16,
 }
 
 /// Packet counts.
@@ -63,6 +98,8 @@ struct State {
     lines: Vec<Vec<Line>>,
     /// The baseline state of each link, which healing restores.
     weather: Vec<Vec<Line>>,
+    /// The flows that began while their link dropped old connections.
+    new_flows: HashSet<Flow>,
     rng: StdRng,
     counts: Counts,
     late: BinaryHeap<Late>,
@@ -129,6 +166,7 @@ impl Switch {
         let state = State {
             weather: lines.clone(),
             lines,
+            new_flows: HashSet::new(),
             rng: StdRng::seed_from_u64(seed),
             counts: Counts::default(),
             late: BinaryHeap::new(),
@@ -164,6 +202,7 @@ impl Switch {
     pub fn heal(&self) {
         let state = &mut *self.0.state.lock();
         state.lines.clone_from(&state.weather);
+        state.new_flows.clear();
     }
 
     /// Returns the packet counts so far.
@@ -224,9 +263,23 @@ impl Shared {
 }
 
 impl State {
+    /// Records the flow of a packet that opens a connection. Returns whether the packet's flow is recorded.
+    fn track_flow(&mut self, from: usize, to: usize, packet: &[u8]) -> bool {
+        let Some(TcpHeader { source_port, destination_port, is_syn }) = TcpHeader::of(packet) else { return false };
+        let flow = Flow { from, to, source_port, destination_port };
+        if is_syn {
+            self.new_flows.insert(flow);
+        }
+        self.new_flows.contains(&flow)
+    }
+
     fn fate(&mut self, from: usize, to: usize, packet: &[u8]) -> Fate {
-        let line = self.lines[from][to];
-        if line.cut || line.filter.is_some_and(|filter| filter.drops(packet)) {
+        let mut line = self.lines[from][to];
+        if line.only_port.is_some_and(|port| !is_to_port(packet, port)) {
+            line = Line::default();
+        }
+        let is_forgotten = line.drops_old_connections && !self.track_flow(from, to, packet);
+        if line.cut || is_forgotten || line.filter.is_some_and(|filter| filter.drops(packet)) {
             self.counts.cut += 1;
             return Fate::Gone;
         }
@@ -256,6 +309,7 @@ mod tests {
         State {
             lines: vec![vec![Line::default(), line], vec![Line::default(); 2]],
             weather: vec![vec![Line::default(); 2]; 2],
+            new_flows: HashSet::new(),
             rng: StdRng::seed_from_u64(7),
             counts: Counts::default(),
             late: BinaryHeap::new(),
@@ -281,6 +335,29 @@ mod tests {
             packet[22..24].copy_from_slice(&port.to_be_bytes());
             assert_eq!(state.fate(0, 1, &packet), fate, "{bytes} bytes to port {port}");
         }
+    }
+
+    fn packet_to(port: u16, is_syn: bool) -> [u8; 40] {
+        let mut packet = [0; 40];
+        packet[0] = 0x45;
+        packet[22..24].copy_from_slice(&port.to_be_bytes());
+        packet[33] = if is_syn { 0x02 } else { 0x10 };
+        packet
+    }
+
+    #[test]
+    fn the_fault_of_one_port_spares_the_others() {
+        let mut state = state(Line { cut: true, only_port: Some(7301), ..Line::default() });
+        assert_eq!(state.fate(0, 1, &packet_to(7301, false)), Fate::Gone);
+        assert_eq!(state.fate(0, 1, &packet_to(7300, false)), Fate::Now);
+    }
+
+    #[test]
+    fn new_connections_work_while_old_ones_are_dropped() {
+        let mut state = state(Line { drops_old_connections: true, ..Line::default() });
+        assert_eq!(state.fate(0, 1, &packet_to(7300, true)), Fate::Now);
+        assert_eq!(state.fate(0, 1, &packet_to(7300, false)), Fate::Now);
+        assert_eq!(state.fate(0, 1, &packet_to(7301, false)), Fate::Gone);
     }
 
     /// Fails if the loss rate is far from the requested one, or if packets are not delayed.
