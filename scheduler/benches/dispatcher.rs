@@ -42,6 +42,7 @@ impl Source {
                 skip_when_later: Default::default(),
                 blocked: Default::default(),
                 has_links: false,
+                has_concurrency_key: false,
                 value: value.clone(),
             }
         };

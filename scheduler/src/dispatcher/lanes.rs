@@ -46,6 +46,10 @@ pub(super) struct Lane {
     pub ready_bytes: usize,
     /// Shards of which only the first rows are ready.
     pub hot: BTreeMap<u16, Hot>,
+    /// Rows with a concurrency key are deferred if they fired before this log index. 0 after their grace period.
+    pub defers_before: u64,
+    /// The first deferred row of each shard. It and the later rows of its shard were dropped, and will be read again.
+    pub deferred: BTreeMap<u16, Position>,
     /// Rows that were dispatched and have not ended.
     pub held: BTreeSet<Position>,
     /// The latest reason why delivery had to wait.
@@ -90,6 +94,8 @@ impl Lane {
             ready: 0,
             ready_bytes: 0,
             hot: BTreeMap::new(),
+            defers_before: 0,
+            deferred: BTreeMap::new(),
             held: BTreeSet::new(),
             cause: None,
             is_saturated: false,
@@ -212,8 +218,19 @@ impl Lane {
         self.known_until = self.known_until.max(self.cursor);
     }
 
-    /// Removes a ready row. Returns false if the row is not ready.
+    /// Makes the lane read its deferred rows again.
+    pub fn resume_deferred(&mut self) {
+        if let Some(first) = std::mem::take(&mut self.deferred).into_values().min() {
+            self.set_back(first);
+            self.cause = Some(Cause::Grace);
+        }
+    }
+
+    /// Removes a ready or deferred row. Returns false if the row is not ready.
     pub fn remove_ready(&mut self, position: Position) -> bool {
+        if self.deferred.values().any(|first| *first == position) {
+            self.resume_deferred();
+        }
         for queue in &mut self.queues {
             // A row that ends was nearly always dispatched, and so precedes the ready ones.
             if queue.front().is_some_and(|first| first.position <= position)
@@ -231,10 +248,11 @@ impl Lane {
         self.queues.iter().filter_map(|queue| queue.front()).map(|row| row.position).min()
     }
 
-    /// Returns the first position before the cursor at which a row may wait for dispatch, whether it is ready or was
-    /// dropped from a hot shard.
+    /// Returns the first position before the cursor at which a row may wait for dispatch, whether it is ready,
+    /// deferred, or dropped from a hot shard.
     pub fn first_waiting(&self) -> Option<Position> {
-        self.first_ready().into_iter().chain(self.hot.values().map(|hot| hot.from)).min()
+        let dropped = self.hot.values().map(|hot| hot.from).chain(self.deferred.values().copied());
+        dropped.chain(self.first_ready()).min()
     }
 
     /// Returns a position before which every row has ended.
@@ -339,7 +357,7 @@ impl Lane {
         Ok(true)
     }
 
-    /// Queues a row that was read, unless it is already ready or held.
+    /// Queues a row that was read, unless it is already ready or held, or must be deferred.
     pub fn take(&mut self, row: Row, shards: &Shards, leases: &Leases) {
         if self.hot.get(&row.shard).is_some_and(|hot| hot.from <= row.position) {
             return;
@@ -348,6 +366,13 @@ impl Lane {
         let is_ready = |queue: &VecDeque<Row>| queue.binary_search_by_key(&row.position, |row| row.position).is_ok();
         let known = || leases.at(self.id, row.position).is_some() || self.queues.iter().any(is_ready);
         if row.position < self.known_until && known() {
+            return;
+        }
+        if self.deferred.get(&row.shard).is_some_and(|first| *first <= row.position) {
+            return;
+        }
+        if row.has_concurrency_key && row.fired.index < self.defers_before {
+            self.deferred.insert(row.shard, row.position);
             return;
         }
         let Some(queue) = self.assignee(&row, shards).and_then(|assignee| self.queues.get_mut(assignee)) else {

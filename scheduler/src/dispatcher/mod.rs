@@ -79,6 +79,8 @@ pub struct Dispatcher {
     config: Config,
     term: Term,
     grace_end: Uptime,
+    /// The end of [`Config::key_grace`], until it has passed.
+    key_grace_end: Option<Uptime>,
     watermark: Timestamp,
     topics: BTreeMap<TopicId, TopicState>,
     /// Topic numbers by namespace and name.
@@ -222,6 +224,7 @@ impl Dispatcher {
     pub fn new(config: Config, term: Term, now: Now) -> Self {
         Dispatcher {
             grace_end: now.up.after(config.grace),
+            key_grace_end: Some(now.up.after(config.key_grace)),
             lateness: late::Lateness::new(&config, term, now.time),
             config,
             watermark: term.watermark,
@@ -463,7 +466,9 @@ impl Dispatcher {
     /// Returns when to poll even without an event, on the monotonic clock. `None` means that only an event can create
     /// work.
     pub fn next_wake(&mut self) -> Option<Uptime> {
-        let grace = self.graced.then_some(self.grace_end);
+        let mut lanes = self.topics.values().flat_map(|topic| &topic.lanes);
+        let key_grace = self.key_grace_end.filter(|_| lanes.any(|lane| !lane.deferred.is_empty()));
+        let grace = earlier(self.graced.then_some(self.grace_end), key_grace);
         let moments = [self.leases.next_deadline(), grace, self.stall_at, self.next_repeat(), self.next_release()];
         moments.into_iter().fold(self.shares_at, earlier)
     }

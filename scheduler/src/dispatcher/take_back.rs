@@ -24,6 +24,14 @@ impl Dispatcher {
         if polls.is_empty() {
             return;
         }
+        // The node that served such a poll may hang with its session open, which would get the work again.
+        let open = self.sessions.iter().filter(|(_, session)| {
+            let is_own = *session.executor == *executor && *session.namespace == *namespace;
+            is_own && session.poll && session.instance != 0 && polls.contains(&session.instance)
+        });
+        for session in open.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.close(session);
+        }
         let lost = self.leases.select(|held| {
             held.phase == Phase::Working
                 && held.poll

@@ -17,6 +17,9 @@ pub struct Config {
     /// The grace period: for this long after the start of a term, rows that an earlier leader may have delivered are
     /// held back, so that executors can list their leases. Default 500 ms.
     pub grace: Delay,
+    /// The grace period of rows with a concurrency key. A second delivery would break the key's limit, so it should
+    /// outlast an executor's search for the new leader. Default 1 s.
+    pub key_grace: Delay,
     /// Extra time added to each lease, because the executor counts the lease from receipt. Default 500 ms.
     pub lease_slack: Delay,
     /// Maximum number of ready rows per lane. Default 4,096; at least 1.
@@ -62,6 +65,7 @@ impl Default for Config {
     fn default() -> Self {
         Config {
             grace: Delay::from_millis(500),
+            key_grace: Delay::from_secs(1),
             lease_slack: Delay::from_millis(500),
             lookahead_rows_max: 4_096,
             lookahead_bytes_max: 4 << 20,
@@ -134,6 +138,7 @@ pub struct Row {
     pub blocked: Delay,
     /// Whether `value` has links, which may hold the outputs of dependencies.
     pub has_links: bool,
+    pub has_concurrency_key: bool,
     /// The encoded trigger, which the dispatcher passes through unchanged.
     pub value: Bytes,
 }

@@ -86,6 +86,7 @@ pub fn rows_to_deliver(
             skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
             blocked: Delay::from_millis(trigger.blocked_ms),
             has_links: trigger.has_links,
+            has_concurrency_key: trigger.has_concurrency_key,
             value: Bytes::copy_from_slice(value),
         };
         Ok((row, progress.is_some()))

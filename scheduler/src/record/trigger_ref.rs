@@ -14,11 +14,12 @@ pub(crate) struct TriggerRef<'a> {
     pub skip_when_later_ms: u64,
     pub progress: Option<Box<Progress>>,
     pub has_links: bool,
+    pub has_concurrency_key: bool,
     pub blocked_ms: u64,
 }
 
 impl<'a> TriggerRef<'a> {
-    /// Returns `None` if the row is damaged. It does not look into the retry policy, the local time and the links.
+    /// Returns `None` if the row is damaged. It does not check the retry policy, the local time and the links.
     pub fn parse(mut rest: &'a [u8]) -> Option<Self> {
         let mut trigger = TriggerRef::default();
         while !rest.is_empty() {
@@ -28,7 +29,10 @@ impl<'a> TriggerRef<'a> {
                 (5, Value::Number(number)) => trigger.skip_when_later_ms = number,
                 (10, Value::Bytes(bytes)) => trigger.progress = Some(Box::new(Progress::decode(bytes).ok()?)),
                 (11, Value::Bytes(bytes)) => _ = std::str::from_utf8(bytes).ok()?,
-                (13, Value::Bytes(_)) => trigger.has_links = true,
+                (13, Value::Bytes(mut links)) => {
+                    trigger.has_links = true;
+                    trigger.has_concurrency_key = std::iter::from_fn(|| field(&mut links)).any(|(tag, _)| tag == 9);
+                }
                 (14, Value::Number(number)) => trigger.blocked_ms = number,
                 (2 | 4 | 6, Value::Bytes(_)) | (7..=9 | 12, Value::Number(_)) | (15.., _) => {}
                 _ => return None,
@@ -118,6 +122,7 @@ mod tests {
 
     fn check(found: &TriggerRef<'_>, trigger: &Trigger) {
         assert_eq!((found.shard_key, found.skip_when_later_ms), (&*trigger.shard_key, trigger.skip_when_later_ms));
+        assert_eq!(found.has_concurrency_key, trigger.links.as_ref().is_some_and(|it| it.concurrency.is_some()));
         assert_eq!((found.has_links, found.blocked_ms), (trigger.links.is_some(), trigger.blocked_ms));
     }
 

@@ -54,6 +54,31 @@ fn hello_adopts_leases_so_running_work_is_not_redelivered() {
     assert_eq!(w.store.completed.len(), 6);
 }
 
+#[test]
+fn an_inherited_job_with_a_concurrency_key_waits_longer_and_delays_only_its_shard() {
+    let (mut w, topic) = with_topic();
+    for (id, shard) in [("keyed-held", "a"), ("keyed-lost", "b"), ("after-held", "a"), ("after-lost", "b"), ("c", "c")]
+    {
+        w.schedule(topic, Class::Normal, 2_000, id, shard);
+    }
+    w.schedule(topic, Class::Normal, 2_500, "keyed-new", "d");
+    w.open("slow", "shop", &["send"], 2);
+    w.advance(2_000);
+    let running = w.poll().remove(0).1;
+
+    w.new_term();
+    w.open("fast", "shop", &["send"], 10);
+    w.advance(2_500);
+    assert_eq!(ids(&w.settle()), ["c", "keyed-new"]);
+    let mut hello = w.hello("slow", "shop", &[], 1);
+    hello.held = vec![held(&running)];
+    assert_eq!(w.open_with(hello).adopted.len(), 1);
+    assert_eq!(ids(&w.settle()), ["after-held"]);
+    assert_eq!(w.d.next_wake(), Some(Uptime::from_millis(3_000)));
+    w.wait(500);
+    assert_eq!(ids(&w.settle()), ["keyed-lost", "after-lost"]);
+}
+
 /// Fails if `push_head` holds back every row during the grace period, not only those fired before `first_index`.
 #[test]
 fn triggers_that_fire_in_this_term_skip_the_grace_period() {

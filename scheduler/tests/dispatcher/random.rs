@@ -240,7 +240,9 @@ impl Run {
             Event::Schedule { topic, class, in_ms, key, skip } => {
                 let class = [Class::High, Class::Normal, Class::Low][usize::from(class)];
                 let due = self.w.store.watermark.as_millis() + in_ms;
-                let (id, key) = (format!("t-{}", self.scheduled.len()), format!("k-{key}"));
+                let prefix = if self.scheduled.len().is_multiple_of(3) { super::store::KEYED } else { "t" };
+                let id = format!("{prefix}-{}", self.scheduled.len());
+                let key = format!("k-{key}");
                 let skip = if skip { Delay::from_millis(1_000) } else { Delay::ZERO };
                 let topic = TopicId(topic as u32);
                 self.scheduled.insert(self.w.schedule_with(topic, class, due, &id, &key, skip, 10));

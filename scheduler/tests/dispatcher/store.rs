@@ -22,6 +22,9 @@ pub const REMOVED_MAX: usize = 10_000;
 /// A business command, or the error text of a retry, that the fake log rejects.
 pub const REFUSED: &[u8] = b"refused";
 
+/// The start of the id of a trigger with a concurrency key.
+pub const KEYED: &str = "keyed";
+
 /// A trigger that has not ended.
 #[derive(Clone, Debug)]
 pub struct Live {
@@ -298,6 +301,7 @@ impl RowSource for Store {
                 skip_when_later: live.skip_when_later,
                 blocked: live.blocked,
                 has_links: false,
+                has_concurrency_key: live.id.starts_with(KEYED),
                 value: Bytes::from(vec![0; live.bytes]),
             });
         }

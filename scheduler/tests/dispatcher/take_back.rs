@@ -143,6 +143,17 @@ fn work_of_a_lost_poll_goes_to_the_next_poll_of_that_executor() {
 }
 
 #[test]
+fn a_lost_poll_whose_session_is_still_open_gets_no_more_work() {
+    let mut w = backlog();
+    let hello = Hello { poll: true, ..w.hello("e", "shop", &["send"], 100) };
+    w.open_with(Hello { instance: 1, ..hello.clone() });
+    let lost = w.poll();
+    let next = w.open_with(Hello { instance: 2, lost_polls: vec![1], ..hello }).session;
+    assert_eq!(of(&w.poll(), next).len(), lost.len());
+    assert_eq!(w.status().sessions.len(), 1);
+}
+
+#[test]
 fn work_of_an_abandoned_poll_is_dispatched_again_at_once() {
     let mut w = backlog();
     let session = w.open_with(Hello { poll: true, ..w.hello("e", "shop", &["send"], 2) }).session;

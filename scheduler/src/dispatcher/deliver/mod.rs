@@ -67,6 +67,9 @@ impl Dispatcher {
     ) -> Result<bool, StoreError> {
         self.stall_at = None;
         self.graced = false;
+        if self.key_grace_end.take_if(|end| *end <= now.up).is_some() {
+            self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.resume_deferred());
+        }
         if self.undecided >= self.config.undecided_max {
             self.record_cause(Cause::Undecided);
             return Ok(false);

@@ -136,6 +136,7 @@ impl Dispatcher {
         let mut read = false;
         for &place in visit.lanes {
             let lane = &mut topic.lanes[place];
+            lane.defers_before = self.key_grace_end.map_or(0, |_| self.term.first_index);
             let (shards, leases) = (&topic.shards, &self.leases);
             let (before, ready) = (lane.ready_bytes, lane.ready);
             match lane.refill(&self.config, shards, leases, visit.source) {

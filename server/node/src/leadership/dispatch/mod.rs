@@ -155,6 +155,7 @@ impl Runner {
             partition: context.partition,
             // The first leader has no leases to wait for. On a standing virtual clock, that wait would never end.
             grace: if context.term.watermark == Timestamp::MIN { Delay::ZERO } else { Config::default().grace },
+            key_grace: if context.clock.clock().is_virtual() { Delay::ZERO } else { delay(timeouts::SILENCE_MAX) },
             // The rows of one poll are encoded afterwards, and should still be in the processor's cache.
             poll_rows_max: 1_024,
             ..Config::default()
