@@ -80,6 +80,9 @@ pub enum Error {
     /// This node is not in the cluster. The call had no effect, and another node can answer it.
     #[error("this node is a member of no partition: it was removed, or is waiting to be added. Ask another node")]
     NotMember,
+    /// This node cannot work with the partition's leader. The call had no effect, and another node may answer it.
+    #[error("this node cannot reach a leader of partition {partition}. Ask another node")]
+    LeaderUnreachable { partition: u32 },
     /// The partition has no quorum, or is not running on this node. Nothing changed.
     #[error("partition {partition} is unavailable: {reason}")]
     NoQuorum { partition: u32, reason: String },

@@ -2,6 +2,7 @@
 
 mod lifecycle;
 mod open;
+mod reach;
 mod routing;
 
 use std::sync::atomic::AtomicBool;

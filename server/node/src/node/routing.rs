@@ -14,6 +14,8 @@ use crate::error::Error;
 use crate::partition::{Partition, Replica};
 use crate::replica::routing;
 
+type EncodedResponse<'a> = BoxFuture<'a, Result<Bytes, Error>>;
+
 impl Node {
     /// Returns the partition that stores a trigger.
     pub fn partition_of(&self, namespace: &str, id: &str) -> &Partition {
@@ -99,7 +101,8 @@ impl Node {
         }
         let error = partition.not_leader();
         let Some(leader) = call.pass_on_to(&error) else { return Err(error) };
-        self.forward_to(&leader, message, call).await.map(Some).map_err(|error| match error {
+        let response = self.forward_encoded(&leader, R::CALL.path, message.encode_to_vec().into(), call);
+        self.await_encoded(partition, response).await.and_then(decode::<R>).map(Some).map_err(|error| match error {
             Error::Passed(status) if status.code() == tonic::Code::Unimplemented => {
                 Error::UpgradeUnfinished { partition: partition.number() }
             }
@@ -114,10 +117,12 @@ impl Node {
         message: &R,
         call: Call,
     ) -> Result<R::Response, Error> {
-        let answer = self.forward_encoded(endpoint, R::CALL.path, message.encode_to_vec().into(), call).await?;
-        R::Response::decode(answer).map_err(|error| {
-            Error::Internal(format!("cannot decode another node's response to {}: {error}", R::CALL.name))
-        })
+        decode::<R>(self.forward_encoded(endpoint, R::CALL.path, message.encode_to_vec().into(), call).await?)
+    }
+
+    /// Boxes [`await_leader`](Self::await_leader), which would otherwise be compiled into every call.
+    fn await_encoded<'a>(&'a self, partition: &'a Partition, response: EncodedResponse<'a>) -> EncodedResponse<'a> {
+        self.await_leader(partition, response).boxed()
     }
 
     /// Forwards an encoded request on the stream to a node, or else as a unary call.
@@ -130,7 +135,7 @@ impl Node {
         path: &'static str,
         request: Bytes,
         call: Call,
-    ) -> BoxFuture<'a, Result<Bytes, Error>> {
+    ) -> EncodedResponse<'a> {
         Box::pin(async move {
             crate::metrics::count(crate::metrics::FORWARDED);
             if let Some(stream) = self.forwarder().stream(endpoint)
@@ -142,4 +147,9 @@ impl Node {
             forward::pass_on(channel, path, move || call.request(request.clone())).boxed().await
         })
     }
+}
+
+fn decode<R: proto::calls::Request>(response: Bytes) -> Result<R::Response, Error> {
+    R::Response::decode(response)
+        .map_err(|error| Error::Internal(format!("cannot decode another node's response to {}: {error}", R::CALL.name)))
 }

@@ -28,7 +28,7 @@ impl Error {
     pub(super) fn retry(&self) -> Option<(Retry, Duration)> {
         let ms = Duration::from_millis;
         Some(match self {
-            Error::NotLeader { .. } => (Retry::OnNewLeader, ms(50)),
+            Error::NotLeader { .. } | Error::LeaderUnreachable { .. } => (Retry::OnNewLeader, ms(50)),
             Error::NoQuorum { .. } => (Retry::OnNewLeader, ms(200)),
             Error::NotMember | Error::OutcomeUnknown { .. } | Error::ShuttingDown => (Retry::Soon, ms(50)),
             Error::Overloaded { retry_after, .. } => (Retry::Soon, *retry_after),

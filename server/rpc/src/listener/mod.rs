@@ -199,8 +199,8 @@ fn protocols(idle_timeout: Duration) -> Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
-        .keep_alive_interval(Duration::from_secs(20))
-        .keep_alive_timeout(Duration::from_secs(10))
+        .keep_alive_interval(timeouts::CLIENT_PING)
+        .keep_alive_timeout(timeouts::CLIENT_PING)
         // Hundreds of callers share one connection; the defaults of 64 KiB make them wait for each other.
         .initial_stream_window_size(1 << 20)
         .initial_connection_window_size(16 << 20)

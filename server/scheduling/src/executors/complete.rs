@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::{FutureExt, TryFutureExt};
 use node::call::Call;
+use node::cluster::forward;
 use node::error::Error;
 use node::leadership::dispatch::Event;
 use node::validate::Violations;
@@ -52,7 +54,9 @@ impl ExecutorHandler {
             result.receipt.take_if(|_| omit_receipts);
             result
         });
-        Ok(v1::CompleteResponse { results: results.collect() })
+        let results: Vec<_> = results.collect();
+        self.node.check_batch(results.iter().map(|result| result.error.as_ref()))?;
+        Ok(v1::CompleteResponse { results })
     }
 
     pub(super) async fn complete_in(
@@ -80,9 +84,11 @@ impl ExecutorHandler {
             };
             let (places, outcomes): (Vec<usize>, Vec<_>) = outcomes.into_iter().unzip();
             let message = v1::CompleteRequest { executor: executor.to_string(), outcomes, omit_receipts };
-            return match ExecutorServiceClient::new(channel).complete(call.passed_on(message)).await {
+            let mut client = ExecutorServiceClient::new(channel);
+            let answer = client.complete(call.passed_on(message)).map_err(forward::failed).boxed();
+            return match self.node.await_leader(partition, answer).await {
                 Ok(answer) => places.into_iter().zip(answer.into_inner().results).collect(),
-                Err(status) => fail(node::cluster::forward::failed(status)),
+                Err(error) => fail(error),
             };
         }
         let mut results = Vec::new();

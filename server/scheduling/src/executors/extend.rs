@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{FutureExt, TryFutureExt};
 use node::call::Call;
+use node::cluster::forward;
 use node::error::Error;
 use node::leadership::dispatch::{Activity, Event, PollerName};
 use node::validate::Violations;
@@ -70,11 +72,14 @@ impl ExecutorHandler {
                 call.left() / 2,
                 self.extend_in(partition, &message.executor, &namespace, leases, message.not_started, call),
             )
+            .map(move |part| (partition, part))
         });
-        for part in futures::future::join_all(parts).await {
+        for (partition, part) in futures::future::join_all(parts).await {
             if let Ok(Some(part)) = part {
                 answer.extended.extend(part.extended);
                 answer.lost.extend(part.lost);
+            } else if self.node.is_cut_off_from(self.node.partition(partition)?) {
+                return Err(Error::LeaderUnreachable { partition });
             }
         }
         Ok(answer)
@@ -147,7 +152,8 @@ impl ExecutorHandler {
         call: Call,
     ) -> Option<v1::ExtendLeasesResponse> {
         let named = |leases: Vec<HeldLease>| -> Vec<v1::HeldLease> { leases.into_iter().map(convert::lease).collect() };
-        match self.node.partition(number).ok()?.ready().await {
+        let partition = self.node.partition(number).ok()?;
+        match partition.ready().await {
             Ok(dispatcher) => {
                 let (reply, answer) = oneshot::channel();
                 let event = Event::ExtendByCall {
@@ -173,9 +179,9 @@ impl ExecutorHandler {
                     leases: leases.into_iter().map(with_progress).collect(),
                     not_started,
                 };
-                Some(
-                    ExecutorServiceClient::new(channel).extend_leases(call.passed_on(message)).await.ok()?.into_inner(),
-                )
+                let mut client = ExecutorServiceClient::new(channel);
+                let answer = client.extend_leases(call.passed_on(message)).map_err(forward::failed).boxed();
+                Some(self.node.await_leader(partition, answer).await.ok()?.into_inner())
             }
         }
     }

@@ -1,10 +1,12 @@
 //! The calls of executors: the stream of work, polls, outcomes and lease renewals.
 
 mod complete;
+mod deflector;
 mod extend;
 pub(crate) mod http;
 mod outputs;
 mod poll;
+mod poll_failures;
 mod poll_remote;
 mod poll_session;
 pub mod process;
@@ -19,6 +21,7 @@ mod watch;
 use node::Node;
 
 use crate::triggers::TriggerHandler;
+use deflector::Deflector;
 
 /// Answers the calls of executors. None of them is declared.
 #[derive(Clone)]
@@ -27,11 +30,20 @@ pub(crate) struct ExecutorHandler {
     pub triggers: TriggerHandler,
     watches: watch::Watches,
     outputs: outputs::Outputs,
+    poll_deflector: Deflector,
+    lookup_deflector: Deflector,
 }
 
 impl ExecutorHandler {
     pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
         node.serve::<readiness::AwaitReadiness>();
-        ExecutorHandler { outputs: outputs::Outputs::new(&node), node, triggers, watches: watch::Watches::default() }
+        ExecutorHandler {
+            outputs: outputs::Outputs::new(&node),
+            node,
+            triggers,
+            watches: watch::Watches::default(),
+            poll_deflector: Deflector::default(),
+            lookup_deflector: Deflector::default(),
+        }
     }
 }

@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use tonic::Request;
 
 use super::ExecutorHandler;
+use super::poll_failures::{Failure, Failures};
 use super::poll_session::{DELIVERY_BYTES_MAX, Poller, Session};
 use super::selection::{Hint, Selection, uncertain};
 use super::watch::Watch;
@@ -64,6 +65,7 @@ impl ExecutorHandler {
         let is_own = message.poll_id != 0 && message.lost_poll_ids.contains(&message.poll_id);
         v.require(!is_own, "poll_id", || "expected a new number for each poll, got one of lost_poll_ids".into());
         v.finish(())?;
+        self.poll_deflector.check(&self.node)?;
         let wait = time_held(wait.map_or(0, |wait| wait.as_millis()));
         let topics: Vec<Arc<str>> = message.topics.into_iter().map(Arc::from).collect();
 
@@ -75,6 +77,7 @@ impl ExecutorHandler {
             poll_id: message.poll_id,
             lost_polls: message.lost_poll_ids,
             is_forwarded,
+            failures: Failures::default(),
         };
         let subscription = self.watches.subscribe(&self.node, &poller.namespace, &poller.topics, &poller.executor);
         let mut poll = LongPoll {
@@ -114,7 +117,8 @@ struct LongPoll {
 }
 
 impl LongPoll {
-    /// Collects deliveries until there are some or `wait` is over. Fails if no partition has a leader.
+    /// Collects deliveries until there are some or `wait` is over. Fails if no partition has a leader, or if
+    /// the poll may have missed work.
     async fn run(&mut self, wait: Duration) -> Result<(), Error> {
         let node = self.poller.handler.node.clone();
         let deadline = Instant::now() + wait;
@@ -123,7 +127,7 @@ impl LongPoll {
         self.selection.asks_all = !self.poller.lost_polls.is_empty();
         loop {
             if !(0..node.partitions().len()).any(|partition| self.poller.reaches(partition)) {
-                return Err(node.partition(0)?.not_leader());
+                return Err(Error::LeaderUnreachable { partition: 0 });
             }
             self.gather(deadline).await;
             if self.deliveries.is_empty() && wait < WATCH_DELAY_MAX && !self.selection.asks_all {
@@ -131,12 +135,34 @@ impl LongPoll {
                 continue;
             }
             if self.deliveries.is_empty() && Instant::now() < deadline {
+                self.check_failures()?;
                 self.wait(&mut hints, deadline).await;
                 self.gather(deadline).await;
             }
-            if !self.deliveries.is_empty() || Instant::now() >= deadline || node.stopping().now_or_never().is_some() {
+            self.check_failures()?;
+            if !self.deliveries.is_empty() || node.stopping().now_or_never().is_some() {
                 return Ok(());
             }
+            if Instant::now() >= deadline {
+                let missed = self.poller.failures.find(&node, Failure::NotOpened);
+                return missed.map_or(Ok(()), |partition| Err(Error::LeaderUnreachable { partition }));
+            }
+        }
+    }
+
+    /// Fails if the worker should poll again at once, at another node.
+    ///
+    /// Work that was lost between two nodes comes back when the worker lists this poll as lost. If the worker can do
+    /// that, the poll therefore fails even with other deliveries, which come back in the same way.
+    fn check_failures(&self) -> Result<(), Error> {
+        let Poller { handler, failures, poll_id, lost_polls, .. } = &self.poller;
+        let can_be_listed = *poll_id != 0 && lost_polls.len() < LOST_POLLS_MAX;
+        match failures.find(&handler.node, Failure::BrokenOff) {
+            Some(partition) if can_be_listed || self.deliveries.is_empty() => {
+                Err(Error::OutcomeUnknown { reason: format!("the leader of partition {partition} did not respond") })
+            }
+            _ if self.deliveries.is_empty() => handler.node.check_reach(),
+            _ => Ok(()),
         }
     }
 

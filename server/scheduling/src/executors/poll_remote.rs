@@ -7,12 +7,14 @@ use std::time::Duration;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use node::call::Call;
+use node::cluster::forward;
 use proto::v1;
 use proto::v1::work_response::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::ExecutorHandler;
+use super::poll_failures::Failure;
 
 /// The timeout for opening a session on another node, and for closing it.
 pub(super) const REMOTE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,16 +34,26 @@ pub(super) struct Remote {
 
 impl Remote {
     /// Opens a session. Returns `None` if the node does not welcome it in time.
-    pub async fn begin(handler: ExecutorHandler, endpoint: String, hello: v1::Hello) -> Option<Remote> {
+    pub async fn begin(
+        handler: ExecutorHandler,
+        endpoint: String,
+        hello: v1::Hello,
+        record: impl Fn(Failure) + Clone + Send + 'static,
+    ) -> Option<Remote> {
         let (executor, caller) = (hello.executor.as_str().into(), handler.clone());
         let (requests, outgoing) = mpsc::channel(1);
         requests.send(v1::WorkRequest { message: Some(v1::work_request::Message::Hello(hello)) }).await.ok()?;
-        let opening = async move {
-            let opened = caller.work_at(&endpoint, ReceiverStream::new(outgoing).boxed()).await;
-            stream::iter(opened.ok()).flatten().map_ok(|answer| answer.message)
+        let opening = async move { caller.work_at(&endpoint, ReceiverStream::new(outgoing).boxed()).await };
+        let answers = stream::once(opening).try_flatten().scan(record.clone(), |record, answer| {
+            if let Err(status) = &answer {
+                record(if forward::has_broken_off(status) { Failure::BrokenOff } else { Failure::NotOpened });
+            }
+            std::future::ready(answer.ok().and_then(|answer| answer.message))
+        });
+        let give_up = move |answers| {
+            record(Failure::BrokenOff);
+            tokio::spawn(release_late(handler, executor, answers));
         };
-        let answers = stream::once(opening).flatten().scan((), |(), answer| std::future::ready(answer.ok().flatten()));
-        let give_up = move |answers| drop(tokio::spawn(release_late(handler, executor, answers)));
         let answers = answers.fuse().boxed();
         Remote { requests: Some(requests), answers, give_up: Some(Box::new(give_up)) }.welcomed().await
     }

@@ -8,6 +8,7 @@ use proto::v1;
 use scheduler::dispatcher::{Hello, SessionId};
 
 use super::ExecutorHandler;
+use super::poll_failures::Failures;
 use super::poll_remote::Remote;
 use crate::convert;
 
@@ -25,6 +26,7 @@ pub(super) struct Poller {
     pub lost_polls: Vec<u64>,
     /// A forwarded poll uses only the dispatchers of this node.
     pub is_forwarded: bool,
+    pub failures: Failures,
 }
 
 /// The location of a partition's dispatcher.
@@ -63,7 +65,9 @@ impl Poller {
             }
             Location::Remote(endpoint) => {
                 let hello = self.remote_hello(number, max, bytes_max);
-                tokio::spawn(Remote::begin(self.handler.clone(), endpoint, hello).map(|open| open.map(Session::Remote)))
+                let record = self.failures.recorder(&self.handler.node.partitions()[partition]);
+                let opening = Remote::begin(self.handler.clone(), endpoint, hello, record);
+                tokio::spawn(opening.map(|open| open.map(Session::Remote)))
             }
         };
         opening.await.ok()?
@@ -75,9 +79,7 @@ impl Poller {
         if let Some(handle) = partition.led_here().and_then(|replica| replica.dispatcher()) {
             return Some(Location::Local(handle));
         }
-        let leader = partition.group().leadership().borrow().leader.clone();
-        let leader = leader.filter(|leader| !self.is_forwarded && leader.node != node.raft().id())?;
-        Some(Location::Remote(leader.endpoint))
+        partition.leader_endpoint().filter(|_| !self.is_forwarded && partition.has_leader()).map(Location::Remote)
     }
 
     /// Returns the hello for another node.

@@ -1,10 +1,11 @@
 //! Relays an executor's stream, in both directions, to the node that leads its partition.
 
 use bytes::Bytes;
-use futures::FutureExt;
 use futures::stream::{self, BoxStream, StreamExt};
+use futures::{FutureExt, TryFutureExt};
 use node::cluster::forward;
 use node::error::Error;
+use node::partition::Partition;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
@@ -23,22 +24,24 @@ impl ExecutorHandler {
         &self,
         leader: &str,
         requests: BoxStream<'static, v1::WorkRequest>,
-    ) -> Result<Streaming<v1::WorkResponse>, Error> {
+    ) -> Result<Streaming<v1::WorkResponse>, Status> {
         let channel = self.node.forwarder().channel(leader)?;
         let mut client = ExecutorServiceClient::new(channel).max_decoding_message_size(forward::ANSWER_BYTES_MAX);
         // Boxed, or the compiler cannot see that it is `Send`.
         let answers = client.work(forward::forwarded_stream(requests)).boxed().await;
-        answers.map(Response::into_inner).map_err(forward::failed)
+        answers.map(Response::into_inner)
     }
 
     /// Relays the stream of an executor to the leader.
     pub(super) async fn relay_work(
         &self,
+        partition: Partition,
         leader: &str,
         hello: v1::Hello,
         inbound: Answers<v1::WorkRequest>,
     ) -> Result<Answers<Bytes>, Error> {
-        let mut there = match self.work_at(leader, requests(hello, inbound)).await {
+        let opening = self.work_at(leader, requests(hello, inbound)).map_err(forward::failed);
+        let mut there = match self.node.await_leader(&partition, opening).await {
             Ok(there) => there,
             // The executor reconnects and finds the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
@@ -51,16 +54,19 @@ impl ExecutorHandler {
         let node = self.node.clone();
         tokio::spawn(async move {
             let relay = async {
-                while let Some(answer) = there.message().await.transpose() {
-                    let last = answer.is_err();
-                    let answer = answer.map(|answer| answer.encode_to_vec().into());
-                    if answers.send(answer.or_else(lost)).await.is_err() || last {
-                        return;
+                while let Some(answer) = there.message().await.map_err(forward::failed)? {
+                    if answers.send(Ok(answer.encode_to_vec().into())).await.is_err() {
+                        break;
                     }
                 }
+                Ok(())
             };
             tokio::select! {
-                () = relay => {}
+                ended = node.await_leader(&partition, relay) => {
+                    if let Err(error) = ended {
+                        let _ = answers.send(lost(error)).await;
+                    }
+                }
                 () = answers.closed() => {}
                 () = node.stopping() => {
                     let _ = answers.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
@@ -79,8 +85,8 @@ fn requests(hello: v1::Hello, inbound: Answers<v1::WorkRequest>) -> BoxStream<'s
 
 /// Passes a rejection by the leader to the executor. If the leader is unreachable, makes the executor reconnect
 /// instead.
-fn lost(status: Status) -> Result<Bytes, Status> {
-    match forward::failed(status) {
+fn lost(error: Error) -> Result<Bytes, Status> {
+    match error {
         Error::OutcomeUnknown { reason } => Ok(responses::go_away(reason, None)),
         error => Err(error.into()),
     }

@@ -60,6 +60,7 @@ impl ExecutorService for ExecutorHandler {
 
     async fn leaders(&self, request: Request<v1::LeadersRequest>) -> Result<Response<v1::LeadersResponse>, Status> {
         calls::answer(&self.node, "Leaders", request, async |_, _| {
+            self.lookup_deflector.check(&self.node)?;
             let leaders = self.node.partitions().iter().map(|partition| {
                 let leadership = partition.group().leadership().borrow().clone();
                 let (endpoint, node) = leadership.leader.map_or_else(Default::default, |it| (it.endpoint, it.node));
@@ -135,11 +136,14 @@ impl ExecutorHandler {
         let hello = hello_of(hello)?;
         let executor = hello.executor.clone();
         // Without a leader, the executor gets a GoAway with no address, and reconnects.
-        let ready = tokio::time::timeout(self.node.config().call_timeout, partition.ready()).await;
+        let ready = tokio::select! {
+            ready = tokio::time::timeout(self.node.config().call_timeout, partition.ready()) => ready,
+            () = self.node.cut_off_from(&partition) => return Ok(go_away(None)),
+        };
         let dispatcher = match ready.unwrap_or_else(|_| Err(partition.not_leader())) {
             Ok(dispatcher) => dispatcher,
             Err(Error::NotLeader { leader, .. }) => match (leader, passed_on) {
-                (Some(leader), Some(hello)) => return Ok(self.relay_work(&leader, hello, inbound).await?),
+                (Some(leader), Some(hello)) => return Ok(self.relay_work(partition, &leader, hello, inbound).await?),
                 (leader, _) => return Ok(go_away(leader)),
             },
             Err(error) => return Err(error.into()),
@@ -183,8 +187,13 @@ impl ExecutorHandler {
                 }
             }
         };
+        let partition = &self.node.partitions()[session.partition as usize];
         tokio::select! {
             () = send => {}
+            // A leader that is cut off does not learn that another one was elected.
+            () = self.node.cut_off_from(partition) => {
+                let _ = answers.send(Ok(responses::go_away("the node is unfit to serve".into(), None))).await;
+            }
             error = listen(&self, session, executor, inbound, answers.clone()) => {
                 let _ = answers.send(Err(error.into())).await;
             }

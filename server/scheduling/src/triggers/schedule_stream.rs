@@ -115,6 +115,11 @@ impl TriggerHandler {
                     let _earlier_calls = calls.write().await;
                     Box::pin(handler.schedule_as_batch(arrivals.ordered, call.renewed())).await;
                 }
+                // Clients retry failed items on the same stream, and change nodes only when it ends.
+                if is_open && let Err(error) = handler.node.check_reach() {
+                    failure = Some(error.into());
+                    break;
+                }
             }
             drop(items);
             // The error ends the responses, so it waits until all others have been sent.

@@ -140,8 +140,10 @@ impl TriggerHandler {
         let queued = bulk.propose();
         let passed_on = elsewhere.into_iter().map(|(leader, items)| async move {
             let (places, items): (Vec<usize>, Vec<v1::ScheduleRequest>) = items.into_iter().unzip();
-            let answer = self.pass_batch_on(&leader, v1::BatchScheduleRequest { items }, call).await;
-            (places, answer)
+            // A node that fails loses all its partitions, so one of them stands for the others.
+            let (_, partition) = self.place_of(&items[0]);
+            let answer = self.pass_batch_on(&leader, v1::BatchScheduleRequest { items }, call);
+            (places, self.node.await_leader(partition, answer).await)
         });
         // Await the groups in sequence. All are already in flight, and this avoids a wake-up for each of them.
         let here = async {
@@ -162,6 +164,10 @@ impl TriggerHandler {
                 Err(error) => places.into_iter().for_each(|place| results[place] = batch_item(Err(error.clone()))),
             }
         }
+        self.node.check_batch(results.iter().map(|result| match result {
+            Some(v1::batch_schedule_result::Result::Error(error)) => Some(error),
+            _ => None,
+        }))?;
         let results = results
             .into_iter()
             .map(|result| v1::BatchScheduleResult { result: result.or_else(|| batch_item(Err(missing_answer()))) });
@@ -197,7 +203,12 @@ impl TriggerHandler {
             };
             v1::BatchCancelResult { result: Some(item) }
         });
-        Ok(v1::BatchCancelResponse { results: results.collect() })
+        let results: Vec<_> = results.collect();
+        self.node.check_batch(results.iter().map(|item| match &item.result {
+            Some(v1::batch_cancel_result::Result::Error(error)) => Some(error),
+            _ => None,
+        }))?;
+        Ok(v1::BatchCancelResponse { results })
     }
 }
 

@@ -31,6 +31,7 @@ mod restart;
 mod scaling;
 mod series;
 mod setup;
+mod silent_nodes;
 mod stop;
 mod top;
 mod tutorial;

@@ -85,9 +85,9 @@ impl Forwarder {
         let connector = tower::service_fn(move |_| connect(tls.clone(), raft.members(), address.clone()));
         let channel = Endpoint::from_shared(format!("http://{endpoint}"))
             .map_err(|error| Error::Internal(format!("invalid node address {endpoint:?}: {error}")))?
-            .connect_timeout(Duration::from_secs(1))
-            .http2_keep_alive_interval(Duration::from_secs(10))
-            .keep_alive_timeout(Duration::from_secs(5))
+            .connect_timeout(timeouts::CONNECT)
+            .http2_keep_alive_interval(timeouts::PING_INTERVAL)
+            .keep_alive_timeout(timeouts::PING_TIMEOUT)
             .connect_with_connector_lazy(connector);
         let channel: Passage = InterceptedService::new(channel, Credential(self.keys.clone()));
         Ok(use_peer(peers.entry(endpoint.to_owned()).or_insert(Peer { channel, stream: None })))
@@ -166,7 +166,17 @@ pub fn failed(status: Status) -> Error {
     }
 }
 
-fn unanswered(reason: &str) -> Error {
+/// Returns whether the connection failed after it may have carried the request.
+pub fn has_broken_off(status: &Status) -> bool {
+    causes(status).next().is_some() && !causes(status).any(|cause| cause.is::<tonic::ConnectError>())
+}
+
+/// Returns the causes of a transport error. An error that another node has sent has none.
+fn causes(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
+    std::iter::successors(std::error::Error::source(status), |cause| cause.source())
+}
+
+pub(crate) fn unanswered(reason: &str) -> Error {
     Error::OutcomeUnknown { reason: format!("the leader's node did not answer: {reason}") }
 }
 
@@ -209,8 +219,7 @@ pub(crate) async fn pass_on(
 }
 
 fn was_not_sent(status: &Status) -> bool {
-    let mut causes = std::iter::successors(std::error::Error::source(status), |cause| cause.source());
-    causes.any(|cause| cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled))
+    causes(status).any(|cause| cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled))
 }
 
 /// Makes a unary call once, and returns a failure unchanged.

@@ -59,6 +59,7 @@ pub fn rpc_status(error: Error) -> pb::Status {
     | Error::Domain { partition, .. }
     | Error::PaymentNotReached { partition }
     | Error::NotLeader { partition, .. }
+    | Error::LeaderUnreachable { partition }
     | Error::NoQuorum { partition, .. }
     | Error::UpgradeUnfinished { partition } = &error
     {
@@ -95,7 +96,7 @@ pub fn rpc_status(error: Error) -> pb::Status {
             Reason::NotLeader
         }
         // With this reason, clients of every release try another node, even for a call that is not idempotent.
-        Error::NotMember => Reason::NotLeader,
+        Error::NotMember | Error::LeaderUnreachable { .. } => Reason::NotLeader,
         Error::NoQuorum { .. } => Reason::NoQuorum,
         Error::Overloaded { .. } => Reason::Overloaded,
         Error::DiskLow { free_bytes, min_bytes } => {

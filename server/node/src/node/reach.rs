@@ -1,0 +1,88 @@
+//! Decides when a caller should stop waiting at this node, and try another one.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+use tonic_types::pb;
+
+use super::Node;
+use crate::cluster::forward;
+use crate::error::Error;
+use crate::partition::Partition;
+use crate::wire::status::{self, Reason};
+
+/// The time for a response that is still on its way, such as from a leader that has transferred its partition.
+const RESPONSE_GRACE: Duration = Duration::from_secs(1);
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+impl Node {
+    /// Returns whether this node is unfit, and has no good contact with the partition's leader. Another node then
+    /// serves the partition better.
+    pub fn is_cut_off_from(&self, partition: &Partition) -> bool {
+        let has_bad_link = |leader| self.fitness().has_bad_link(leader);
+        !self.fitness().is_fit() && (!partition.has_leader() || partition.leader().is_some_and(has_bad_link))
+    }
+
+    /// Fails if this node is cut off from any partition.
+    pub fn check_reach(&self) -> Result<(), Error> {
+        let lost = self.partitions().iter().find(|partition| self.is_cut_off_from(partition));
+        lost.map_or(Ok(()), |partition| Err(Error::LeaderUnreachable { partition: partition.number() }))
+    }
+
+    /// Resolves when [`is_cut_off_from`](Self::is_cut_off_from) holds.
+    pub async fn cut_off_from(&self, partition: &Partition) {
+        loop {
+            self.fitness().unfit().await;
+            sleep(CHECK_EVERY).await;
+            if self.is_cut_off_from(partition) {
+                return;
+            }
+        }
+    }
+
+    /// Awaits a call or a stream that was forwarded to the partition's leader. Fails soon after the leader changes or
+    /// this node is cut off from it, because a response may then never come.
+    pub async fn await_leader<T>(
+        &self,
+        partition: &Partition,
+        response: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let leader = partition.leader();
+        let lost = async {
+            // Most calls end earlier, and need not subscribe to anything.
+            sleep(CHECK_EVERY).await;
+            Box::pin(self.leader_lost(partition, leader)).await
+        };
+        tokio::select! {
+            biased;
+            response = response => response,
+            reason = lost => Err(forward::unanswered(reason)),
+        }
+    }
+
+    async fn leader_lost(&self, partition: &Partition, leader: Option<u64>) -> &'static str {
+        let mut leadership = partition.group().leadership();
+        let reason = tokio::select! {
+            _ = leadership.wait_for(|now| now.leader.as_ref().map(|it| it.node) != leader) => "it no longer leads",
+            () = self.cut_off_from(partition) => "this node is cut off from it",
+        };
+        sleep(RESPONSE_GRACE).await;
+        reason
+    }
+
+    /// Fails a whole batch if this node is unfit and all items are unavailable. Clients retry the items of a successful
+    /// call at the same node.
+    pub fn check_batch<'a>(&self, item_errors: impl Iterator<Item = Option<&'a pb::Status>>) -> Result<(), Error> {
+        let unavailable = item_errors.map(|error| error.filter(|it| it.code == tonic::Code::Unavailable as i32));
+        let errors: Vec<_> = unavailable.collect::<Option<_>>().unwrap_or_default();
+        // The call must not report that it had no effect if one item may have had one.
+        let is_unknown =
+            |error: &&pb::Status| status::reason_in(error).as_deref() == Some(Reason::OutcomeUnknown.text());
+        match errors.into_iter().max_by_key(is_unknown) {
+            Some(error) if !self.fitness().is_fit() => {
+                Err(Error::Passed(Box::new(status::from_message(error.clone()))))
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Records the sessions of a poll that failed, so that the poll does not report their partitions as empty.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use node::Node;
+use node::partition::Partition;
+use parking_lot::Mutex;
+
+/// The way in which a session with another node failed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Failure {
+    /// The leader has delivered nothing.
+    NotOpened,
+    /// The leader may have leased work whose deliveries never arrived.
+    BrokenOff,
+}
+
+/// The term of each failure of one poll, by its kind and partition. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Failures(Arc<Mutex<BTreeMap<(Failure, u32), u64>>>);
+
+impl Failures {
+    /// Returns the function that records the failure of a new session. That session makes up for any that did not open.
+    pub fn recorder(&self, partition: &Partition) -> impl Fn(Failure) + Clone + use<> {
+        let failures = self.0.clone();
+        let number = partition.number();
+        let term = term_of(partition);
+        failures.lock().remove(&(Failure::NotOpened, number));
+        move |failure| _ = failures.lock().insert((failure, number), term)
+    }
+
+    /// Returns a partition with this failure in its current term. A new leader delivers lost work again by itself.
+    pub fn find(&self, node: &Node, wanted: Failure) -> Option<u32> {
+        self.0.lock().iter().find_map(|(&(failure, number), &term)| {
+            (failure == wanted && term == term_of(&node.partitions()[number as usize])).then_some(number)
+        })
+    }
+}
+
+fn term_of(partition: &Partition) -> u64 {
+    partition.group().leadership().borrow().term
+}
