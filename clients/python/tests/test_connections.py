@@ -5,6 +5,8 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
+from urllib3.exceptions import ReadTimeoutError
+
 from bosingak import Client, ConfigurationError, NotFoundError, UnavailableError
 from support import ACCESS, OPERATOR, losing, tls
 
@@ -28,6 +30,26 @@ class Retries(unittest.TestCase):
         failures = itertools.chain([full], itertools.repeat(UnavailableError("connection refused")))
         with mock.patch.object(client._transport, "_try", side_effect=failures):
             self.assertRaisesRegex(UnavailableError, "the disk is full", client.get, "a")
+
+    def test_a_node_that_lacks_a_partition_is_left_only_if_another_one_has_it(self):
+        transport = Client()._transport
+        first = transport._node
+        down = UnavailableError("partition 1 is unavailable")
+        down.reason = "NO_QUORUM"
+        with mock.patch.object(transport, "_try", side_effect=down):
+            self.assertRaises(UnavailableError, transport.call, "GET", "a", timeout=0.01)
+        self.assertEqual(transport._node, first)
+        with mock.patch.object(transport, "_try", side_effect=[down, mock.Mock(data="{}")]):
+            transport.call("GET", "a")
+        self.assertNotEqual(transport._node, first)
+
+    def test_one_timeout_replaces_the_connections_to_all_nodes(self):
+        client = Client()
+        dropped = mock.Mock(side_effect=ReadTimeoutError(None, "/", "timed out"))
+        for node in range(len(ACCESS["addresses"])):
+            client._transport._pool(node).urlopen = dropped
+        self.assertRaises(NotFoundError, client.get, "none")
+        dropped.assert_called_once()
 
 
 class Access(unittest.TestCase):

@@ -133,6 +133,12 @@ impl Leaders {
         rested.unwrap_or(&self.endpoints[self.current])
     }
 
+    /// Returns the endpoint after this one, and skips those that failed recently.
+    pub(crate) fn next_after(&self, now: Duration, endpoint: &str) -> Option<String> {
+        let later = self.endpoints.iter().skip_while(|known| *known != endpoint).skip(1);
+        later.chain(&self.endpoints).find(|known| !self.is_cooling(now, known)).cloned()
+    }
+
     /// Returns the cached leader of a partition.
     pub fn leader(&self, partition: u32) -> Option<&str> {
         self.by_partition.get(&partition).map(|leader| leader.endpoint.as_str())

@@ -86,6 +86,20 @@ async fn a_call_ends_at_its_timeout_with_the_last_reason() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_node_that_lacks_a_partition_is_left_only_if_another_one_has_it() {
+    let (net, client) = Net::with_client(&["a:1", "b:1"]);
+    let client = client.with_policy(client::retry::Policy { attempts_max: 2, ..client.policy() });
+    let refuse = |node| net.fault(node, Fault::Refuse(refusal(Code::Unavailable, "NO_QUORUM", &[])));
+    refuse("a:1");
+    refuse("b:1");
+    client.schedule_request(request("one")).await.unwrap_err();
+    assert_eq!(client.endpoint_of("", "two"), "http://a:1");
+    refuse("a:1");
+    client.schedule_request(request("one")).await.unwrap();
+    assert_eq!(client.endpoint_of("", "two"), "http://b:1");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_unreachable_node_is_named_in_the_error() {
     let net = Net::default();
     let error = net.client(&["a:1"]).connect().await.err().expect("nobody is there");

@@ -51,7 +51,12 @@ export class Connections {
     if (requestId) request.setHeader('idempotency-key', requestId);
     // After the event loop was blocked, timers run before the response that has arrived meanwhile is read.
     const limit = (ms: number, isLate = () => true) => {
-      const expire = () => isLate() && request.destroy(new Error(`no response within ${Math.round(ms)} ms`));
+      const expire = () => {
+        if (!isLate()) return;
+        request.destroy(new Error(`no response within ${Math.round(ms)} ms`));
+        // A firewall may have dropped the idle connections too, and each would cost another timeout.
+        for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
+      };
       const timer = setTimeout(() => setImmediate(expire), ms);
       request.on('close', () => clearTimeout(timer));
     };

@@ -13,18 +13,22 @@ export const BODY_BYTES_MAX = 1 << 20;
 export class Transport {
   readonly #connections: Connections;
   readonly #turns = new Turns();
-  /** The nodes, beginning with the one that is in use. */
-  readonly #nodes: URL[];
+  readonly #nodes: readonly URL[];
+  #current: URL;
 
   constructor(access: Access, readonly namespace: string, readonly timeoutMs: number) {
     this.#connections = new Connections(access);
-    const first = Math.floor(Math.random() * access.addresses.length);
-    this.#nodes = [...access.addresses.slice(first), ...access.addresses.slice(0, first)];
+    this.#nodes = access.addresses;
+    this.#current = this.#nodes[Math.floor(Math.random() * this.#nodes.length)] as URL;
   }
 
   /** Sends further requests to the next node. If several calls leave the same node, it advances only once. */
   leave(node: URL): void {
-    if (this.#nodes[0] === node) this.#nodes.push(...this.#nodes.splice(0, 1));
+    if (this.#current === node) this.#current = this.#after(node);
+  }
+
+  #after(node: URL): URL {
+    return this.#nodes[(this.#nodes.indexOf(node) + 1) % this.#nodes.length] as URL;
   }
 
   async call<T = Json>(request: Request): Promise<T> {
@@ -51,13 +55,15 @@ export class Transport {
     if (performance.now() >= deadline && !signal?.aborted) {
       throw Object.assign(new UnavailableError('the call was not sent, because earlier ones hang'), { requestId });
     }
+    let node = this.#current;
     for (let tries = 1, pauses = 0, isUnknown = false, telling: UnavailableError | undefined; ; tries++) {
       signal?.throwIfAborted();
-      const node = this.#nodes[0] as URL;
       // Each try is limited, so that a node that hangs leaves time for the others.
       const limitMs = Math.max(Math.min(timeoutMs / Math.min(nodes + 1, 3), deadline - performance.now()), 50);
       try {
-        return { node, answer: (await this.#connections.send(node, sent, limitMs)) as T };
+        const answer = (await this.#connections.send(node, sent, limitMs)) as T;
+        if (tries > 1) this.#current = node;
+        return { node, answer };
       } catch (error) {
         signal?.throwIfAborted();
         // These errors may affect only one node: it has a wrong certificate or address, or an older release.
@@ -65,7 +71,9 @@ export class Transport {
         const failure = isUnfit && unfit.add(node).size < nodes ? new UnavailableError(String(error)) : error;
         if (!(failure instanceof UnavailableError)) throw failure;
         isUnknown ||= failure.outcomeUnknown;
-        this.leave(node);
+        // A node that responds may lack only one partition. Other calls stay until another node does better.
+        if (!failure.reason || request.isOnce) this.leave(node);
+        node = this.#after(node);
         // A node that is down must not hide the reason that the others give.
         if (failure.reason || failure.outcomeUnknown || !telling?.reason) telling = failure;
         const pauseMs = failure.reason || tries >= nodes ? Math.max(failure.retryAfterMs, backoff(pauses++)) : 0;

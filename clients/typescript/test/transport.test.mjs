@@ -66,6 +66,26 @@ test('a node that is none, or lacks the call, is passed over', async (t) => {
   assert.deepEqual(nodes.map((node) => node.requests.length), [1, 1, 2]);
 });
 
+test('a node that lacks a partition is left only if another one has it', async (t) => {
+  const responses = [problem(503, 'NO_QUORUM', { retryAfter: '3600s' }), problem(503, 'NO_QUORUM')];
+  const nodes = [await fake(t, () => responses.shift()), await fake(t, () => ({}))];
+  t.mock.method(Math, 'random', () => 0);
+  const client = new bosingak.Client({ addresses: nodes.map((node) => node.address) });
+  await assert.rejects(client.get('a'), { reason: 'NO_QUORUM' });
+  await client.get('a');
+  await client.get('a');
+  assert.deepEqual(nodes.map((node) => node.requests.length), [2, 2]);
+});
+
+test('one timeout replaces all idle connections', async (t) => {
+  let dropped = [];
+  const node = await fake(t, ({ socket }) => (dropped.includes(socket) ? NEVER : {}));
+  const client = new bosingak.Client({ addresses: node.address, timeout: '2s' });
+  await Promise.all(['a', 'b', 'c'].map((id) => client.get(id)));
+  dropped = node.requests.map(({ socket }) => socket);
+  assert.deepEqual(await client.get('a'), {});
+});
+
 test('a node that is down does not hide the reason of another', async (t) => {
   const [full, down, skip] = [await fake(t, () => problem(503, 'DISK_LOW')), await fake(t, () => ({})), clock(t)];
   down.close();

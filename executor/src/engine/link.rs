@@ -10,7 +10,7 @@ use super::StreamId;
 const BACKOFF: Backoff =
     Backoff { initial: Duration::from_millis(20), max: Duration::from_millis(400), multiplier_percent: 200 };
 /// A stream that has received no welcome after this time is closed.
-const WELCOME_WAIT_MAX: Duration = Duration::from_secs(4);
+const WELCOME_WAIT_MAX: Duration = timeouts::SILENCE_MAX;
 /// The failed tries after which an advertised address that used to work counts as unreachable. They outlast an
 /// election.
 const FAILURES_BEFORE_FALLBACK: u32 = 9;
@@ -157,9 +157,13 @@ impl Link {
     }
 
     /// Records that the stream is ending without a response, unless it has had its welcome.
-    pub fn no_response(&mut self) {
-        if let State::Dialing { leader, .. } = &self.state {
-            let is_lasting = !self.route.direct_has_worked || self.failures >= FAILURES_BEFORE_FALLBACK;
+    pub fn no_response(&mut self, now: Duration) {
+        if let State::Dialing { leader, until, .. } = &self.state {
+            // A node that has died refuses connections at once. A blocked port costs a timeout for each try.
+            let waited = WELCOME_WAIT_MAX.saturating_sub(until.saturating_sub(now));
+            let is_lasting = waited > timeouts::CONNECT / 2
+                || !self.route.direct_has_worked
+                || self.failures >= FAILURES_BEFORE_FALLBACK;
             self.route.unreachable = (self.is_direct() && is_lasting).then(|| leader.endpoint.clone());
         }
     }
@@ -228,7 +232,9 @@ impl Route {
         self.next = self.next.wrapping_add(usize::from(fallback_failed));
         let is_unreachable = advertised.is_empty() || self.unreachable.as_deref() == Some(advertised);
         let prefers_fallback = self.fallback_has_worked && !self.direct_has_worked && !fallback_failed;
-        let others: Vec<&String> = fallback.iter().filter(|address| *address != advertised).collect();
+        // Nodes advertise their addresses without a scheme.
+        let is_other = |address: &&String| *address != advertised && !address.ends_with(&format!("://{advertised}"));
+        let others: Vec<&String> = fallback.iter().filter(is_other).collect();
         self.is_fallback = !others.is_empty() && (is_unreachable || prefers_fallback);
         if self.is_fallback { others[self.next % others.len()] } else { advertised }
     }
@@ -303,6 +309,17 @@ mod tests {
         link.dial(MS, 1, &[]);
         assert!(!link.is_overdue(4_000 * MS));
         assert!(link.is_overdue(4_001 * MS));
+    }
+
+    #[test]
+    fn after_one_timeout_another_node_forwards_the_stream() {
+        let nodes = ["https://a".to_owned(), "https://b".to_owned()];
+        let mut link = up();
+        link.lost(MS, Some("a"), 0);
+        assert_eq!(link.dial(MS, 2, &nodes).as_deref(), Some("a"));
+        link.no_response(timeouts::CONNECT);
+        link.lost(timeouts::CONNECT, Some("a"), 0);
+        assert_eq!(link.dial(timeouts::CONNECT + BACKOFF.initial, 3, &nodes).as_deref(), Some("https://b"));
     }
 
     #[test]

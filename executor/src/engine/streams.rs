@@ -13,8 +13,6 @@ use super::{Action, Engine, StreamId};
 
 /// The interval at which leaders are requested while a partition has no stream.
 const ASK_WHEN_DOWN: Duration = Duration::from_millis(100);
-/// The interval while all streams are open. A leader that is frozen, not dead, keeps its streams open.
-const ASK_WHEN_UP: Duration = Duration::from_secs(2);
 /// The most leases in one hello: servers of release 0.1.0 reject more. A report counts even without its lease.
 pub(super) const HELD_MAX: usize = 65_536;
 
@@ -94,7 +92,7 @@ impl Engine {
         let random = self.random();
         let partition = self.partitions.entry(number).or_default();
         if hint.is_none() {
-            partition.link.no_response();
+            partition.link.no_response(now);
         }
         partition.lost(now, hint, random);
     }
@@ -118,7 +116,7 @@ impl Engine {
         for number in down.map(|(number, _)| *number).collect::<Vec<_>>() {
             let link = &mut self.partitions.entry(number).or_default().link;
             if link.is_overdue(now) {
-                link.no_response();
+                link.no_response(now);
                 self.hang_up(now, number, None, actions);
             }
             if self.wants_stream(number) {
@@ -161,7 +159,7 @@ impl Engine {
         if self.asking || self.drained {
             return None;
         }
-        let pause = if self.wants_leader { ASK_WHEN_DOWN } else { ASK_WHEN_UP };
+        let pause = if self.wants_leader { ASK_WHEN_DOWN } else { timeouts::LEADER_LOOKUP_INTERVAL };
         Some(self.asked_at.map_or(Duration::ZERO, |asked| asked.saturating_add(pause)))
     }
 

@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 import urllib3
-from urllib3.exceptions import ConnectTimeoutError, HTTPError, SSLError
+from urllib3.exceptions import ConnectTimeoutError, HTTPError, ReadTimeoutError, SSLError
 
 from ._access import Access
 from ._errors import BosingakError, ConfigurationError, UnavailableError, invalid, of_problem
@@ -150,14 +150,19 @@ class Transport:
         tries, is_unknown = 0, False
         unfit: set[int] = set()
         answer: UnavailableError | None = None
+        node = self._node
         while True:
-            node, tries = self._node, tries + 1
+            tries += 1
             # Limit each attempt, so that a node that hangs leaves time to try the others.
             patience = max(min(timeout / min(nodes + 1, 3), deadline - time.monotonic()), 0.05)
             try:
-                return node, self._try(node, method, url, body, headers, patience, wait, stream)
+                response = self._try(node, method, url, body, headers, patience, wait, stream)
             except BosingakError as error:
                 failure = error
+            else:
+                if tries > 1:
+                    self._node = node
+                return node, response
             # These errors may affect only one node: it has a wrong certificate or address, or an older release.
             if isinstance(failure, ConfigurationError) or failure.reason == "NO_SUCH_CALL":
                 unfit.add(node)
@@ -168,7 +173,10 @@ class Transport:
                 raise failure
             is_unknown |= failure.outcome_unknown
             answer = failure if failure.reason else answer
-            self.leave(node)
+            # A node that responds may lack only one partition. Other calls stay until another node does better.
+            if not (failure.reason and is_idempotent):
+                self.leave(node)
+            node = (node + 1) % nodes
             pause = 0.0
             if failure.reason or tries >= nodes:
                 pause = max(failure.retry_after or 0, next(pauses))
@@ -208,6 +216,9 @@ class Transport:
                 return response
             data = response.data
         except HTTPError as cause:
+            if isinstance(cause, ReadTimeoutError):
+                # A firewall may have dropped the idle connections too, and each would cost another timeout.
+                self._pools = {}
             raise _not_answered(address, cause) from cause
         if kind.startswith("application/problem+json"):
             raise of_problem(json.loads(data))

@@ -18,7 +18,7 @@ use proto::v1::{LeadersRequest, LeadersResponse};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
-use crate::error::Error;
+use crate::error::{Error, Reason};
 use crate::leaders::Leaders;
 use crate::retry::{Attempts, Next, Policy, Target};
 use crate::route;
@@ -175,19 +175,38 @@ impl Client {
         let mut attempts = Attempts::new(policy, self.now(), how.repeatable);
         let mut named: Option<String> = None;
         let mut last = None;
+        // The first node that could not serve the call's partition. It is at fault only if another node can.
+        let mut suspect: Option<String> = None;
         loop {
             let Some(timeout) = attempts.begin(self.now()) else {
                 return Err(attempts.verdict(last.unwrap_or(Error::TimedOut { after: policy.total })));
             };
             let endpoint = named.take().unwrap_or_else(|| self.inner.pick(self.now(), how.partition));
             let error = match self.attempt(&endpoint, timeout, request.clone(), &send).await {
-                Ok(answer) => return Ok(answer),
+                Ok(answer) => {
+                    if let Some(suspect) = suspect.filter(|suspect| *suspect != endpoint) {
+                        self.inner.leaders.lock().failed(self.now(), &suspect);
+                    }
+                    return Ok(answer);
+                }
                 Err(error) => error,
             };
             match attempts.failed(self.now(), &error, rand::random()) {
-                Next::GiveUp => return Err(attempts.verdict(error)),
+                Next::GiveUp => {
+                    // A call that cannot be retried, such as a poll, must not meet the same node the next time.
+                    if !how.repeatable && error.is_retryable() {
+                        self.follow(how.partition, &endpoint, Target::Other);
+                    }
+                    return Err(attempts.verdict(error));
+                }
                 Next::Again { after, target } => {
-                    named = self.follow(how.partition, &endpoint, target);
+                    named = match (target, error.reason()) {
+                        (Target::Other, Some(Reason::NotLeader | Reason::NoQuorum | Reason::OutcomeUnknown)) => {
+                            suspect.get_or_insert_with(|| endpoint.clone());
+                            self.inner.leaders.lock().next_after(self.now(), &endpoint)
+                        }
+                        (target, _) => self.follow(how.partition, &endpoint, target),
+                    };
                     last = Some(error);
                     if !after.is_zero() {
                         tokio::time::sleep(after).await;
@@ -286,10 +305,9 @@ impl Inner {
             .checked(endpoint)?
             .connect_timeout(self.settings.connect_timeout)
             .tcp_nodelay(true)
-            // Below 30 s some servers and proxies close with "too many pings".
-            .http2_keep_alive_interval(Duration::from_secs(30))
-            .keep_alive_timeout(Duration::from_secs(10))
-            .keep_alive_while_idle(true)
+            // Only a connection with an open call sends pings. Some proxies close an idle one for "too many pings".
+            .http2_keep_alive_interval(timeouts::PING_INTERVAL)
+            .keep_alive_timeout(timeouts::PING_TIMEOUT)
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
         let dial = self.settings.dial.as_deref().unwrap_or(&crate::transport::dial::plain);

@@ -34,7 +34,7 @@ impl Default for Settings {
             endpoints: Vec::new(),
             namespace: String::new(),
             policy: Policy::default(),
-            connect_timeout: Duration::from_secs(1),
+            connect_timeout: timeouts::CONNECT,
             routing: true,
             api_key: ApiKey::default(),
             dial: None,

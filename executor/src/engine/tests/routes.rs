@@ -7,7 +7,8 @@ impl Script {
     fn redial(&mut self, stream: StreamId, leader: &str, term: u64) -> String {
         self.event(Event::Closed { stream, leader: None });
         self.event(Event::Leaders(vec![(0, leader.into(), term)]));
-        self.advance(S);
+        // The longest backoff. A longer wait would make the next failure look like a timeout.
+        self.advance(S * 2 / 5);
         self.logged().pop().expect("a dial")
     }
 

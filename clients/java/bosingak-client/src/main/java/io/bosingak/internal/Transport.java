@@ -15,6 +15,7 @@ import java.net.http.HttpClient;
 import java.net.http.HttpConnectTimeoutException;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
+import java.net.http.HttpTimeoutException;
 import java.security.cert.CertificateException;
 import java.time.Duration;
 import java.util.HashSet;
@@ -41,17 +42,14 @@ public final class Transport {
 
     private final Access access;
     private final Duration timeout;
-    private final @Nullable HttpClient http;
+    private volatile @Nullable HttpClient http;
     private final @Nullable Function<Request, Map<String, Object>> responder;
     private final AtomicInteger current;
 
     public Transport(Access access, Duration timeout) {
         this.access = access;
         this.timeout = timeout;
-        // The JDK's HTTP/2 fails requests on GOAWAY and at the stream limit.
-        HttpClient.Builder builder =
-                HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(Duration.ofSeconds(2));
-        http = (access.tls == null ? builder : builder.sslContext(access.tls)).build();
+        http = newHttpClient();
         current = new AtomicInteger(ThreadLocalRandom.current().nextInt(access.addresses.size()));
         responder = null;
     }
@@ -63,6 +61,20 @@ public final class Transport {
         timeout = Duration.ofSeconds(10);
         http = null;
         current = new AtomicInteger();
+    }
+
+    private HttpClient newHttpClient() {
+        // The JDK's HTTP/2 fails requests on GOAWAY and at the stream limit.
+        HttpClient.Builder builder =
+                HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(Duration.ofSeconds(2));
+        return (access.tls == null ? builder : builder.sslContext(access.tls)).build();
+    }
+
+    /** A firewall may have dropped the idle connections too, and each would cost another timeout. */
+    private synchronized void discardConnections(HttpClient timedOut) {
+        if (timedOut.equals(http)) {
+            http = newHttpClient();
+        }
     }
 
     public Duration timeout() {
@@ -114,14 +126,18 @@ public final class Transport {
                 throw new InterruptedException();
             }
             BosingakException answer = null;
+            int node = current.get();
             for (int tries = 1, pauses = 0; ; tries++) {
-                int node = current.get();
                 // Limit each attempt, so that a node that hangs leaves time to try the others.
                 long patienceMs =
                         Math.max(Math.min(limit.toMillis() / Math.min(nodes + 1, 3), millisUntil(deadline)), 50);
                 BosingakException failure;
                 try {
-                    return attempt(node, request, body, patienceMs, readers);
+                    Response response = attempt(node, request, body, patienceMs, readers);
+                    if (tries > 1) {
+                        current.set(node);
+                    }
+                    return response;
                 } catch (BosingakException e) {
                     failure = e;
                 }
@@ -132,9 +148,13 @@ public final class Transport {
                 } else if (!mayAffectOneNode(failure) || (unfit.add(node) && unfit.size() == nodes)) {
                     throw failure;
                 }
-                leave(node);
                 boolean hasAnswered = failure instanceof UnavailableException
                         && !failure.reason().isEmpty();
+                // A node that responds may lack only one partition. Other calls stay until another node does better.
+                if (!hasAnswered || !request.idempotent()) {
+                    leave(node);
+                }
+                node = (node + 1) % nodes;
                 long pauseMs = hasAnswered || tries >= nodes ? pauseMs(failure, pauses++) : 0;
                 answer = hasAnswered ? failure : answer;
                 if (pauseMs >= millisUntil(deadline) || (unknown && !request.idempotent())) {
@@ -191,9 +211,13 @@ public final class Transport {
             builder.header("Idempotency-Key", request.key());
         }
         long deadline = System.nanoTime() + wait.toNanos();
+        HttpClient client = http;
         try {
-            return read(node, http.send(builder.build(), info -> new TimedBody(deadline)), readers);
+            return read(node, client.send(builder.build(), info -> new TimedBody(deadline)), readers);
         } catch (IOException e) {
+            if (e instanceof HttpTimeoutException && !(e instanceof HttpConnectTimeoutException)) {
+                discardConnections(client);
+            }
             throw notAnswered(address(node), e);
         }
     }
