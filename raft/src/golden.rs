@@ -157,6 +157,7 @@ fn bodies() -> Vec<(&'static str, Body)> {
         ("order-reply-cluster-id", Body::AdminReply(wire::AdminReply { cluster_id: Some(0), ..Default::default() })),
         ("order-reply-permanent", Body::AdminReply(wire::AdminReply { permanent: true, ..Default::default() })),
         ("order-readdress", admin(Action::Readdress(member.clone()))),
+        ("order-counters", admin(Action::Counters(wire::Counters { values: [(5, 6)].into(), is_outdated: true }))),
         ("order-here", admin(Action::Here(member))),
         ("order-remove", admin(Action::Remove(5))),
         ("order-transfer", admin(Action::Transfer(5))),

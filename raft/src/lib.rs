@@ -39,6 +39,7 @@
 //! NODE                 format, node id, partition count and cluster name
 //! CLUSTER              the random id of the cluster
 //! CONFLICT             present if another cluster has counted this node as its member
+//! COUNTERS             how far the directory of each node has advanced, to detect older copies
 //! HEARD                the replicas that this node has had contact with
 //! LOCK                 locked while a node runs
 //! log/segment-N.log    the log of all groups

@@ -10,6 +10,7 @@ mod log_recovery;
 mod log_suite;
 mod log_support;
 mod members;
+mod old_copy;
 mod openraft_2116;
 mod placement;
 mod scrub;

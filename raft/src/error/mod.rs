@@ -172,6 +172,12 @@ pub enum Error {
         /// The node that called.
         peer: u64,
     },
+    /// The node would run out of files within a few checkpoints.
+    #[error(
+        "the limit of open files is {limit}, but {replicas} replicas need at least {needed}; \
+         raise LimitNOFILE= or `ulimit -Hn`"
+    )]
+    FileLimit { limit: u64, replicas: usize, needed: u64 },
     /// Reading or writing the data directory failed.
     #[error("{what}: {source}")]
     Io {

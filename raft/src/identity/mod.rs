@@ -5,6 +5,7 @@
 //! is on an unmounted volume. A node that started without that part would forget its votes and acknowledged entries.
 
 pub(crate) mod cluster_id;
+pub(crate) mod counters;
 
 use std::collections::HashSet;
 use std::fs::{File, OpenOptions, TryLockError};

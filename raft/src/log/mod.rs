@@ -208,6 +208,12 @@ impl Log {
         groups.into_iter().filter(|(_, g)| g.lock().marks != Default::default()).map(|(gid, _)| gid).collect()
     }
 
+    /// Returns the vote and the last entry of each group that has a vote.
+    pub(crate) fn votes_and_ends(&self) -> Vec<(Vote, Option<LogId>)> {
+        let marks = self.shared.groups().into_values().map(|group| group.lock().marks.clone());
+        marks.filter_map(|marks| Some((marks.vote?, marks.last))).collect()
+    }
+
     pub fn stats(&self) -> Stats {
         let (segments, bytes) = {
             let segments = self.shared.segments.lock();

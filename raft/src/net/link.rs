@@ -25,6 +25,7 @@ use super::transport::{Connection, Transport};
 use super::{Lane, MESSAGE_BYTES_MAX};
 use crate::error::CallError;
 use crate::identity::cluster_id::ClusterId;
+use crate::identity::counters::KnownCounters;
 use crate::net::addresses::Addresses;
 use crate::types::{Member, TypeConfig};
 use crate::wire::frame::Body;
@@ -49,6 +50,7 @@ pub(crate) struct Dialer {
     pub(crate) cluster: String,
     pub(crate) node: u64,
     cluster_id: Arc<ClusterId>,
+    pub(crate) counters: Arc<KnownCounters>,
     transport: Arc<dyn Transport>,
     admission: Option<Arc<dyn Admission>>,
     refusals: Arc<Throttle>,
@@ -62,6 +64,7 @@ impl Dialer {
             cluster: cluster.into(),
             node,
             cluster_id: Arc::default(),
+            counters: Arc::default(),
             transport,
             admission: None,
             refusals: Arc::default(),
@@ -123,6 +126,7 @@ impl Dialer {
         metadata.insert_bin(CLUSTER, MetadataValue::from_bytes(self.cluster.as_bytes()));
         metadata.insert(NODE, MetadataValue::from(self.node));
         metadata.insert(CLUSTER_ID, MetadataValue::from(self.cluster_id.get()));
+        self.counters.write_header(peer, metadata);
         if let Some(member) = self.cluster_id.member(peer) {
             metadata.insert_bin(MEMBER, MetadataValue::from_bytes(claim(&member).as_bytes()));
         }
@@ -482,7 +486,9 @@ async fn run(
         Lane::Log => client.log(request.map(gather)).await,
         Lane::Control => client.control(request).await,
     };
-    let mut answers = response.map_err(|e| e.message().to_owned())?.into_inner();
+    let response = response.map_err(|e| e.message().to_owned())?;
+    dialer.counters.read_header(response.metadata());
+    let mut answers = response.into_inner();
     while let Some(frame) = answers.next().await {
         let frame = frame.map_err(|e| e.message().to_owned())?;
         *answered.lock() = Instant::now();

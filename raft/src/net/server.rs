@@ -19,6 +19,7 @@ use super::gather::gather;
 use super::incoming::Proven;
 use super::throttle::Throttle;
 use super::{Caller, Host, MESSAGE_BYTES_MAX, check_sender, link};
+use crate::identity::counters::KnownCounters;
 use crate::replica::contact::Contact;
 use crate::replica::lag::Lag;
 use crate::types::TypeConfig;
@@ -36,13 +37,14 @@ const CONTROL_CONCURRENCY: usize = 256;
 /// The gRPC service for peers.
 pub(crate) struct Server<H> {
     host: Arc<H>,
+    counters: Arc<KnownCounters>,
     stop: CancellationToken,
     refusals: Throttle,
 }
 
 impl<H: Host> Server<H> {
-    pub(crate) fn service(host: Arc<H>, stop: CancellationToken) -> PeerServer<Self> {
-        PeerServer::new(Server { host, stop, refusals: Throttle::default() })
+    pub(crate) fn service(host: Arc<H>, counters: Arc<KnownCounters>, stop: CancellationToken) -> PeerServer<Self> {
+        PeerServer::new(Server { host, counters, stop, refusals: Throttle::default() })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
@@ -71,12 +73,17 @@ impl<H: Host> Server<H> {
                 }
                 Err(Status::permission_denied(reason))
             }
-            _ => self.host.admit(caller).map(|()| caller).map_err(Status::failed_precondition),
+            _ => {
+                self.host.admit(caller).map_err(Status::failed_precondition)?;
+                self.counters.read_header(request.metadata());
+                Ok(caller)
+            }
         }
     }
 
     fn run<F>(
         &self,
+        peer: u64,
         outgoing: mpsc::Receiver<Result<F, Status>>,
         work: impl Future<Output = ()> + Send + 'static,
     ) -> Response<BoxStream<'static, Result<F, Status>>>
@@ -92,7 +99,9 @@ impl<H: Host> Server<H> {
         });
         // The stream ends when all tasks that could reply have ended, or at once when the node stops.
         let stop = self.stop.clone().cancelled_owned();
-        Response::new(ReceiverStream::new(outgoing).take_until(stop).boxed())
+        let mut response = Response::new(ReceiverStream::new(outgoing).take_until(stop).boxed());
+        self.counters.write_header(peer, response.metadata_mut());
+        response
     }
 }
 
@@ -116,14 +125,14 @@ impl<H: Host> Peer for Server<H> {
         let caller = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(256);
         let work = log(self.host.clone(), caller, request.into_inner(), out, self.stop.clone());
-        Ok(self.run(outgoing, work).map(|replies| gather(replies).boxed()))
+        Ok(self.run(caller.node, outgoing, work).map(|replies| gather(replies).boxed()))
     }
 
     async fn control(&self, request: Request<Streaming<Frame>>) -> Result<Response<Self::ControlStream>, Status> {
         let caller = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(256);
         let work = control(self.host.clone(), caller, request.into_inner(), out);
-        Ok(self.run(outgoing, work))
+        Ok(self.run(caller.node, outgoing, work))
     }
 
     async fn snapshot(
@@ -134,7 +143,7 @@ impl<H: Host> Peer for Server<H> {
         let (out, outgoing) = mpsc::channel(4);
         let host = self.host.clone();
         let work = super::snapshot::receive(host, node, request.into_inner(), out);
-        Ok(self.run(outgoing, work))
+        Ok(self.run(node, outgoing, work))
     }
 
     async fn query(&self, request: Request<wire::QueryBody>) -> Result<Response<wire::QueryBody>, Status> {

@@ -75,6 +75,10 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
             yes_no(group.replica().map_or_else(|_| group.health() == Health::Rebuilding, |replica| replica.id == id))
         }
         Action::IsMember(id) => stale::is_member(&group, id).await.map_or_else(|e| into_reply(Err(e)), yes_no),
+        Action::Counters(theirs) => {
+            node.counters.merge(theirs);
+            reply(Kind::Ok, "")
+        }
         Action::Bootstrap(theirs) => into_reply(founding::compare(&node, theirs)),
     }
 }

@@ -18,6 +18,7 @@ use crate::error::{CallError, Error};
 use crate::group::GroupInner;
 use crate::identity::Identity;
 use crate::identity::cluster_id::ClusterId;
+use crate::identity::counters::KnownCounters;
 use crate::log::Log;
 use crate::net::client::Network;
 use crate::net::link::Links;
@@ -48,6 +49,7 @@ pub(crate) struct NodeInner {
     pub(crate) config: Config,
     pub(crate) identity: Identity,
     pub(crate) cluster_id: Arc<ClusterId>,
+    pub(crate) counters: Arc<KnownCounters>,
     pub(crate) shared: Shared,
     pub(crate) links: Arc<Links>,
     pub(crate) groups: Vec<Arc<GroupInner>>,
@@ -244,6 +246,7 @@ impl NodeInner {
             }
             self.destroy_in_turn(&turn, group, found.replica).await?;
         }
+        self.shared.check_files(self.local_replicas() + 1)?;
         let found = place.open()?;
         let current = Current {
             replica,
@@ -412,6 +415,9 @@ impl Host for NodeInner {
     }
 
     fn heard(&self, replica: u64) -> Result<(), String> {
+        if self.counters.latest.lock().is_outdated {
+            return Err("this node has outdated data".into());
+        }
         self.identity.hear(replica).map_err(|e| {
             // The peer's message must not be used unless it is recorded, and the disk is failing.
             self.die(format!("cannot write HEARD: {e}"));

@@ -23,6 +23,7 @@ use crate::net::incoming::Acceptor;
 use crate::net::link::{Dialer, Links};
 use crate::net::pacer::Pacer;
 use crate::net::server::Server;
+use crate::node::cluster::old_copy::CounterTask;
 use crate::node::cluster::{addresses, cluster_id, founding, removal, stale};
 use crate::node::host::{Machines, NodeInner};
 use crate::node::leaders::{balance, elections, hints};
@@ -92,6 +93,7 @@ impl NodeInner {
                 config,
                 identity,
                 cluster_id,
+                counters: dialer.counters.clone(),
                 shared,
                 links: Arc::new(Links::new(dialer, stop.clone())),
                 groups,
@@ -132,11 +134,12 @@ impl NodeInner {
             // Without data the node may still join the cluster, but not bootstrap one.
             node.check_conflict()?;
         }
+        let counter_task = CounterTask::open(node.clone())?;
         node.open_replicas().await?;
         // Move the listener from the caller's runtime to the node's own.
         let listener = listener.into_std().and_then(TcpListener::from_std);
         let listener = listener.map_err(|e| Error::io("take over the port for peers", e))?;
-        let service = Server::service(node.clone(), node.stop.clone());
+        let service = Server::service(node.clone(), node.counters.clone(), node.stop.clone());
         let (served, incoming) = mpsc::channel(16);
         let acceptor = Acceptor::new(node.config.transport.clone(), node.config.partitions);
         node.tasks.spawn(acceptor.run(listener, served, node.stop.clone()));
@@ -166,6 +169,7 @@ impl NodeInner {
                 inner.die(format!("the log failed: {error}"));
             }
         });
+        node.tasks.spawn(counter_task.run());
         node.tasks.spawn(balance::run(node.clone()));
         node.tasks.spawn(elections::run(node.clone()));
         node.tasks.spawn(addresses::run(node.clone()));
@@ -180,6 +184,8 @@ impl NodeInner {
 
     /// Opens the replicas in the data directory, and finishes deletions that a crash interrupted.
     async fn open_replicas(self: &Arc<Self>) -> Result<(), Error> {
+        let stored = (0..self.config.partitions).filter_map(|partition| self.place(partition).read().ok()?);
+        self.shared.check_files(stored.filter(|current| current.replica != 0).count())?;
         let in_log = self.log()?.group_ids();
         for group in &self.groups {
             let (partition, place) = (group.partition, self.place(group.partition));

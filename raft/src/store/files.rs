@@ -37,6 +37,12 @@ pub(super) fn of_all(limit: u64, stores: usize) -> u64 {
     (limit / PART).max(PER_STORE_MIN * stores as u64)
 }
 
+/// Returns the limit below which even a node with almost no data runs out of files. The process needs about 32 itself.
+/// A store needs six besides its tables, and about nine tables around its smallest compactions.
+pub(super) fn needed(stores: usize) -> u64 {
+    32 + 15 * stores as u64
+}
+
 /// Returns the recommended limit for this many stores, if `limit` is lower.
 pub(super) fn wanted(limit: u64, stores: usize) -> Option<u64> {
     let wanted = PER_STORE * PART * stores as u64;

@@ -114,6 +114,12 @@ impl Shared {
         files::wanted(self.files_max, stores)
     }
 
+    /// Fails if the process cannot open the files that this many replicas need.
+    pub(crate) fn check_files(&self, replicas: usize) -> Result<(), Error> {
+        let needed = files::needed(replicas);
+        if self.files_max < needed { Err(Error::FileLimit { limit: self.files_max, replicas, needed }) } else { Ok(()) }
+    }
+
     /// Returns the options for one store.
     pub(super) fn options(&self, share: Share, filter: Option<CompactionFilter>) -> Result<Options, StoreError> {
         let mut table = BlockBasedOptions::default();
@@ -147,8 +153,9 @@ impl Shared {
         options.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
         options.set_level_compaction_dynamic_level_bytes(true);
         options.set_target_file_size_base(32 << 20);
-        // Each compaction of level 0 rewrites the whole next level, so wait for many files.
-        options.set_level_zero_file_num_compaction_trigger(12);
+        // Each compaction of level 0 rewrites the whole next level, so wait for many files if they can all be open.
+        let has_few_files = self.files_max < 2 * files::needed(self.stores.load(Ordering::Relaxed));
+        options.set_level_zero_file_num_compaction_trigger(if has_few_files { 4 } else { 12 });
         options.set_level_zero_slowdown_writes_trigger(40);
         options.set_level_zero_stop_writes_trigger(60);
         options.set_max_bytes_for_level_base(256 << 20);

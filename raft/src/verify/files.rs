@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{Checker, Damage, Groups};
 use crate::identity::cluster_id::{self, CONFLICT};
-use crate::identity::{missing_state, offline};
+use crate::identity::{counters, missing_state, offline};
 use crate::store::{Current, GroupDir};
 use crate::types::PARTITIONS_MAX;
 
@@ -12,6 +12,7 @@ const KNOWN: &[&str] = &[
     "NODE",
     "CLUSTER",
     "CONFLICT",
+    "COUNTERS",
     "HEARD",
     "LOCK",
     "DRAINED",
@@ -41,6 +42,10 @@ impl Checker<'_> {
         }
         if let Err(reason) = cluster_id::read(dir) {
             self.found(&dir.join(cluster_id::FILE), None, reason, Some(Damage::Identity));
+        }
+        if let Err(reason) = counters::read(dir) {
+            // The data itself is intact, and a restore may need it.
+            self.found(&dir.join(counters::FILE), None, reason, None);
         }
         if dir.join(CONFLICT).exists() {
             let what = "another cluster counts this node as its member, so the node does not start with this data";

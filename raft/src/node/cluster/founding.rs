@@ -81,6 +81,7 @@ pub(crate) async fn found(
     let me = node.me();
     let mut missing = missing(node)?;
     if missing.len() == node.groups.len() {
+        node.shared.check_files(missing.iter().filter(|group| layout.has_replica(group.partition, me)).count())?;
         let waited = tokio::time::Instant::now() + node.config.founder_wait;
         let known = remember(node, &layout.members).await?;
         agree(node, &layout).await?;

@@ -5,6 +5,7 @@ pub(crate) mod cluster_id;
 pub(crate) mod founding;
 pub(crate) mod membership;
 pub(crate) mod moves;
+pub(crate) mod old_copy;
 pub(crate) mod placement;
 pub(crate) mod removal;
 pub(crate) mod stale;

@@ -98,6 +98,31 @@ async fn a_full_disk_rejects_writes_and_serves_reads() {
     scene.until("completion", PATIENCE, |history| history.completions.len() == 1).await.unwrap();
 }
 
+/// Fails if a node starts with too few files for its replicas, with data or without, or rejects the limit that it names.
+#[tokio::test]
+async fn a_node_does_not_start_with_too_few_files() {
+    let mut scene = Scene::with(Options { nodes: 1, partitions: 8, ..Options::default() }).await.unwrap();
+    scene.cluster.kill(1).unwrap();
+    let data = scene.cluster.node(1).data();
+    let serve = |files: u32| {
+        let mut command = tokio::process::Command::new("prlimit");
+        command.arg(format!("--nofile={files}")).arg(harness::binary::find("bosingakd").unwrap());
+        command.args(["serve", "--config"]).arg(data.with_file_name("config.toml")).kill_on_drop(true);
+        command
+    };
+    for case in ["a restart", "a bootstrap"] {
+        let output = tokio::time::timeout(PATIENCE, serve(64).output()).await.expect(case).unwrap();
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success(), "{case}");
+        assert!(printed.contains("open files is 64, but 8 replicas need at least 152"), "{case}: {printed}");
+        std::fs::remove_dir_all(&data).unwrap();
+    }
+    let mut node = serve(152).spawn().unwrap();
+    scene.cluster.answering(1).await.unwrap();
+    scene.session(1).schedule(record::request("after", "files", in_ms(3_600_000))).await.unwrap();
+    node.kill().await.unwrap();
+}
+
 /// Fails if idle connections keep the files that 16 replicas need of 1,024.
 #[tokio::test]
 async fn idle_connections_leave_files_for_the_replicas() {

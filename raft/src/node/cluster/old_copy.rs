@@ -1,0 +1,83 @@
+//! Raises, stores and spreads the [counters], and stops a node that runs on an older copy of its data.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use crate::error::Error;
+use crate::identity::counters;
+use crate::net::Lane;
+use crate::node::host::NodeInner;
+use crate::types::{LogId, Vote};
+use crate::wire::admin_request::Action;
+use crate::wire::frame::Body;
+use crate::wire::{Counters, Frame};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The task that alone writes the counters' file.
+pub(crate) struct CounterTask {
+    node: Arc<NodeInner>,
+    stored: Counters,
+    /// The state of the log that the stored counter covers. A restart alone must not raise the counter, or an old copy
+    /// could catch up with it.
+    counted: Vec<(Vote, Option<LogId>)>,
+}
+
+impl CounterTask {
+    /// Loads the counters. Call it before any contact with peers.
+    pub(crate) fn open(node: Arc<NodeInner>) -> Result<Self, Error> {
+        let dir = node.config.dir.clone();
+        let stored = counters::read(&dir).map_err(|reason| Error::Foreign { dir, reason })?;
+        node.counters.merge(stored.clone());
+        let task = CounterTask { counted: node.log()?.votes_and_ends(), stored, node };
+        task.refresh_key()?;
+        Ok(task)
+    }
+
+    pub(crate) async fn run(mut self) {
+        let node = self.node.clone();
+        while node.stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
+            let is_outdated = node.counters.latest.lock().is_outdated;
+            let storing = tokio::task::spawn_blocking(move || {
+                if let Err(error) = self.store() {
+                    tracing::warn!(%error, "cannot store the counters");
+                }
+                self
+            });
+            let Ok(task) = storing.await else { return };
+            self = task;
+            if is_outdated {
+                return node.die(counters::OUTDATED.into());
+            }
+            for member in node.members().iter().filter(|member| member.node != node.me()) {
+                if let Ok(link) = node.links.get(member.node, &member.peer_endpoint, Lane::Control).open() {
+                    let request = Action::Counters(self.stored.clone()).into();
+                    link.send(Frame { body: Some(Body::AdminRequest(request)), ..Frame::default() });
+                }
+            }
+        }
+    }
+
+    /// Returns the key of this directory, which changes when the node joins a cluster. See `Counters` in `peer.proto`.
+    fn refresh_key(&self) -> Result<Option<u64>, Error> {
+        let current = self.node.place(0).read()?.filter(|current| current.replica != 0);
+        let key = current.map(|current| current.replica ^ (self.node.cluster_id.get() >> 32));
+        self.node.counters.own_key.store(key.unwrap_or(0), Ordering::SeqCst);
+        Ok(key)
+    }
+
+    fn store(&mut self) -> Result<(), Error> {
+        let Some(key) = self.refresh_key()? else { return Ok(()) };
+        let log_state = self.node.log()?.votes_and_ends();
+        let mut next = self.node.counters.latest.lock().clone();
+        *next.values.entry(key).or_default() += u64::from(log_state != self.counted);
+        if next != self.stored {
+            counters::write(&self.node.config.dir, &next).map_err(|e| Error::io("write COUNTERS", e))?;
+            self.node.counters.latest.lock().values.insert(key, next.values[&key]);
+            self.stored = next;
+            self.counted = log_state;
+        }
+        Ok(())
+    }
+}
