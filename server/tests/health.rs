@@ -181,6 +181,31 @@ async fn every_node_reports_a_client_port_that_does_not_lead_to_its_node() {
     within(join_all(servers.into_iter().map(Server::stop))).await;
 }
 
+/// Raft works, so only the fitness of the node can move its partition.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_client_port_is_blocked_stands_aside_until_it_is_open_again() {
+    let mut site = Site::new();
+    let client_port = site.members[0].endpoint.clone();
+    let (relayed, switch) = relay(Route::To(client_port.clone()));
+    site.members[0].endpoint = relayed;
+    let servers = site.start_all().await;
+    let leads = |server: &Server| server.node().partitions()[0].leads();
+    until(async || leads(&servers[0]).then_some(())).await;
+
+    switch.send_replace(Route::Nowhere);
+    until(async || servers[1..].iter().any(leads).then_some(())).await;
+    until_alarms(&servers, |alarms| alarms.iter().any(|alarm| alarm.starts_with("node 1 is unfit to serve"))).await;
+    let readiness = page(servers[0].addresses().admin, "/readyz").await;
+    assert!(readiness.starts_with("HTTP/1.1 503") && readiness.contains("node 1 is unfit"), "{readiness}");
+    let metrics = page(servers[0].addresses().admin, "/metrics").await;
+    let is_raised = |line: &&str| line.starts_with("bosingak_node_unfit{") && line.ends_with(" 1");
+    assert!(metrics.lines().find(is_raised).is_some_and(|line| line.contains("network")), "{metrics}");
+
+    switch.send_replace(Route::To(client_port));
+    until(async || (leads(&servers[0]) && servers[0].node().is_available()).then_some(())).await;
+    within(join_all(servers.into_iter().map(Server::stop))).await;
+}
+
 /// An orchestrator must not stop another node while an emptied one is being replaced.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_node_is_not_ready_until_it_has_filled_the_gap_among_the_voters() {

@@ -442,7 +442,8 @@ async fn reports_drains_and_losses(three: Three) {
     stop(0).await;
     for node in [1, 2] {
         let seen = until(async || Some(status(node).await).filter(|seen| !seen.nodes[0].reachable)).await;
-        assert!(seen.alarms.contains(&"node 1 is unreachable".into()), "{:?}", seen.alarms);
+        assert!(seen.alarms.iter().any(|alarm| alarm.starts_with("node 1 is unreachable")), "{:?}", seen.alarms);
+        until(async || status(node).await.alarms.contains(&"node 1 is unreachable".into()).then_some(())).await;
         until(async || (status(node).await.partitions.iter().all(|it| it.leader > 1)).then_some(())).await;
     }
     stop(1).await;

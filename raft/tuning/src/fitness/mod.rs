@@ -80,6 +80,8 @@ pub struct Monitor {
 struct Peer {
     /// For each port, the newest round whose probe was answered.
     answered_rounds: [u64; 2],
+    /// The latest round trip to its peer port.
+    round_trip_ms: u64,
     link: Suspicion,
     report: Option<Report>,
     /// The round in which the peer's latest message arrived.
@@ -114,11 +116,12 @@ impl Monitor {
     }
 
     /// Records that a node has answered the probe that was sent in `round`.
-    pub fn record_answer(&mut self, node: u64, port: Port, round: u64) {
+    pub fn record_answer(&mut self, node: u64, port: Port, round: u64, round_trip: Duration) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         let newest = &mut peer.answered_rounds[port as usize];
         *newest = round.max(*newest);
         if port == Port::Peer {
+            peer.round_trip_ms = millis(round_trip);
             peer.contact_round = self.round;
         }
     }
@@ -154,10 +157,15 @@ impl Monitor {
 
     fn measure_links(&mut self, task_delay: Duration) {
         self.report.task_delay_ms = millis(task_delay);
+        self.report.round_trip_ms = self.peers.values().map(|peer| peer.round_trip_ms).min().unwrap_or(0);
+        // On a long link, TCP often holds a message for another round trip or two. If all links are long, that is normal.
+        let best_link_ms =
+            self.peer_reports().map(|(_, it)| it.round_trip_ms).fold(self.report.round_trip_ms, u64::min);
         for peer in self.peers.values_mut() {
             let their_delay_ms = peer.recent_report(self.round).map_or(0, |report| report.task_delay_ms);
             let busy_ms = their_delay_ms.max(self.report.task_delay_ms).saturating_mul(TASK_SWITCHES);
-            let excused_rounds = (busy_ms / self.round_ms).min(PROBE_ROUNDS_MAX.into());
+            let excused_rounds =
+                (busy_ms.saturating_add(best_link_ms * 2) / self.round_ms).min(PROBE_ROUNDS_MAX.into());
             let [peer_port, client_port] = peer.answered_rounds.map(|answered| self.round - answered);
             // No lease depends on the client port, so it may take twice as long.
             peer.link.observe(peer_port > excused_rounds || client_port > excused_rounds + 1);
@@ -215,12 +223,6 @@ impl Monitor {
         self.peers.get(&node).is_some_and(|peer| peer.link.is_fault())
     }
 
-    /// Returns whether some other node reports a good link with `node`.
-    pub fn is_reached_by_others(&self, node: u64) -> bool {
-        let mut links = self.peer_reports().filter_map(|(_, report)| report.links.get(&node));
-        links.any(|points| Suspicion(*points) < Suspicion::DOUBT)
-    }
-
     /// Returns whether a node's client port has stopped answering, although its peer port has not.
     pub fn has_silent_client_port(&self, node: u64) -> bool {
         let answered_rounds = self.peers.get(&node).map(|peer| peer.answered_rounds);
@@ -230,7 +232,13 @@ impl Monitor {
 
 impl Peer {
     fn new(round: u64) -> Peer {
-        Peer { answered_rounds: [round; 2], link: Suspicion::default(), report: None, contact_round: round }
+        Peer {
+            answered_rounds: [round; 2],
+            round_trip_ms: 0,
+            link: Suspicion::default(),
+            report: None,
+            contact_round: round,
+        }
     }
 
     fn has_contact(&self, round: u64) -> bool {

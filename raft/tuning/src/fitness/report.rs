@@ -19,6 +19,9 @@ pub struct Report {
     pub(super) has_slow_disk: bool,
     #[prost(bool, tag = "6")]
     pub(super) has_wrong_clock: bool,
+    /// The round trip to the nearest node.
+    #[prost(uint64, tag = "7")]
+    pub(super) round_trip_ms: u64,
 }
 
 /// The evidence against a link or a disk. A bad round adds two points and a good one removes one, so a fault that comes

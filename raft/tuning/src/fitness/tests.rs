@@ -11,6 +11,8 @@ struct Cluster {
     states: Vec<LocalState>,
     probes: Vec<Probe>,
     now: u64,
+    /// The round trip of a probe that is not late.
+    distance: Duration,
     /// Every node that any monitor has ever found unfit.
     blamed: Vec<u64>,
 }
@@ -29,14 +31,21 @@ impl Cluster {
     fn new(nodes: u64) -> Cluster {
         let state = LocalState { members: (1..=nodes).collect(), ..LocalState::default() };
         let monitors = (1..=nodes).map(|node| Monitor::new(node, 1, &Timing::default())).collect();
-        let mut cluster =
-            Cluster { monitors, states: vec![state; nodes as usize], probes: vec![], now: 0, blamed: vec![] };
+        let mut cluster = Cluster {
+            monitors,
+            states: vec![state; nodes as usize],
+            probes: vec![],
+            now: 0,
+            distance: Duration::ZERO,
+            blamed: vec![],
+        };
         cluster.run(4, healthy);
         cluster
     }
 
     /// Runs rounds in which a probe is late by `delay(from, to, port)` rounds.
     fn run(&mut self, rounds: u64, delay: impl Fn(u64, u64, Port) -> u64) {
+        let distance = self.distance;
         let nodes = 1..=self.monitors.len() as u64;
         for _ in 0..rounds {
             self.now += 1;
@@ -55,7 +64,9 @@ impl Cluster {
             }
             let arrived: Vec<Probe> = self.probes.extract_if(.., |probe| probe.arrival <= self.now).collect();
             for probe in arrived {
-                self.node(probe.from).record_answer(probe.to, probe.port, probe.round);
+                let sender = self.node(probe.from);
+                let round_trip = Timing::default().round_trip_max() * (sender.round - probe.round) as u32;
+                sender.record_answer(probe.to, probe.port, probe.round, round_trip + distance);
                 if probe.port == Port::Peer {
                     self.node(probe.to).record_report(probe.from, probe.request);
                     self.node(probe.from).record_report(probe.to, probe.response);
@@ -149,6 +160,16 @@ fn nothing_changes_if_all_nodes_are_slow_or_one_is_busy() {
 }
 
 #[test]
+fn distant_nodes_get_more_time() {
+    let mut cluster = Cluster::new(3);
+    cluster.distance = Duration::from_millis(150);
+    cluster.run(40, links_of(1, 1));
+    assert_eq!(cluster.blamed, []);
+    cluster.run(14, links_of(1, 2));
+    cluster.assert_all_blame(1, Cause::Network);
+}
+
+#[test]
 fn a_node_that_is_cut_off_blames_only_itself_and_a_restart_clears_it() {
     let mut cluster = Cluster::new(3);
     cluster.run(12, links_of(1, LOST));
@@ -180,9 +201,10 @@ fn the_encoding_is_stable() {
         write_latency_ms: 4,
         has_slow_disk: true,
         has_wrong_clock: true,
+        round_trip_ms: 5,
     };
     assert_eq!(
         report.encode_to_vec(),
-        b"\x09\x01\0\0\0\0\0\0\0\x12\x04\x08\x02\x10\x09\x18\x03\x20\x04\x28\x01\x30\x01"
+        b"\x09\x01\0\0\0\0\0\0\0\x12\x04\x08\x02\x10\x09\x18\x03\x20\x04\x28\x01\x30\x01\x38\x05"
     );
 }

@@ -75,15 +75,11 @@ fn unfit(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
 
 /// Returns the alarm for an unreachable member, with the reason if it runs but cannot work with this node.
 fn absent(node: &Node, id: u64) -> String {
-    let me = node.raft().id();
-    let own_cause = node.fitness().cause();
-    // A node that has just stopped also has good links in the latest reports, but not yet a bad one here.
-    let is_link = node.fitness().has_bad_link(id) && node.fitness().monitor().is_reached_by_others(id);
     node.levels().alarm(id).unwrap_or_else(|| match node.raft().rejection(id) {
         Some(reason) => format!("node {id} is unreachable: its address rejects connections with \"{reason}\""),
-        None if own_cause == Some(Cause::CutOff) => format!("node {id} is unreachable from node {me}"),
-        None if is_link => format!("node {me} cannot reach node {id}"),
-        None => format!("node {id} is unreachable"),
+        None if node.fitness().cause_of(id) == Some(Cause::Network) => format!("node {id} is unreachable"),
+        // Until the other nodes confirm it, the fault may be that of this node or of the link.
+        None => format!("node {id} is unreachable from node {}", node.raft().id()),
     })
 }
 

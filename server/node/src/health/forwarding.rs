@@ -3,7 +3,7 @@
 //! Raft and health reports use the peer port, but forwarded calls use the client port. A probe takes the same
 //! connection as those calls and has the same credential, so it fails when they would.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use raft::fitness::Port;
@@ -40,9 +40,10 @@ pub(super) fn alarms(node: &Node, unreachable: &[u64]) -> Vec<String> {
 
 /// Sends the probe of one round to a member, and records the result.
 pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u64, timeout: Duration) {
+    let sent = Instant::now();
     match probe(&node, &member, timeout).await {
         Ok(()) => {
-            node.fitness().monitor().record_answer(member.node, Port::Client, round);
+            node.fitness().monitor().record_answer(member.node, Port::Client, round, sent.elapsed());
             node.reports().lock().forwarding.remove(&member.node)
         }
         Err(failure) => {

@@ -52,6 +52,7 @@ async fn run_rounds(node: Node, handlers: Handle) {
 
 async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
     let own_report = node.fitness().monitor().report().clone();
+    let sent = Instant::now();
     let response = protocol::FITNESS.ask(node.raft(), peer, &own_report, timeout).await;
     let mut monitor = node.fitness().monitor();
     match response {
@@ -60,7 +61,7 @@ async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
         Err(CallError::Refused(_)) => {}
         Err(_) => return,
     }
-    monitor.record_answer(peer, Port::Peer, round);
+    monitor.record_answer(peer, Port::Peer, round, sent.elapsed());
 }
 
 /// Answers a probe. Reports travel both ways, so a node that cannot open connections still learns of its fault.

@@ -153,7 +153,7 @@ async fn the_first_status_after_the_loss_of_the_majority_shows_the_dead_nodes() 
     scene.cluster.kill(3).unwrap();
     let status = scene.cluster.status(1).await.unwrap();
     assert_eq!(status.nodes.iter().map(|node| node.reachable).collect::<Vec<_>>(), [true, false, false]);
-    assert!(status.alarms.contains(&"node 2 is unreachable".to_owned()), "{:?}", status.alarms);
+    assert!(status.alarms.contains(&"node 2 is unreachable from node 1".to_owned()), "{:?}", status.alarms);
 }
 
 #[tokio::test]
