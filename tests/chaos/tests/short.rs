@@ -54,15 +54,15 @@ fn every_fault_of_six_nodes_once() {
     assert_eq!((&report["findings"]["wiped_founders"], &report["findings"]["pauses"]), (&2.into(), &1.into()));
 }
 
-/// Fails if a hung disk stops work for as long as it lasts, or if the status does not name its node.
+/// Fails if work stops for as long as a node is cut off from its peers, or if the status blames the wrong node.
 /// `./dev check-release sick-node` has the other faults, and the bound of ten seconds.
 #[test]
 fn a_sick_node_stops_no_work() {
     let mut directory = tempfile::tempdir().unwrap();
-    let output = chaos(&["--sick-node", "--busy-machine", "--minutes", "0", "--only", "hung-disk"], directory.path());
+    let output = chaos(&["--sick-node", "--busy-machine", "--minutes", "0", "--only", "cut-off"], directory.path());
     let printed = format!("{}{}", String::from_utf8_lossy(&output.stderr), String::from_utf8_lossy(&output.stdout));
     directory.disable_cleanup(!output.status.success());
-    assert!(output.status.success() && printed.contains("| hung-disk | 1 |"), "{printed}");
+    assert!(output.status.success() && printed.contains("| cut-off | 1 |"), "{printed}");
 }
 
 /// With syncs disabled, a power cut on all nodes loses acknowledged writes, and the run must report that.

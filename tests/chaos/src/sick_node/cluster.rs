@@ -18,8 +18,8 @@ use crate::run::Ground;
 pub struct Cluster {
     nodes: Vec<Node>,
     switch: Switch,
-    /// The operator's access file, which lists the addresses in the order of the nodes.
-    pub access: PathBuf,
+    /// The folder of `setup`.
+    folder: PathBuf,
 }
 
 struct Node {
@@ -34,7 +34,12 @@ impl Cluster {
         let folder = ground.directory.path().join("shop");
         let mut setup = vec!["setup".to_owned(), folder.display().to_string()];
         setup.extend((1..=ground.disks.len() as u8).map(|id| format!("--node={id}={}", network::address(id))));
-        os::command(&binary::find("bosingak")?.to_string_lossy(), &Vec::from_iter(setup.iter().map(String::as_str)))?;
+        let cli = binary::find("bosingak")?.display().to_string();
+        os::command(&cli, &Vec::from_iter(setup.iter().map(String::as_str)))?;
+        // The calls of an operator are audited, which would multiply the writes.
+        for role in ["service", "executor"] {
+            os::command(&cli, &["api-key", "new", role, "--role", role, "--in", &folder.to_string_lossy()])?;
+        }
         let mut nodes = Vec::new();
         for (id, disk) in (1u8..).zip(&ground.disks) {
             let files = folder.join(format!("node-{id}"));
@@ -56,7 +61,12 @@ impl Cluster {
             };
             nodes.push(Node { process: Process::start(program.clone())?, program, disk: delays });
         }
-        Ok(Cluster { nodes, switch: ground.network.switch().clone(), access: folder.join("operator.access") })
+        Ok(Cluster { nodes, switch: ground.network.switch().clone(), folder })
+    }
+
+    /// Returns the access file of a role. It lists the addresses in the order of the nodes.
+    pub fn access_file(&self, role: &str) -> PathBuf {
+        self.folder.join(format!("{role}.access"))
     }
 
     /// Starts a fault, or one period of a fault that comes and goes.

@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, sleep};
 
+use super::cluster::Cluster;
 use super::history::{History, Job, Sample, Worker, Write};
 use crate::probes::id_in;
 
@@ -57,23 +58,24 @@ impl Recorder {
 
 impl Load {
     /// Waits until the cluster responds, and starts the load.
-    pub async fn start(access_file: &Path, logs: &Path) -> Result<Load> {
+    pub async fn start(cluster: &Cluster, logs: &Path) -> Result<Load> {
         let log = File::options().create(true).append(true).open(logs.join("events.log"))?;
         let recorder = Arc::new(Recorder { history: Mutex::default(), started: Instant::now(), log });
-        let connect = || anyhow::Ok(Client::builder().access(Access::read(access_file)?).connect_lazy()?);
+        let connect =
+            |role: &str| anyhow::Ok(Client::builder().access(Access::read(cluster.access_file(role))?).connect_lazy()?);
         // The sampler has its own client, so that the writers learn nothing from its failures.
-        let sampler = connect()?;
+        let sampler = connect("operator")?;
         let partitions = wait::until("leader of every partition", STARTED_WITHIN, || async {
             let status = sampler.cluster_status().await.map_err(|error| error.to_string())?;
             let is_led = !status.partitions.is_empty() && status.partitions.iter().all(|it| it.leader != 0);
             if is_led { Ok(status.partitions.len() as u32) } else { Err(status.alarms.join("; ")) }
         });
         let partitions = partitions.await?;
-        let workers = Worker::ALL.into_iter().map(|worker| start_worker(worker, access_file, logs, recorder.clone()));
+        let workers = Worker::ALL.into_iter().map(|worker| start_worker(worker, cluster, logs, recorder.clone()));
         let workers = workers.collect::<Result<_>>()?;
         let mut tasks = JoinSet::new();
         tasks.spawn(keep_sampling(sampler, recorder.clone()));
-        let writer = connect()?;
+        let writer = connect("service")?;
         for partition in 0..partitions {
             tasks.spawn(keep_writing(writer.clone(), partition, partitions, recorder.clone()));
         }
@@ -87,8 +89,8 @@ impl Load {
 }
 
 /// Starts a worker that prints its jobs, and a thread that records their arrival.
-fn start_worker(worker: Worker, access_file: &Path, logs: &Path, recorder: Arc<Recorder>) -> Result<Process> {
-    let mut environment = vec![("BOSINGAK_ACCESS".to_owned(), access_file.display().to_string())];
+fn start_worker(worker: Worker, cluster: &Cluster, logs: &Path, recorder: Arc<Recorder>) -> Result<Process> {
+    let mut environment = vec![("BOSINGAK_ACCESS".to_owned(), cluster.access_file("executor").display().to_string())];
     let (binary, arguments) = match worker {
         Worker::Streaming => (binary::find("bosingak")?, vec!["executor", "run", "--print", "--topic"]),
         Worker::Polling => {

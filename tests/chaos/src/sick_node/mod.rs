@@ -50,7 +50,7 @@ pub async fn run(arguments: &Arguments, ground: &Ground) -> Result<Report> {
     let logs = tempfile::Builder::new().prefix(&prefix).tempdir_in(&arguments.dir)?.keep();
     println!("seed {}; the logs are in {}", arguments.seed, logs.display());
     let cluster = Cluster::start(ground, &logs)?;
-    let load = Load::start(&cluster.access, &logs).await?;
+    let load = Load::start(&cluster, &logs).await?;
     let mut run = Run { load, cluster, is_machine_busy: arguments.busy_machine };
     run.wait_until_steady(STEADY_SAMPLES).await?;
 
