@@ -61,8 +61,8 @@
 //!    `supervisor`, `purge`, `skip` and [`scrub`] maintain its replicas.
 //! 3. `net`: the lanes to peers, and the transfer of snapshots. `identity`: the owner of the data directory.
 //! 4. [`group`]: the API of one group, with or without a replica on this node.
-//! 5. `replica`: one running replica. It applies entries to its rows, and tracks its lease, its lag and the copies that
-//!    it sends. The timeouts are in the crate `raft_tuning`.
+//! 5. `replica`: one running replica. It applies entries to its rows, and tracks its lag and the copies that it sends.
+//!    The timeouts, the lease and the rules of elections are in the crate `raft_tuning`.
 //! 6. [`metrics`](mod@metrics), and [`machine`]: the interface of the state machine.
 //! 7. Storage: [`log`](mod@log) (the shared log), [`store`] (a group's rows) and `files` (small files).
 //! 8. Shared by all: `wire` (peer messages), `status`, [`error`](mod@error), [`types`] and `ticker` (aligned timers).

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::RaftMetrics;
 use openraft_rt::Instant as _;
+pub(crate) use raft_tuning::leadership::leads;
 
 /// The payload of an entry: opaque bytes that are never re-encoded between the proposer, the log, the wire and apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -112,11 +113,6 @@ impl From<Leader> for Member {
 /// Returns the time elapsed since an openraft timestamp.
 pub(crate) fn since(at: &openraft::type_config::alias::SerdeInstantOf<TypeConfig>) -> Duration {
     at.into_inner().elapsed()
-}
-
-/// Returns whether the metrics belong to a leader that a majority elected.
-pub(crate) fn leads(metrics: &RaftMetrics<TypeConfig>) -> bool {
-    metrics.state.is_leader() && metrics.current_leader == Some(metrics.id) && metrics.vote.committed
 }
 
 /// A learner is promoted to voter when it is at most this many entries behind.

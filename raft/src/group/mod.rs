@@ -29,10 +29,9 @@ use crate::group::placement::Placement;
 use crate::log::skipped::Skipped;
 use crate::machine::StateMachine;
 use crate::metrics;
-use crate::replica::RunningReplica;
 use crate::replica::apply::Failure;
 use crate::replica::copies::CopyStatus;
-use crate::replica::lease::Lease;
+use crate::replica::{Lease, RunningReplica};
 use crate::status::{GroupStatus, Health, Leadership};
 use crate::store::{Backlog, Store};
 use crate::types::{Leader, Payload, TypeConfig, leads, node_of, since};
@@ -408,7 +407,7 @@ impl GroupInner {
             }
         }
         let deadline = self.timing.election_max * 2;
-        replica.barrier.pass(self.partition, &self.lease(&replica), deadline).await
+        replica.barrier.pass(self.partition, self.lease(&replica), replica.gate.clone(), deadline).await
     }
 
     /// Returns openraft's metrics, or `None` if no replica runs.
@@ -425,7 +424,6 @@ impl GroupInner {
     pub(crate) fn lease(&self, replica: &RunningReplica) -> Lease {
         Lease {
             raft: replica.raft.clone(),
-            gate: replica.gate.clone(),
             acks: replica.acks.clone(),
             handing_over: self.handing_over.clone(),
             trust: self.timing.trust(),

@@ -20,15 +20,14 @@ use tokio::sync::Notify;
 use super::link::{Answer, Link, Links, OnReply, OpenLink, Unreachable};
 use super::snapshot::SendError;
 use super::{APPEND_DEADLINE, Host, Lane};
-use crate::replica::acks::Acks;
 use crate::replica::adapter::SnapshotData;
 use crate::replica::copies::Copies;
 use crate::replica::gate::Gate;
-use crate::replica::lease::BootTime;
 use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
 use crate::wire::{EndSession, Frame, appended};
 use raft_tuning::commits::batch_commits;
+use raft_tuning::leadership::{Acks, LeaseClock, reply_or_earlier};
 
 type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, Member, SnapshotData>;
 
@@ -142,7 +141,7 @@ impl Client {
     fn acknowledged(&self, term: u64) -> OnReply {
         use appended::Result::{Conflict, Partial, Success};
         let (host, acks, target, sent) =
-            (self.network.host.clone(), self.network.acks.clone(), self.target, BootTime::now());
+            (self.network.host.clone(), self.network.acks.clone(), self.target, TypeConfig::uptime());
         let heartbeat_accepted = self.heartbeat_accepted.clone();
         Box::new(move |frame| {
             let Some(Body::Appended(answer)) = &frame.body else { return };
@@ -169,20 +168,6 @@ impl Client {
 async fn within(timeout: Timeout<TypeConfig>, answer: Answer) -> Result<Frame, RPCError<TypeConfig>> {
     let frame = tokio::time::timeout(timeout.timeout, answer.get()).await;
     frame.map_err(|_| RPCError::Timeout(timeout))?.map_err(unreachable)
-}
-
-/// Waits for the reply to an append. For a heartbeat, returns `None` once the follower accepts it or an earlier one.
-///
-/// openraft abandons a heartbeat when the next one is due, and rejects writes if none has succeeded for a while. With a
-/// longer round trip, none ever would. So a late reply answers the heartbeat that is waiting then. That only keeps
-/// openraft accepting writes. The lease counts from when the acknowledged request was really sent (`acks`).
-async fn reply_or_earlier<T>(reply: impl Future<Output = T>, heartbeat_accepted: Option<Arc<Notify>>) -> Option<T> {
-    let Some(accepted) = heartbeat_accepted else { return Some(reply.await) };
-    tokio::select! {
-        biased;
-        () = accepted.notified() => None,
-        reply = reply => Some(reply),
-    }
 }
 
 /// Records the sender of a reply and returns its body.
@@ -250,7 +235,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
                     let begun = match &session {
                         Some(session) => Ok(session.link.clone()),
                         None => self.appends.open().inspect(|link| {
-                            let end = Some(self.frame(number, Body::End(EndSession {})));
+                            // The control lane keeps no state for a session.
+                            let end = (self.lane == Lane::Log).then(|| self.frame(number, Body::End(EndSession {})));
                             session = Some(Session { link: link.clone(), end });
                         }),
                     };

@@ -35,7 +35,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         Action::MayLead(_) => {
             // A leader serves nothing until it has applied its backlog.
             let is_fit = !node.avoids_leadership() && group.behind().is_none_or(|entries| entries == 0);
-            yes_no(is_fit && group.replica().is_ok_and(|replica| replica.may_be_elected()))
+            yes_no(is_fit && group.replica().is_ok_and(|replica| replica.contact.may_be_elected()))
         }
         Action::Create(replica) => match node.create_for(request.cluster_id, &group, replica, request.term).await {
             Ok(()) => reply(Kind::Ok, ""),

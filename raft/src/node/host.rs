@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -72,7 +72,6 @@ pub(crate) struct NodeInner {
     pub(crate) pinned: Vec<AtomicU64>,
     pub(crate) stop: CancellationToken,
     pub(crate) tasks: TaskTracker,
-    pub(crate) votes_from: Instant,
     /// The bootstrap members, used until the groups' memberships are known.
     pub(crate) founders: RwLock<Vec<Member>>,
     /// The digest of the layout that this node was asked to bootstrap.
@@ -152,13 +151,12 @@ impl NodeInner {
             log: &log,
             applied: group.applied.clone(),
             skipped: group.skipped.clone(),
-            votes_from: self.votes_from,
-            lease: self.config.timing.lease(),
+            timing: self.config.timing.clone(),
             ticker: self.ticker,
             pool: self.threads.pool.clone(),
         };
         let replica = Arc::new(RunningReplica::start(rows, start).await?);
-        replica.stand(&self.config.timing, self.avoids_leadership());
+        replica.stand(self.avoids_leadership());
         Ok(replica)
     }
 

@@ -53,10 +53,8 @@ impl NodeInner {
             let ticker = Ticker::new(config.timing.heartbeat, config.member.node);
             let raft_config =
                 raft_tuning::timing::raft_config(&config.cluster, &config.timing, ticker.heartbeat_interval())
-                    .map_err(|e| Error::Config { field: "timing", reason: e.to_string() })?;
-            // With this option a leader pauses as soon as its majority is slow, and loses leadership under load.
-            // `elections` replaces it.
-            let raft_config = Arc::new(openraft::Config { quorum_loss_probe_interval: None, ..raft_config });
+                    .map_err(|e| Error::Config { field: "timing", reason: e.to_string() })?
+                    .into();
             let opening = {
                 let config = config.clone();
                 tokio::task::spawn_blocking(move || {
@@ -88,7 +86,6 @@ impl NodeInner {
             let log_failed = log.failed();
             let inner = Arc::new(NodeInner {
                 threads,
-                votes_from: Instant::now() + config.timing.lease(),
                 pacer: Pacer::new(config.snapshot_bytes_per_second),
                 config,
                 identity,

@@ -266,7 +266,7 @@ mod tests {
         let ballot = || openraft::raft::VoteRequest::new(crate::types::Vote::new(term + 1, 2), None);
         assert!(replica.vote(ballot()).await.is_err());
         assert!(replica.pre_vote(ballot()).await.is_err());
-        assert!(replica.barrier.pass(0, &group.inner.lease(&replica), LIMIT).await.is_err());
+        assert!(replica.barrier.pass(0, group.inner.lease(&replica), replica.gate.clone(), LIMIT).await.is_err());
         assert_eq!(*logged.0.lock(), "");
 
         // A call that avoids the gate shows that this test would see the error.

@@ -1,16 +1,14 @@
 //! One running replica of a group: its Raft core, state machine and rows.
 
-pub(crate) mod acks;
 pub(crate) mod adapter;
 pub(crate) mod apply;
 pub(crate) mod barrier;
-pub(crate) mod contact;
 pub(crate) mod copies;
 pub(crate) mod gate;
 pub(crate) mod lag;
-pub(crate) mod lease;
 pub(crate) mod pool;
 pub(crate) mod progress;
+mod uptime;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,17 +19,16 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::{Config as RaftConfig, Raft, RaftMetrics, RaftNetworkFactory};
 use openraft_rt::WatchReceiver;
+use raft_tuning::leadership::{Acks, Contact};
 use raft_tuning::timing::Timing;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::error::{Error, Halt};
 use crate::log::Log;
 use crate::log::skipped::Skipped;
-use crate::replica::acks::Acks;
 use crate::replica::adapter::{Adapter, Rows, SnapshotData};
 use crate::replica::apply::{Applier, Failure, Machine};
 use crate::replica::barrier::Barrier;
-use crate::replica::contact::Contact;
 use crate::replica::copies::Copies;
 use crate::replica::gate::Gate;
 use crate::replica::lag::Lag;
@@ -44,6 +41,8 @@ pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) {
 
 /// Most heartbeats and votes that wait for one core.
 const CONTROL_REQUESTS_MAX: usize = 32;
+
+pub(crate) type Lease = raft_tuning::leadership::Lease<TypeConfig, Adapter>;
 
 /// The parameters of [`RunningReplica::start`].
 pub(crate) struct Start<'a, N> {
@@ -59,10 +58,7 @@ pub(crate) struct Start<'a, N> {
     pub(crate) log: &'a Log,
     pub(crate) applied: watch::Sender<u64>,
     pub(crate) skipped: Arc<Skipped>,
-    /// A restarted replica that may have granted a lease does not vote before this time.
-    pub(crate) votes_from: Instant,
-    /// How long a follower grants no votes after a message from its leader.
-    pub(crate) lease: Duration,
+    pub(crate) timing: Timing,
     pub(crate) ticker: Ticker,
     pub(crate) pool: Arc<Pool>,
 }
@@ -91,8 +87,6 @@ pub(crate) struct RunningReplica {
     pub(crate) is_in_doubt: AtomicBool,
     /// Closes after the last apply.
     applies: watch::Receiver<()>,
-    votes_from: Instant,
-    lease: Duration,
     opened: Instant,
 }
 
@@ -140,11 +134,9 @@ impl RunningReplica {
                 }
             })?;
         let alone = rows.progress.durable_mark().membership.voter_ids().eq([current.replica]);
-        let votes_from = if promised && !alone { start.votes_from } else { Instant::now() };
-        if votes_from > Instant::now() {
-            // Starting an election would be a vote for itself.
-            raft.runtime_config().elect(false);
-        }
+        let contact = Arc::new(Contact::new(start.timing, promised && !alone));
+        // Starting an election would be a vote for itself.
+        raft.runtime_config().elect(contact.may_be_elected());
         let is_filled = current.replica == replica_id(node_of(current.replica), FOUNDING)
             || is_full_member(&rows.slot.get().mark()?.membership, start.partition, current.replica);
         start.ticker.within(|| raft.run());
@@ -157,7 +149,7 @@ impl RunningReplica {
             acks: start.acks,
             copies: start.copies,
             silent: start.silent,
-            contact: Arc::default(),
+            contact,
             lag: Arc::new(Lag::new(promised)),
             control_permits: Arc::new(Semaphore::new(CONTROL_REQUESTS_MAX)),
             is_reopened: promised,
@@ -165,8 +157,6 @@ impl RunningReplica {
             is_removed: AtomicBool::new(false),
             is_in_doubt: AtomicBool::new(false),
             applies,
-            votes_from,
-            lease: start.lease,
             opened: Instant::now(),
         };
         Ok(replica)
@@ -213,15 +203,10 @@ impl RunningReplica {
     }
 
     /// Enables or disables elections for this replica, depending on its contact with the leader.
-    pub(crate) fn stand(&self, timing: &Timing, reluctant: bool) {
-        let longer = reluctance(timing, reluctant);
-        let over = self.contact.is_over(timing, longer).unwrap_or_else(|| self.opened.elapsed() >= longer);
-        self.raft.runtime_config().elect(over && self.may_be_elected() && !self.is_removed.load(Ordering::Relaxed));
-    }
-
-    /// Returns whether any lease that this replica granted before its restart has expired.
-    pub(crate) fn may_be_elected(&self) -> bool {
-        Instant::now() >= self.votes_from
+    pub(crate) fn stand(&self, reluctant: bool) {
+        self.raft
+            .runtime_config()
+            .elect(self.contact.may_start_election(reluctant) && !self.is_removed.load(Ordering::Relaxed));
     }
 
     /// Stops the core and waits, without a timeout, for the last apply. Two threads writing the same rows would corrupt
@@ -268,13 +253,8 @@ impl RunningReplica {
     }
 
     /// Returns a rejection if granting this vote could break a leader's lease.
-    ///
-    /// A restarted replica has forgotten which leader it acknowledged, so it does not vote until any such lease has
-    /// expired. It also does not vote if a message from the leader arrived recently, which the core may not have
-    /// processed yet. A leadership transfer is exempt from both rules.
     fn too_early(&self, request: &VoteRequest<TypeConfig>) -> Option<VoteResponse<TypeConfig>> {
-        let hears = || self.contact.silence(self.current_vote().leader_id.term).is_some_and(|it| it < self.lease);
-        if request.leadership_transfer || (self.may_be_elected() && !hears()) {
+        if self.contact.may_vote(self.current_vote().leader_id.term, request.leadership_transfer) {
             return None;
         }
         let last = self.raft.data_metrics().borrow_watched().last_log;
@@ -340,10 +320,4 @@ impl From<Failure> for Error {
             Failure::Store(error) => Error::Store(error),
         }
     }
-}
-
-/// Returns the extra election delay of a replica whose node avoids leadership. It then leads only if no other replica
-/// can.
-fn reluctance(timing: &Timing, reluctant: bool) -> Duration {
-    if reluctant { timing.election_max * 2 } else { Duration::ZERO }
 }

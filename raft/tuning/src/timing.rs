@@ -68,12 +68,9 @@ pub fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration)
         // again.
         enable_leader_restore: Some(false),
         // Lets the leader resend entries that a restarted follower lost in a torn write. Otherwise it would wait for
-        // that follower for the rest of its term. This does not apply to a replica that lost everything: a data
-        // directory without its identity starts as a new replica.
+        // that follower for the rest of its term. It would also hide an empty data directory or an older copy, so
+        // `identity` in the crate `raft` detects those.
         allow_log_reversion: Some(true),
-        // A leader without a majority that still reaches some followers would keep them from electing another. Real
-        // nodes disable this and pause later (`elections` in the crate `raft`), because a busy majority replies slowly.
-        quorum_loss_probe_interval: Some(ms(timing.election_max * 2)),
         max_payload_entries: 128,
         max_append_entries: Some(512),
         api_channel_size: Some(1024),

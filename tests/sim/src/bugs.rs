@@ -90,14 +90,14 @@ pub const INJECTED: [InjectedBug; 56] = [
     ideal(Bug::FreesSlotOnRetry, "frees-slot-on-retry", &[links::LIMIT], 28),
     ideal(Bug::KeepsLaterHolder, "keeps-later-holder", &[links::LIMIT], 28),
     ideal(Bug::ForgetsSuccessor, "forgets-successor", &[links::GOES_ON], 86),
-    openraft(Bug::LeaderRestore, "leader-restore", &[CORE, LOST, REPLICAS], 1),
+    openraft(Bug::LeaderRestore, "leader-restore", &[CORE, LOST, REPLICAS], 4),
     openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 2),
-    openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 13),
-    openraft(Bug::TrustsAfterHandOver, "trusts-after-hand-over", &[CORE, FENCING], 7),
-    openraft(Bug::LeaseByOpenraft, "lease-by-openraft", &[CORE, FENCING], 1_077),
+    openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 6),
+    openraft(Bug::TrustsAfterHandOver, "trusts-after-hand-over", &[CORE, FENCING], 3),
+    openraft(Bug::LeaseByOpenraft, "lease-by-openraft", &[CORE, FENCING], 1),
     openraft(Bug::ReadsWithoutBarrier, "reads-without-barrier", &[SEARCH], 41),
-    openraft(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 80),
-    openraft(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 33),
+    openraft(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 8),
+    openraft(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 21),
 ];
 
 const fn ideal(bug: Bug, name: &'static str, killers: &'static [&'static str], near: u64) -> InjectedBug {

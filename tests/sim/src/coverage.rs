@@ -322,12 +322,34 @@ counters! {
     needless_snapshots,
     /// Snapshots that did not arrive.
     transfers_broken: "openraft",
-    /// Read barriers that passed under the lease, without a round trip.
+    /// Read barriers that began under the lease, and passed.
     barriers_leased: "openraft",
     /// Read barriers that did not pass.
     barriers_failed: "openraft",
-    /// Read barriers that were repeated because openraft passed them on an earlier response.
-    barriers_repeated,
+    /// Read barriers that began without a lease, and passed after a round trip.
+    barriers_confirmed: "openraft",
+    /// Vote requests that a replica rejected because a message from its leader had arrived recently.
+    votes_during_lease: "openraft",
+    /// Pauses of a process that it did not count as its leader's silence.
+    stalls_excused: "openraft",
+    /// Heartbeats that were answered by the reply to an earlier one.
+    late_replies: "openraft",
+    /// Leaders that a node learned from their messages before its core reported them.
+    leaders_known_before_core: "openraft",
+    /// Times that a leader paused its appends because it had no majority.
+    pauses_without_majority: "openraft",
+    /// Times that the leader on an unfit node paused its appends.
+    pauses_while_unfit: "openraft",
+    /// Leadership transfers by a node that was unfit, or had recently been.
+    transfers_for_fitness: "openraft",
+    /// Nodes that found themselves unfit because of their disk.
+    unfit_disks: "openraft",
+    /// Nodes that found themselves unfit because of several links.
+    unfit_networks: "openraft",
+    /// Nodes that stood aside because of one link.
+    unfit_links: "openraft",
+    /// Nodes that became willing to lead again.
+    recoveries: "openraft",
     /// Voters that lost power as they voted.
     voters_cut: "openraft",
     /// Followers that restarted while the other follower was starting an election.

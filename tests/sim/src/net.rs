@@ -30,7 +30,15 @@ pub struct Net {
     weather: Weather,
     addresses: usize,
     cut: Vec<bool>,
+    slowdowns: Vec<Slowdown>,
     rng: Rng,
+}
+
+/// An additional delay of every message on one link.
+#[derive(Clone, Copy, Debug, Default)]
+struct Slowdown {
+    delay: Micros,
+    until: Micros,
 }
 
 /// The arrival times of a message.
@@ -45,7 +53,8 @@ pub struct Arrivals {
 impl Net {
     /// Creates a network in which no link is cut.
     pub fn new(weather: Weather, addresses: usize, rng: Rng) -> Self {
-        Net { weather, addresses, cut: vec![false; addresses * addresses], rng }
+        let links = addresses * addresses;
+        Net { weather, addresses, cut: vec![false; links], slowdowns: vec![Slowdown::default(); links], rng }
     }
 
     pub fn set_weather(&mut self, weather: Weather) {
@@ -57,7 +66,12 @@ impl Net {
         self.cut[from * self.addresses + to] = cut;
     }
 
-    /// Restores every link.
+    /// Delays the messages that are sent before `until`, in one direction only.
+    pub fn slow_down(&mut self, from: Address, to: Address, delay: Micros, until: Micros) {
+        self.slowdowns[from * self.addresses + to] = Slowdown { delay, until };
+    }
+
+    /// Restores every cut link.
     pub fn mend(&mut self) {
         self.cut.fill(false);
     }
@@ -80,8 +94,8 @@ impl Net {
         if self.is_cut(from, to) || self.rng.chance(self.weather.loss_ppm) {
             return Arrivals { first: None, second: None };
         }
-        let first = now + self.delay();
-        let second = self.rng.chance(self.weather.double_ppm).then(|| first + self.delay());
+        let first = now + self.delay(now, from, to);
+        let second = self.rng.chance(self.weather.double_ppm).then(|| first + self.delay(now, from, to));
         Arrivals { first: Some(first), second }
     }
 
@@ -91,17 +105,21 @@ impl Net {
         if self.is_cut(from, to) {
             return None;
         }
-        let mut delay = self.delay();
+        let mut delay = self.delay(now, from, to);
         while self.rng.chance(self.weather.loss_ppm) && delay < 2_000 * MS {
             delay += 200 * MS;
         }
         Some(last.max(now + delay))
     }
 
-    fn delay(&mut self) -> Micros {
+    fn delay(&mut self, now: Micros, from: Address, to: Address) -> Micros {
         let mut delay = self.weather.delay + self.rng.below(self.weather.jitter + 1);
         if self.rng.chance(self.weather.tail_ppm) {
             delay += self.rng.below(self.weather.tail + 1);
+        }
+        let slowdown = self.slowdowns[from * self.addresses + to];
+        if now < slowdown.until {
+            delay += slowdown.delay;
         }
         delay
     }

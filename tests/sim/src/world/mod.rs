@@ -222,6 +222,7 @@ impl World {
         world.plan_gifts();
         world.plan_fault();
         world.plan_trouble();
+        world.plan_single_troubles();
         world
     }
 
@@ -252,6 +253,8 @@ impl World {
         self.happened += 1;
         assert!(self.happened < EVENTS_MAX, "a run of {} events does not end", self.happened);
         self.trace.add(self.queue.now());
+        // The rules of leadership read the clocks of the runtime while an event is handled.
+        openraft::runtime::advance(self.now());
         self.happen(event);
         self.settle();
     }

@@ -51,8 +51,8 @@ impl World {
         self.plan_fault();
     }
 
-    fn any_node(&mut self) -> usize {
-        // Prefer the leader, where faults have the most effect.
+    /// Picks a random node. Prefers the leader, where faults have the most effect.
+    pub fn any_node(&mut self) -> usize {
         let leader = (0..NODES).find(|&node| self.nodes[node].office.is_some());
         match leader {
             Some(leader) if self.fate.coin() => leader,

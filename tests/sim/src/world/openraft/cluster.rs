@@ -3,31 +3,35 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
+use openraft::EntryPayload;
 use openraft::storage::ApplyResponder;
-use openraft::{EntryPayload, RaftMetrics};
 use openraft_rt::AsyncRuntime;
 use parking_lot::Mutex;
+use raft_tuning::fitness::Monitor;
+use raft_tuning::leadership::Acks;
+use raft_tuning::timing::Timing;
 use scheduler::memory::MemoryStore;
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 use tokio::sync::{mpsc, oneshot};
 
 use super::disk::{Disk, Waiting};
-use super::frame::{Frame, Lane};
+use super::frame::{Body, Frame, Lane};
 use super::laws::Laws;
 use super::lines::Lines;
 use super::log::{Log, Shared};
-use super::port::{ApplyJob, Effect, InstallJob, Met, Port, Proposal, Rows};
-use super::replica::{Core, Start, live};
-use super::runtime::{self, Instant, Runtime};
+use super::port::{ApplyJob, Effect, InstallJob, Leadership, Met, Port, Proposal, Rows};
+use super::replica::{Contact, Core, Start, live};
+use super::runtime::{self, Runtime};
 use super::server::Served;
 use super::setting::{self, Setting};
 use super::types::{Answers, Mark, StoredMembership, TypeConfig, node_of, replica_id};
 use crate::events::Micros;
 use crate::rng::Rng;
 use crate::swarm::NODES;
-use crate::world::{Call, NodeEvent, World};
+use crate::world::{Call, NodeEvent, World, micros};
 
 /// A local event of a replica.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +52,10 @@ pub enum Happening {
     WaitToLead(u64),
     /// A paused process resumes.
     GoOn,
+    /// The rules of leadership run. Holds the time for which that was planned.
+    Tick(Micros),
+    /// A round of fitness probes ends.
+    EndProbeRound,
 }
 
 /// The replica of one node, with its durable state.
@@ -61,11 +69,23 @@ pub struct Host {
     /// The port of the current process.
     pub port: Port,
     /// Receives the core once it has started.
-    starting: Option<oneshot::Receiver<(Core, Instant)>>,
+    starting: Option<oneshot::Receiver<(Core, Arc<Contact>)>>,
     /// The core, once it has started.
     pub raft: Option<Core>,
-    /// The replica grants no vote before this time.
-    pub votes_from: Option<Instant>,
+    /// The contact with the leader, once the core has started.
+    pub contact: Option<Arc<Contact>>,
+    pub acks: Arc<Acks>,
+    /// The newest term in which a leadership transfer was requested.
+    pub handing_over: Arc<AtomicU64>,
+    /// The leadership on which the node acts.
+    pub leadership: Leadership,
+    pub leadership_since: Micros,
+    pub monitor: Monitor,
+    pub unfit_since: Option<Micros>,
+    /// The start of the running write to the log.
+    pub writing_since: Option<Micros>,
+    /// No new write to the log ends before this time, even after a crash.
+    pub disk_hangs_until: Micros,
     /// Sends proposals to the replica's task.
     pub proposals: mpsc::UnboundedSender<Proposal>,
     /// Number of the newest proposal.
@@ -111,14 +131,8 @@ impl fmt::Debug for Cluster {
     }
 }
 
-/// Returns whether these metrics belong to a leader that a majority has elected.
-#[must_use]
-pub fn leads(figures: &RaftMetrics<TypeConfig>) -> bool {
-    figures.state.is_leader() && figures.current_leader == Some(figures.id) && figures.vote.committed
-}
-
 impl Host {
-    fn new(node: usize) -> Self {
+    fn new(node: usize, timing: &Timing) -> Self {
         let (proposals, _) = mpsc::unbounded_channel();
         Host {
             id: replica_id(node, 1),
@@ -127,7 +141,15 @@ impl Host {
             port: Port::default(),
             starting: None,
             raft: None,
-            votes_from: None,
+            contact: None,
+            acks: Arc::default(),
+            handing_over: Arc::default(),
+            leadership: Leadership::default(),
+            leadership_since: 0,
+            monitor: Monitor::new(node as u64, 0, timing),
+            unfit_since: None,
+            writing_since: None,
+            disk_hangs_until: 0,
             proposals,
             proposals_made: 0,
             contents: BTreeMap::new(),
@@ -150,7 +172,7 @@ impl Cluster {
     /// Creates replicas that have not started yet.
     #[must_use]
     pub fn new(setting: Setting) -> Self {
-        let hosts = (0..NODES).map(Host::new).collect();
+        let hosts = (0..NODES).map(|node| Host::new(node, &setting.timing)).collect();
         Cluster { setting, hosts, lines: Lines::new(), laws: Laws::default(), unknown: Vec::new() }
     }
 }
@@ -190,6 +212,7 @@ impl World {
         let (proposals, inbox) = mpsc::unbounded_channel();
         host.port = Port::new(life, mark.clone());
         host.proposals = proposals;
+        host.monitor = Monitor::new(number as u64, life.into(), &setting.timing);
         host.checkpoints = [(mark.index(), now)].into();
         if mark.index() > host.disk.lock().live().last().map_or(0, |id| id.index) {
             self.coverage.rows_ahead_of_log += 1;
@@ -201,13 +224,17 @@ impl World {
             port: host.port.clone(),
             log: Log::new(host.disk.clone(), host.port.clone()),
             config: setting.config.clone(),
-            probation: setting.timing.lease(),
+            timing: setting.timing.clone(),
+            acks: host.acks.clone(),
             founds: (number == 0).then_some(members),
             runs,
             proposals: inbox,
         };
         runtime::advance(now);
         runtime::within(number, || Runtime::spawn(live(start)));
+        let first_tick = now + micros(setting::phase(&setting.timing, number));
+        self.at_node(first_tick, number, NodeEvent::Raft(Happening::Tick(first_tick)));
+        self.at_node(first_tick, number, NodeEvent::Raft(Happening::EndProbeRound));
         self.at_node(now + keep_every, number, NodeEvent::Raft(Happening::LookAfterLog));
     }
 
@@ -227,8 +254,15 @@ impl World {
             proposals,
             proposals_made: host.proposals_made,
             barriers: host.barriers,
-            ..Host::new(number)
+            disk_hangs_until: host.disk_hangs_until,
+            ..Host::new(number, &cluster.setting.timing)
         };
+        // A machine that still runs closes the connections of its dead process.
+        for other in (0..NODES).filter(|other| !power_lost && !self.net.is_cut(number, *other)) {
+            if let Some(contact) = &cluster.hosts[other].contact {
+                contact.part(number as u64);
+            }
+        }
         self.break_lines_of(number);
     }
 
@@ -277,6 +311,8 @@ impl World {
             Happening::LookAfterLog => self.look_after_log(number),
             Happening::WaitToLead(term) => self.wait_to_lead(number, term),
             Happening::GoOn => {}
+            Happening::Tick(due) => self.tick(number, due),
+            Happening::EndProbeRound => self.end_probe_round(number),
         }
     }
 
@@ -319,9 +355,9 @@ impl World {
             Effect::Send(lane, frame) => self.send_frame(number, lane, frame),
             Effect::Started => {
                 let Some(host) = self.host(number) else { return };
-                if let Some((raft, votes_from)) = host.starting.take().and_then(|mut runs| runs.try_recv().ok()) {
+                if let Some((raft, contact)) = host.starting.take().and_then(|mut runs| runs.try_recv().ok()) {
                     host.raft = Some(raft);
-                    host.votes_from = Some(votes_from);
+                    host.contact = Some(contact);
                 }
             }
             Effect::Ended(reason) => self.broke(format!("the core of node {number} ended: {reason}")),
@@ -364,23 +400,28 @@ impl World {
             Met::BrokenTransfer => coverage.transfers_broken += 1,
             Met::BarrierFailed => coverage.barriers_failed += 1,
             Met::BarrierLeased => coverage.barriers_leased += 1,
-            Met::BarrierRepeated => coverage.barriers_repeated += 1,
+            Met::BarrierConfirmed => coverage.barriers_confirmed += 1,
+            Met::VoteDuringLease => coverage.votes_during_lease += 1,
+            Met::LateReply => coverage.late_replies += 1,
             Met::NoQuorum => {}
         }
     }
 
     fn write_disk(&mut self, number: usize) {
-        let at = self.now() + self.swarm.sync + self.slow[number];
-        let jitter = self.swarm.sync_jitter;
-        let begins = self.host(number).is_some_and(|host| host.disk.lock().write());
-        if begins {
-            let at = at + self.rng.below(jitter + 1);
+        let now = self.now();
+        let Some(host) = self.host(number) else { return };
+        if host.disk.lock().write() {
+            host.writing_since = Some(now);
+            let begins = now.max(host.disk_hangs_until);
+            let at = begins + self.swarm.sync + self.slow[number] + self.rng.below(self.swarm.sync_jitter + 1);
             self.at_node(at, number, NodeEvent::Raft(Happening::Synced));
         }
     }
 
     fn disk_synced(&mut self, number: usize) {
-        let told = self.host(number).map(|host| host.disk.lock().synced()).unwrap_or_default();
+        let Some(host) = self.host(number) else { return };
+        host.writing_since = None;
+        let told = host.disk.lock().synced();
         for waiting in told {
             match waiting {
                 Waiting::Entries(done) => done.io_completed(Ok(())),
@@ -393,19 +434,25 @@ impl World {
 
     /// Passes a frame to the replica of a running node.
     pub fn deliver(&mut self, number: usize, lane: Lane, frame: Frame) {
+        if matches!(frame.body, Body::Probe(..) | Body::Probed(..)) {
+            return self.deliver_probe(number, &frame);
+        }
         let Some(host) = self.host(number) else { return };
         if frame.body.is_answer() {
             return host.port.answered(frame.number, frame.body);
         }
-        let served = match (&host.raft, host.votes_from) {
-            (Some(raft), Some(votes_from)) if frame.to == host.id => {
-                Served { raft: raft.clone(), port: host.port.clone(), votes_from }
+        let served = match (&host.raft, host.contact.clone()) {
+            (Some(raft), Some(contact)) if frame.to == host.id => {
+                Served { raft: raft.clone(), port: host.port.clone(), contact }
             }
             _ => {
-                let refusal = frame.answer(super::frame::Body::Refusal("no replica serves here".into()));
+                let refusal = frame.answer(Body::Refusal("no replica serves here".into()));
                 return self.send_frame(number, lane, refusal);
             }
         };
+        if let Body::Append(request) = &frame.body {
+            runtime::within(number, || served.contact.note(request.vote.leader_id.term, node_of(frame.from) as u64));
+        }
         let key = (frame.from, frame.session);
         if lane != Lane::Log {
             let body = frame.body.clone();
@@ -416,13 +463,13 @@ impl World {
                     port.ask(Effect::Send(lane, frame.answer(body)));
                 })
             });
-        } else if matches!(frame.body, super::frame::Body::End) {
+        } else if matches!(frame.body, Body::End) {
             host.sessions.remove(&key);
         } else {
             let session = host.sessions.entry(key).or_insert_with(|| runtime::within(number, || served.session()));
             if let Err(late) = session.send(frame) {
                 host.sessions.remove(&key);
-                let refusal = late.0.answer(super::frame::Body::Refusal("the session is over".into()));
+                let refusal = late.0.answer(Body::Refusal("the session is over".into()));
                 self.send_frame(number, lane, refusal);
             }
         }

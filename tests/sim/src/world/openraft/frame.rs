@@ -4,6 +4,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
     VoteResponse,
 };
+use raft_tuning::fitness::Report;
 
 use super::port::Rows;
 use super::types::{Mark, TypeConfig, Vote};
@@ -34,6 +35,16 @@ pub struct Frame {
     pub body: Body,
 }
 
+/// Identifies a fitness probe.
+#[derive(Clone, Copy, Debug)]
+pub struct ProbeId {
+    /// The boot number of the probing node.
+    pub boot: u32,
+    pub round: u64,
+    /// When it was sent.
+    pub sent: crate::events::Micros,
+}
+
 /// The content of a message.
 #[derive(Clone, Debug)]
 pub enum Body {
@@ -61,6 +72,10 @@ pub enum Body {
     Transfer(TransferLeaderRequest<TypeConfig>),
     /// The response to `Transfer`.
     Transferred(TransferLeaderResponse<TypeConfig>),
+    /// A fitness probe, with the sender's measurements.
+    Probe(ProbeId, Report),
+    /// The response to `Probe`.
+    Probed(ProbeId, Report),
     /// The request was rejected without any effect.
     Refusal(String),
 }
@@ -84,6 +99,7 @@ impl Body {
                 | Body::Have
                 | Body::Installed(_)
                 | Body::Transferred(_)
+                | Body::Probed(..)
                 | Body::Refusal(_)
         )
     }

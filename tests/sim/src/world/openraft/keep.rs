@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use openraft::RaftMetrics;
 use openraft_rt::WatchReceiver;
+use raft_tuning::leadership::leads;
 
-use super::cluster::{Happening, leads};
+use super::cluster::Happening;
 use super::runtime::{self, Runtime};
 use super::types::TypeConfig;
 use crate::world::{NodeEvent, World};

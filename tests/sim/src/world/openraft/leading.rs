@@ -1,12 +1,12 @@
 //! Connects a node's terms, proposals and reads to its replica, modelled on the product's group and partition.
 
 use bytes::Bytes;
-use openraft_rt::AsyncRuntime;
+use openraft_rt::{AsyncRuntime, WatchReceiver};
+use scheduler::planted::{self, Bug};
 
 use super::cluster::{Cluster, Happening};
-use super::lease::Lease;
 use super::port::{Barrier, Leadership, Outcome};
-use super::replica::confirm;
+use super::replica::{Lease, confirm};
 use super::runtime::{self, Runtime};
 use super::types::{Answers, node_of};
 use crate::digest::Trace;
@@ -22,15 +22,37 @@ impl Cluster {
         self.lease(node).is_some_and(|lease| runtime::within(node, || lease.is_valid()))
     }
 
-    fn lease(&self, node: usize) -> Option<Lease> {
+    /// Returns the lease of a running replica. Use it only in its node's context (see `runtime::within`).
+    #[must_use]
+    pub fn lease(&self, node: usize) -> Option<Lease> {
         let host = &self.hosts[node];
-        Some(Lease { raft: host.raft.clone()?, port: host.port.clone(), trust: self.setting.timing.trust() })
+        let raft = host.raft.clone()?;
+        if planted::is(Bug::LeaseByOpenraft) {
+            let metrics = raft.metrics();
+            let figures = metrics.borrow_watched();
+            if let Some(acked) = &figures.last_quorum_acked {
+                for voter in figures.membership_config.voter_ids() {
+                    host.acks.note(voter, figures.vote.leader_id.term, acked.into_inner().uptime());
+                }
+            }
+        }
+        Some(Lease {
+            raft,
+            acks: host.acks.clone(),
+            handing_over: host.handing_over.clone(),
+            trust: self.setting.timing.trust(),
+        })
     }
 }
 
 impl World {
     /// Handles a change of term or leader that a node's replica reports.
     pub fn led_by(&mut self, number: usize, now: Leadership) {
+        let time = self.now();
+        // A core that has waited for its disk may report a term that is already over.
+        let Some(host) = self.host(number).filter(|host| now.term >= host.leadership.term) else { return };
+        host.leadership = now;
+        host.leadership_since = time;
         let member = &mut self.nodes[number].member;
         member.term = now.term;
         member.leader = now.leader.map(node_of);
@@ -74,7 +96,7 @@ impl World {
         let barrier = host.barriers;
         match lease {
             Some(lease) => {
-                runtime::within(number, || Runtime::spawn(confirm(lease, barrier, deadline)));
+                runtime::within(number, || Runtime::spawn(confirm(lease, host.port.clone(), barrier, deadline)));
             }
             None => host.port.ask(super::port::Effect::Barrier(barrier, Barrier::NotLeader(None))),
         }

@@ -48,6 +48,10 @@ impl World {
         }
         let back = frame.body.is_answer();
         let name = if back { (lane, to, node) } else { (lane, node, to) };
+        // Snapshots are so rare and short that the other faults almost never hit one.
+        if matches!(frame.body, Body::Rows(..)) && !self.quiet && self.fate.coin() {
+            return self.break_line(name);
+        }
         let now = self.now();
         let Some(cluster) = &mut self.cluster else { return };
         let line = cluster.lines.entry(name).or_default();

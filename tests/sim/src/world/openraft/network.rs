@@ -1,6 +1,7 @@
 //! Implements openraft's network traits, modelled on the product's peer client. Appends are pipelined on the log lane,
 //! and small messages use the control lane.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt, Stream, StreamExt};
@@ -12,14 +13,16 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
-use openraft_rt::{AsyncRuntime, Instant as _, Select2};
+use openraft_rt::{AsyncRuntime, Select2};
+use tokio::sync::Notify;
 
 use super::frame::{Body, Frame, Lane};
 use super::machine::{Snapshot, SnapshotData};
-use super::port::{Effect, Met, Port};
-use super::runtime::{Instant, Runtime};
+use super::port::{Effect, Met, OnReply, Port};
+use super::runtime::Runtime;
 use super::types::{TypeConfig, Vote, node_of};
 use raft_tuning::commits::{Beat, batch_commits};
+use raft_tuning::leadership::{Acks, LeaseClock, reply_or_earlier};
 
 /// The maximum number of appends in flight in one session.
 const PIPELINE: usize = 32;
@@ -35,11 +38,13 @@ pub struct Network {
     pub port: Port,
     /// The replica's id.
     pub me: u64,
+    pub acks: Arc<Acks>,
 }
 
 impl Network {
     fn client(&self, target: u64, appends: Lane) -> Client {
-        Client { port: self.port.clone(), me: self.me, target, appends }
+        let heartbeat_accepted = (appends == Lane::Control).then(Arc::default);
+        Client { port: self.port.clone(), me: self.me, target, appends, acks: self.acks.clone(), heartbeat_accepted }
     }
 }
 
@@ -65,6 +70,9 @@ pub struct Client {
     me: u64,
     target: u64,
     appends: Lane,
+    acks: Arc<Acks>,
+    /// See [`reply_or_earlier`].
+    heartbeat_accepted: Option<Arc<Notify>>,
 }
 
 fn unreachable(reason: impl ToString) -> RPCError<TypeConfig> {
@@ -89,8 +97,25 @@ impl Client {
         Frame { from: self.me, to: self.target, session, number: 0, body }
     }
 
+    /// Returns a callback that records the follower's acknowledgement of a request sent now.
+    fn acknowledged(&self, term: u64) -> OnReply {
+        let acks = self.acks.clone();
+        let heartbeat_accepted = self.heartbeat_accepted.clone();
+        let target = self.target;
+        let sent = TypeConfig::uptime();
+        Box::new(move |body| {
+            let Body::Appended(answer) = body else { return };
+            if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+                acks.note(target, term, sent);
+                if let Some(accepted) = heartbeat_accepted.filter(|_| !answer.is_conflict()) {
+                    accepted.notify_one();
+                }
+            }
+        })
+    }
+
     async fn ask(&self, lane: Lane, body: Body, kind: RPCTypes, limit: Duration) -> Result<Body, RPCError<TypeConfig>> {
-        let answer = self.port.converse(lane, node_of(self.target), self.frame(0, body));
+        let answer = self.port.converse(lane, node_of(self.target), self.frame(0, body), None);
         let answer = Runtime::timeout(limit, answer).await.map_err(|_| {
             RPCError::Timeout(Timeout { action: kind, id: self.me, target: self.target, timeout: limit })
         })?;
@@ -169,28 +194,35 @@ impl RaftNetworkV2<TypeConfig> for Client {
                     let last = request.entries.last().map(|entry| entry.log_id).or(prev);
                     let connection = self.port.connection(to, lane);
                     let begun = session.get_or_insert_with(|| {
-                        let end = Some(self.frame(number, Body::End));
+                        let end = (lane == Lane::Log).then(|| self.frame(number, Body::End));
                         Session { port: self.port.clone(), lane, connection, end }
                     });
-                    // A session does not outlive its connection.
-                    let answer = (begun.connection == connection)
-                        .then(|| self.port.converse(lane, to, self.frame(number, Body::Append(request))));
+                    let answer = if self.port.is_silent() {
+                        Err("this leader has paused its appends")
+                    } else if begun.connection != connection {
+                        // A session does not outlive its connection.
+                        Err("the connection broke")
+                    } else {
+                        let on_reply = self.acknowledged(vote.leader_id.term);
+                        Ok(self.port.converse(lane, to, self.frame(number, Body::Append(request)), Some(on_reply)))
+                    };
                     let (port, me, target) = (self.port.clone(), self.me, self.target);
-                    let (term, sent) = (vote.leader_id.term, Instant::now());
+                    let heartbeat_accepted = self.heartbeat_accepted.clone();
                     async move {
-                        let answer = answer.ok_or_else(|| unreachable("the connection broke"))?;
-                        let answer = Runtime::timeout(APPEND_DEADLINE, answer).await.map_err(|_| {
+                        let mut answer = answer.map_err(unreachable)?;
+                        let reply = Runtime::timeout(APPEND_DEADLINE, &mut answer);
+                        let Some(reply) = reply_or_earlier(reply, heartbeat_accepted).await else {
+                            if answer.is_empty() {
+                                port.ask(Effect::Met(Met::LateReply));
+                            }
+                            return Ok(Ok(prev));
+                        };
+                        let answer = reply.map_err(|_| {
                             let (action, timeout) = (RPCTypes::AppendEntries, APPEND_DEADLINE);
                             RPCError::Timeout(Timeout { action, id: me, target, timeout })
                         })?;
                         match accept(answer).map_err(unreachable)? {
                             Body::Appended(answer) => {
-                                if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-                                    // Record the acknowledgement of this exact request. openraft counts a response for
-                                    // every request in flight that ends at the same entry, including those that never
-                                    // arrived.
-                                    port.acknowledged(target, term, sent);
-                                }
                                 if prev.is_none() && answer.is_conflict() {
                                     return Err(odd("a conflict with the beginning of the log"));
                                 }

@@ -8,13 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::RaftMetrics;
 use openraft::storage::EntryResponder;
 use parking_lot::Mutex;
 use scheduler::memory::MemoryStore;
 use tokio::sync::oneshot;
 
-use super::cluster::leads;
 use super::frame::{Body, Frame, Lane};
 use super::runtime::Instant;
 use super::types::{Mark, SnapshotMeta, TypeConfig};
@@ -110,6 +108,10 @@ pub enum Effect {
 pub enum Met {
     /// A vote request was rejected because the replica had just started.
     TooEarly,
+    /// A vote request was rejected because a message from the leader had arrived recently.
+    VoteDuringLease,
+    /// A heartbeat was answered by the reply to an earlier one.
+    LateReply,
     /// This many entries were truncated because they conflicted with another leader's.
     Truncated(u64),
     /// A pre-vote request was sent.
@@ -118,18 +120,26 @@ pub enum Met {
     NeedlessSnapshot,
     /// A snapshot transfer failed.
     BrokenTransfer,
-    /// A read barrier passed under the lease, without a round trip.
+    /// A read barrier that began under the lease passed.
     BarrierLeased,
     /// A read barrier failed.
     BarrierFailed,
-    /// openraft passed a read barrier, although no majority had acknowledged a message sent after its start.
-    BarrierRepeated,
+    /// A read barrier that began without a lease passed.
+    BarrierConfirmed,
     /// The leader rejected a proposal because it had no quorum.
     NoQuorum,
 }
 
-/// A request in flight: the target node, the lane, and the channel for the response.
-type Asked = (usize, Lane, oneshot::Sender<Result<Body, String>>);
+/// A callback for a response. It runs even if no task waits for the response any more.
+pub type OnReply = Box<dyn FnOnce(&Body) + Send>;
+
+/// A request in flight.
+struct Asked {
+    to: usize,
+    lane: Lane,
+    answer: oneshot::Sender<Result<Body, String>>,
+    on_reply: Option<OnReply>,
+}
 
 #[derive(Default)]
 struct Inner {
@@ -138,10 +148,7 @@ struct Inner {
     waiting: BTreeMap<u64, Asked>,
     /// The number of times that each connection has broken.
     breaks: BTreeMap<(usize, Lane), u64>,
-    /// The newest term with an acknowledgement and, for each replica, the send time of its newest acknowledged request.
-    acked: (u64, BTreeMap<u64, Instant>),
-    /// The newest term in which a leadership transfer was requested.
-    handing_over: u64,
+    is_silent: bool,
     mark: Mark,
     durable: Mark,
     holds: BTreeMap<u64, (u64, Option<Instant>)>,
@@ -206,12 +213,18 @@ impl Port {
     }
 
     /// Sends a request to another node. The returned channel receives the response or an error.
-    pub fn converse(&self, lane: Lane, to: usize, mut frame: Frame) -> oneshot::Receiver<Result<Body, String>> {
+    pub fn converse(
+        &self,
+        lane: Lane,
+        to: usize,
+        mut frame: Frame,
+        on_reply: Option<OnReply>,
+    ) -> oneshot::Receiver<Result<Body, String>> {
         let (answer, answered) = oneshot::channel();
         let mut inner = self.0.lock();
         inner.asked += 1;
         frame.number = inner.asked;
-        inner.waiting.insert(frame.number, (to, lane, answer));
+        inner.waiting.insert(frame.number, Asked { to, lane, answer, on_reply });
         inner.asks.push_back(Effect::Send(lane, frame));
         answered
     }
@@ -219,7 +232,10 @@ impl Port {
     /// Passes a response to the task that waits for it.
     pub fn answered(&self, number: u64, body: Body) {
         let waiting = self.0.lock().waiting.remove(&number);
-        if let Some((_, _, answer)) = waiting {
+        if let Some(Asked { answer, on_reply, .. }) = waiting {
+            if let Some(on_reply) = on_reply {
+                on_reply(&body);
+            }
             // The task may have timed out.
             let _ = answer.send(Ok(body));
         }
@@ -232,12 +248,12 @@ impl Port {
         let gone: Vec<u64> = inner
             .waiting
             .iter()
-            .filter(|(_, (at, on, _))| (*at, *on) == (to, lane))
+            .filter(|(_, asked)| asked.to == to && asked.lane == lane)
             .map(|(number, _)| *number)
             .collect();
         let gone: Vec<_> = gone.into_iter().filter_map(|number| inner.waiting.remove(&number)).collect();
         drop(inner);
-        for (_, _, answer) in gone {
+        for Asked { answer, .. } in gone {
             let _ = answer.send(Err("the connection broke".into()));
         }
     }
@@ -256,48 +272,14 @@ impl Port {
         self.0.lock().breaks.get(&(to, lane)).copied().unwrap_or(0)
     }
 
-    /// Records that a replica acknowledged this node as the leader of `term`, for a request that was sent at `sent`.
-    pub fn acknowledged(&self, replica: u64, term: u64, sent: Instant) {
-        let mut inner = self.0.lock();
-        if term > inner.acked.0 {
-            inner.acked = (term, BTreeMap::new());
-        }
-        if term == inner.acked.0 {
-            let newest = inner.acked.1.entry(replica).or_insert(sent);
-            *newest = sent.max(*newest);
-        }
-    }
-
-    /// Records that a leadership transfer was requested in this term.
-    pub fn hand_over(&self, term: u64) {
-        self.0.lock().handing_over = term;
-    }
-
-    /// Returns the newest term in which a leadership transfer was requested, or 0 if there is none.
+    /// Returns whether the leader has paused its appends.
     #[must_use]
-    pub fn handing_over(&self) -> u64 {
-        self.0.lock().handing_over
+    pub fn is_silent(&self) -> bool {
+        self.0.lock().is_silent
     }
 
-    /// Returns the latest time at which a majority is known to have accepted this replica as the leader of its term.
-    /// The replica's own acknowledgement counts as `now`.
-    #[must_use]
-    pub fn quorum_of(&self, figures: &RaftMetrics<TypeConfig>, now: Instant) -> Option<Instant> {
-        if !leads(figures) {
-            return None;
-        }
-        let config = figures.membership_config.membership().get_joint_config();
-        let voters = config.iter().map(|voters| voters.iter().copied().collect::<Vec<u64>>());
-        voters.map(|voters| self.quorum_at(figures.id, &voters, figures.vote.leader_id.term, now)).min().flatten()
-    }
-
-    fn quorum_at(&self, me: u64, voters: &[u64], term: u64, now: Instant) -> Option<Instant> {
-        let inner = self.0.lock();
-        let acked = |voter: &u64| if *voter == me { Some(now) } else { inner.acked.1.get(voter).copied() };
-        let mut at: Vec<Option<Instant>> = voters.iter().map(acked).collect();
-        at.sort_unstable();
-        let weakest = voters.len().checked_sub(voters.len() / 2 + 1)?;
-        at[weakest].filter(|_| inner.acked.0 == term || voters == [me])
+    pub fn set_silent(&self, is_silent: bool) {
+        self.0.lock().is_silent = is_silent;
     }
 
     /// Returns the applied position of the rows.

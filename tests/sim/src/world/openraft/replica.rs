@@ -8,11 +8,12 @@ use openraft::impls::ProgressResponder;
 use openraft::metrics::RaftServerMetrics;
 use openraft::raft::ClientWriteResult;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
-use openraft::{Config, EmptyNode, Raft, ReadPolicy};
-use openraft_rt::{AsyncRuntime, Instant as _, WatchReceiver};
+use openraft::{Config, EmptyNode, Raft};
+use openraft_rt::{AsyncRuntime, WatchReceiver};
+use raft_tuning::leadership::{self, Acks};
+use raft_tuning::timing::Timing;
 use tokio::sync::{mpsc, oneshot};
 
-use super::lease::Lease;
 use super::log::Log;
 use super::machine::Machine;
 use super::network::Network;
@@ -22,6 +23,8 @@ use super::types::{CommittedLeaderId, Payload, TypeConfig};
 
 /// openraft's core.
 pub type Core = Raft<TypeConfig, Machine>;
+pub type Lease = leadership::Lease<TypeConfig, Machine>;
+pub type Contact = leadership::Contact<Instant>;
 
 /// The parameters for starting a replica.
 pub struct Start {
@@ -30,47 +33,36 @@ pub struct Start {
     pub log: Log,
     /// The product's configuration of openraft.
     pub config: Arc<Config>,
-    /// The time for which a restarted replica grants no vote, because it may have acknowledged a leader's lease.
-    pub probation: Duration,
+    pub timing: Timing,
+    pub acks: Arc<Acks>,
     /// If set, the replica bootstraps the group with these members, unless the group is already initialized.
     pub founds: Option<Vec<u64>>,
-    /// Receives the running core, and the time before which it grants no vote. The core contains the port, so it is not
+    /// Receives the running core, and its contact with the leader. The core contains the port, so it is not
     /// sent through the port.
-    pub runs: oneshot::Sender<(Core, Instant)>,
+    pub runs: oneshot::Sender<(Core, Arc<Contact>)>,
     pub proposals: mpsc::UnboundedReceiver<Proposal>,
 }
 
 /// Runs a replica until its core stops.
 pub async fn live(start: Start) {
-    let Start { id, port, mut log, config, probation, founds, runs, proposals } = start;
-    let began = Instant::now();
+    let Start { id, port, mut log, config, timing, acks, founds, runs, proposals } = start;
     if let Some(reason) = out_of_reach(&port, &mut log).await {
         return port.ask(Effect::Ended(reason));
     }
     let promised = matches!(log.read_vote().await, Ok(Some(_)));
-    let network = Network { port: port.clone(), me: id };
+    let network = Network { port: port.clone(), me: id, acks };
     let machine = Machine::new(port.clone());
     let raft = match Raft::build(id, config, network, log, machine).await {
         Ok(raft) => raft,
         Err(fatal) => return port.ask(Effect::Ended(fatal.to_string())),
     };
-    let votes_from = if promised { began + probation } else { began };
-    if votes_from > Instant::now() {
-        // Do not start elections either, because a candidate votes for itself.
-        raft.runtime_config().elect(false);
-    }
+    let contact = Arc::new(Contact::new(timing, promised));
+    raft.runtime_config().elect(contact.may_be_elected());
     raft.run();
     // The process may be about to die.
-    let _ = runs.send((raft.clone(), votes_from));
+    let _ = runs.send((raft.clone(), contact));
     port.ask(Effect::Started);
     Runtime::spawn(propose(raft.clone(), port.clone(), proposals));
-    {
-        let raft = raft.clone();
-        Runtime::spawn(async move {
-            Runtime::sleep_until(votes_from).await;
-            raft.runtime_config().elect(true);
-        });
-    }
     if let Some(members) = founds {
         found(&raft, members).await;
     }
@@ -166,41 +158,18 @@ fn forwarded(forward: &ForwardToLeader<TypeConfig>) -> Barrier {
 
 /// Runs a read barrier: confirms that this node is the leader and has applied all committed entries. Reports the
 /// outcome under `number`.
-pub async fn confirm(lease: Lease, number: u64, deadline: Duration) {
-    let confirmed = Runtime::timeout(deadline, pass(&lease)).await;
+pub async fn confirm(lease: Lease, port: Port, number: u64, deadline: Duration) {
+    let was_valid = lease.is_valid();
+    let confirmed = Runtime::timeout(deadline, lease.confirm()).await;
     let outcome = match confirmed {
         Ok(Ok(index)) => Barrier::Passed(index),
         Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => forwarded(&forward),
         Err(_) | Ok(Err(_)) => Barrier::NoQuorum,
     };
-    if !matches!(outcome, Barrier::Passed(_)) {
-        lease.port.ask(Effect::Met(Met::BarrierFailed));
-    }
-    lease.port.ask(Effect::Barrier(number, outcome));
-}
-
-/// Passes the barrier without a round trip while the lease is valid, as the product does.
-async fn pass(lease: &Lease) -> Result<u64, RaftError<TypeConfig, LinearizableReadError<TypeConfig>>> {
-    if lease.is_valid()
-        && let Ok(read) = lease.raft.ensure_linearizable(ReadPolicy::LeaseRead).await
-        && lease.is_valid()
-    {
-        lease.port.ask(Effect::Met(Met::BarrierLeased));
-        return Ok(read.log_id().index);
-    }
-    ask(lease).await
-}
-
-/// Confirms leadership with a round trip. As in the product, repeats it if openraft counted a response to an earlier
-/// request.
-async fn ask(lease: &Lease) -> Result<u64, RaftError<TypeConfig, LinearizableReadError<TypeConfig>>> {
-    let began = Instant::now();
-    loop {
-        let read = lease.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
-        let at = lease.port.quorum_of(&lease.raft.metrics().borrow_watched(), Instant::now());
-        if at.is_some_and(|at| at >= began) {
-            return Ok(read.log_id().index);
-        }
-        lease.port.ask(Effect::Met(Met::BarrierRepeated));
-    }
+    port.ask(Effect::Met(match outcome {
+        Barrier::Passed(_) if was_valid => Met::BarrierLeased,
+        Barrier::Passed(_) => Met::BarrierConfirmed,
+        _ => Met::BarrierFailed,
+    }));
+    port.ask(Effect::Barrier(number, outcome));
 }

@@ -256,6 +256,14 @@ impl Process {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Instant(Duration);
 
+impl Instant {
+    /// Returns the time from the boot of the node's machine to this instant.
+    #[must_use]
+    pub fn uptime(self) -> Duration {
+        self.0
+    }
+}
+
 impl openraft_rt::Instant for Instant {
     fn now() -> Self {
         with(|here| here.all[here.current].now(here.now))

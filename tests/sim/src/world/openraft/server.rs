@@ -1,17 +1,19 @@
 //! Handles requests from other replicas, modelled on the product's peer server.
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use futures::{StreamExt, stream};
 use openraft::raft::{AppendEntriesResponse, StreamAppendError, VoteRequest, VoteResponse};
 use openraft::{Raft, Snapshot as RaftSnapshot};
-use openraft_rt::{Instant as _, WatchReceiver};
+use openraft_rt::WatchReceiver;
 use tokio::sync::mpsc;
 
 use super::frame::{Body, Frame, Lane};
 use super::machine::{Machine, SnapshotData};
 use super::port::{Effect, Met, Port, Rows};
-use super::runtime::{Instant, Runtime};
+use super::replica::Contact;
+use super::runtime::Runtime;
 use super::types::{LogId, Mark, SnapshotMeta, TypeConfig, Vote};
 
 /// A handle for serving requests to a running replica.
@@ -19,8 +21,7 @@ use super::types::{LogId, Mark, SnapshotMeta, TypeConfig, Vote};
 pub struct Served {
     pub raft: Raft<TypeConfig, Machine>,
     pub port: Port,
-    /// The replica grants no vote before this time.
-    pub votes_from: Instant,
+    pub contact: Arc<Contact>,
 }
 
 impl Served {
@@ -43,13 +44,12 @@ impl Served {
         answered.unwrap_or_else(Body::Refusal)
     }
 
-    /// Returns a rejection if the replica has started too recently to vote. Before its restart, it may have
-    /// acknowledged a lease on which a leader still relies.
+    /// Returns a rejection if granting this vote could break a leader's lease.
     fn too_early(&self, request: &VoteRequest<TypeConfig>) -> Option<VoteResponse<TypeConfig>> {
-        if request.leadership_transfer || Instant::now() >= self.votes_from {
+        if self.contact.may_vote(self.current_vote().leader_id.term, request.leadership_transfer) {
             return None;
         }
-        self.port.ask(Effect::Met(Met::TooEarly));
+        self.port.ask(Effect::Met(if self.contact.may_be_elected() { Met::VoteDuringLease } else { Met::TooEarly }));
         let last = self.raft.data_metrics().borrow_watched().last_log;
         Some(VoteResponse::new(self.current_vote(), last, false))
     }

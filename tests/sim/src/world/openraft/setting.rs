@@ -31,6 +31,10 @@ pub struct Setting {
     pub voter_cut_ppm: u32,
     /// A follower that is silent for this long no longer prevents log purges.
     pub patience: Duration,
+    /// The start of the lasting fault of a disk or of links, if the run has one.
+    pub sickness_at: Option<Micros>,
+    /// The time of [`Trouble::StaleReplies`](super::trouble::Trouble::StaleReplies), if the run has it.
+    pub stale_replies_at: Option<Micros>,
 }
 
 impl Setting {
@@ -53,6 +57,8 @@ impl Setting {
             trouble_every: rng.chance(400_000).then(|| rng.between(2_000, 8_000) * MS),
             voter_cut_ppm: if rng.chance(400_000) { rng.between(50_000, 400_000) as u32 } else { 0 },
             patience: Duration::from_micros(rng.between(200, 4_000) * MS),
+            sickness_at: rng.chance(300_000).then(|| rng.between(2_000, 20_000) * MS),
+            stale_replies_at: rng.chance(150_000).then(|| rng.between(2_000, 20_000) * MS),
         }
     }
 }

@@ -1,12 +1,17 @@
 //! The openraft type configuration. It matches the product's, except for the runtime and the reply.
 
 use std::fmt;
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::EmptyNode;
 use openraft::vote::leader_id_std;
+use openraft_rt::Instant as _;
+use raft_tuning::leadership::LeaseClock;
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
+
+use super::runtime::Instant;
 
 /// The payload of an entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,6 +43,12 @@ openraft::declare_raft_types!(
         LeaderId = leader_id_std::LeaderId<Self::Term, Self::NodeId>,
         AsyncRuntime = crate::world::openraft::runtime::Runtime,
 );
+
+impl LeaseClock for TypeConfig {
+    fn uptime() -> Duration {
+        Instant::now().uptime()
+    }
+}
 
 /// Identifies the leader of a committed term.
 pub type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;

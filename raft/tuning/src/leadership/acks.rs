@@ -2,24 +2,25 @@
 //!
 //! openraft tracks such a time too, but its value can be too recent. It counts the reply to one append for every
 //! in-flight append that ends at the same entry, including heartbeats and empty appends that never arrived. With that
-//! value, an isolated leader that receives an old reply can believe in its lease while another node leads (`tests/sim`,
-//! seed 205 with openraft).
+//! value, an isolated leader that receives an old reply can believe in its lease while another node leads. The simulation
+//! shows this with the injected bug `lease-by-openraft`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use openraft::RaftMetrics;
 use parking_lot::Mutex;
 
-use crate::replica::lease::BootTime;
-use crate::types::{TypeConfig, leads};
+use super::{LeaseClock, leads};
 
 /// The newest term in which this replica was acknowledged, and the acknowledged send time of each follower in it.
+/// All times are values of [`LeaseClock::uptime`].
 #[derive(Debug, Default)]
-pub(crate) struct Acks(Mutex<(u64, BTreeMap<u64, BootTime>)>);
+pub struct Acks(Mutex<(u64, BTreeMap<u64, Duration>)>);
 
 impl Acks {
     /// Records that `replica` acknowledged this leader in `term`, in reply to a request sent at `sent`.
-    pub(crate) fn note(&self, replica: u64, term: u64, sent: BootTime) {
+    pub fn note(&self, replica: u64, term: u64, sent: Duration) {
         let mut acks = self.0.lock();
         if term > acks.0 {
             *acks = (term, BTreeMap::new());
@@ -32,7 +33,7 @@ impl Acks {
 
     /// Returns the latest time at which a majority acknowledged this replica as the leader of its term. Returns `None`
     /// if it is not the leader or was never acknowledged.
-    pub(crate) fn quorum_of(&self, raft_metrics: &RaftMetrics<TypeConfig>, now: BootTime) -> Option<BootTime> {
+    pub(super) fn quorum_of(&self, raft_metrics: &RaftMetrics<impl LeaseClock>, now: Duration) -> Option<Duration> {
         if !leads(raft_metrics) {
             return None;
         }
@@ -43,11 +44,11 @@ impl Acks {
     }
 
     /// Returns the latest time at which a majority of `voters` acknowledged `me` in `term`. `me` counts as `now`.
-    fn quorum_at(&self, me: u64, voters: &BTreeSet<u64>, term: u64, now: BootTime) -> Option<BootTime> {
+    fn quorum_at(&self, me: u64, voters: &BTreeSet<u64>, term: u64, now: Duration) -> Option<Duration> {
         let acks = self.0.lock();
         let of_term = acks.0 == term;
         let acked = |voter: &u64| if *voter == me { Some(now) } else { acks.1.get(voter).copied().filter(|_| of_term) };
-        let mut at: Vec<Option<BootTime>> = voters.iter().map(acked).collect();
+        let mut at: Vec<Option<Duration>> = voters.iter().map(acked).collect();
         at.sort_unstable();
         at.get(at.len().checked_sub(at.len() / 2 + 1)?).copied().flatten()
     }
@@ -55,16 +56,14 @@ impl Acks {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     /// Fails if a reply from another term counts, or if the newest reply is used as the time of the majority.
     #[test]
     fn a_majority_is_as_old_as_its_oldest_answer() {
         let (acks, voters) = (Acks::default(), BTreeSet::from([1, 2, 3, 4, 5]));
-        let now = BootTime::after(Duration::from_secs(60));
-        let ago = |seconds: u64| BootTime::after(Duration::from_secs(60 - seconds));
+        let now = Duration::from_secs(60);
+        let ago = |seconds: u64| Duration::from_secs(60 - seconds);
         assert_eq!(acks.quorum_at(1, &voters, 7, now), None);
         assert_eq!(acks.quorum_at(1, &BTreeSet::from([1]), 7, now), Some(now));
         acks.note(2, 7, ago(3));

@@ -1,0 +1,34 @@
+//! The clock of the leader lease. Unlike the monotonic clock, `CLOCK_BOOTTIME` keeps running during a suspend.
+
+use std::time::Duration;
+
+use raft_tuning::leadership::LeaseClock;
+
+use crate::types::TypeConfig;
+
+impl LeaseClock for TypeConfig {
+    fn uptime() -> Duration {
+        let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        #[expect(unsafe_code, reason = "std has no clock that counts suspension; the call fills what it is given")]
+        let read = unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &raw mut now) };
+        assert_eq!(read, 0, "every kernel since 2.6.39 has this clock");
+        Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fails if the clock ignores suspends, provided that the machine was suspended once. `/proc/uptime` includes them.
+    #[test]
+    fn suspension_counts() {
+        let before = TypeConfig::uptime();
+        let uptime = std::fs::read_to_string("/proc/uptime").unwrap();
+        let after = TypeConfig::uptime();
+        let uptime_s: f64 = uptime.split(' ').next().unwrap().parse().unwrap();
+        // The uptime is truncated to hundredths of a second.
+        let uptime = Duration::from_secs_f64(uptime_s) + Duration::from_millis(10);
+        assert!(before <= uptime && uptime <= after + Duration::from_millis(20), "{before:?} {uptime:?} {after:?}");
+    }
+}

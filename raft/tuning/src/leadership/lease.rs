@@ -1,0 +1,106 @@
+//! The leader lease: the time during which a leader knows, without asking its followers, that no other replica leads.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::storage::RaftStateMachine;
+use openraft::{Raft, RaftMetrics, ReadPolicy};
+use openraft_rt::WatchReceiver;
+
+use super::{Acks, LeaseClock};
+
+/// The lease of one replica, which is valid only while it leads.
+pub struct Lease<C: LeaseClock, M: RaftStateMachine<C>> {
+    pub raft: Raft<C, M>,
+    pub acks: Arc<Acks>,
+    /// The newest term in which the replica started a leadership transfer.
+    pub handing_over: Arc<AtomicU64>,
+    /// How long an acknowledgement stays valid.
+    pub trust: Duration,
+}
+
+impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
+    /// Returns whether the replica leads and a majority acknowledged it so recently that no other replica can lead yet.
+    pub fn is_valid(&self) -> bool {
+        let metrics = self.raft.metrics();
+        let raft_metrics = metrics.borrow_watched();
+        let stays = stays(&raft_metrics, self.handing_over.load(Ordering::SeqCst));
+        let now = C::uptime();
+        let acked = self.acks.quorum_of(&raft_metrics, now);
+        stays && acked.is_some_and(|at| now.saturating_sub(at) < self.trust)
+    }
+
+    /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
+    pub fn since_quorum(&self) -> Option<Duration> {
+        let now = C::uptime();
+        let at = self.acks.quorum_of(&self.raft.metrics().borrow_watched(), now)?;
+        Some(now.saturating_sub(at))
+    }
+
+    /// Waits until everything committed before the call is applied on this replica. Returns the read index.
+    ///
+    /// While the lease is valid, this needs no network. Otherwise a majority must acknowledge a request that was sent
+    /// after the call. openraft's own checks are not enough in either case. They may count an older reply for a request
+    /// that never arrived, and an isolated leader would then serve stale reads.
+    pub async fn confirm(&self) -> Result<u64, RaftError<C, LinearizableReadError<C>>> {
+        let began = C::uptime();
+        let term = || self.raft.metrics().borrow_watched().vote.leader_id.term;
+        // A replica can be replaced and elected again while a read waits for entries to be applied. The acknowledgements
+        // of its new term prove nothing about a read index of the old one.
+        if self.is_valid()
+            && let Ok(read) = self.raft.ensure_linearizable(ReadPolicy::LeaseRead).await
+            // Check again that no other replica led when the core read the commit index.
+            && self.is_valid()
+            && read.log_id().leader_id.term == term()
+        {
+            return Ok(read.log_id().index);
+        }
+        loop {
+            let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
+            let acked = self.acks.quorum_of(&self.raft.metrics().borrow_watched(), C::uptime());
+            if acked >= Some(began) && read.log_id().leader_id.term == term() {
+                return Ok(read.log_id().index);
+            }
+        }
+    }
+}
+
+/// Returns whether a leader cannot be transferring its leadership. Followers elect a transfer target regardless of the
+/// lease, and the leader may not learn of it.
+fn stays(raft_metrics: &RaftMetrics<impl LeaseClock>, handing_over: u64) -> bool {
+    // openraft starts a transfer by itself when a leader has committed its own removal.
+    let is_member = raft_metrics.membership_config.membership().get_node(&raft_metrics.id).is_some();
+    is_member && handing_over < raft_metrics.vote.leader_id.term
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use openraft::vote::leader_id_std::LeaderId;
+    use openraft::{EmptyNode, Membership, StoredMembership, Vote};
+
+    use super::*;
+
+    openraft::declare_raft_types!(TypeConfig: Node = EmptyNode, LeaderId = LeaderId<u64, u64>);
+
+    impl LeaseClock for TypeConfig {
+        fn uptime() -> Duration {
+            Duration::ZERO
+        }
+    }
+
+    #[test]
+    fn a_transfer_or_a_removal_ends_the_lease() {
+        for (voters, handing_over, expected) in [([1, 2, 3], 6, true), ([1, 2, 3], 7, false), ([2, 3, 4], 6, false)] {
+            let nodes = BTreeMap::from(voters.map(|id| (id, EmptyNode::default())));
+            let membership = Membership::new(vec![voters.into()], nodes).unwrap();
+            let mut raft_metrics = RaftMetrics::<TypeConfig>::new_initial(1);
+            raft_metrics.vote = Vote::new_committed(7, 1);
+            raft_metrics.membership_config = Arc::new(StoredMembership::new(None, membership));
+            assert_eq!(stays(&raft_metrics, handing_over), expected, "{voters:?}, {handing_over}");
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Applies the product's rules of leadership to a replica: when it may start an election, and when it stops sending.
+
+use raft_tuning::leadership::steps_aside;
+
+use super::cluster::Happening;
+use super::port::Leadership;
+use super::types::replica_id;
+use super::{runtime, setting};
+use crate::events::Micros;
+use crate::world::{NodeEvent, World, duration, micros};
+
+impl World {
+    /// Runs the tick that was planned for `due`, and plans the next one. A paused process runs it late.
+    pub fn tick(&mut self, number: usize, due: Micros) {
+        let now = self.now();
+        let Some(cluster) = &self.cluster else { return };
+        let timing = &cluster.setting.timing;
+        let host = &cluster.hosts[number];
+        if let (Some(raft), Some(contact)) = (&host.raft, &host.contact) {
+            runtime::within(number, || {
+                let late = duration(now - due);
+                if late >= timing.heartbeat {
+                    contact.excuse(late);
+                    self.coverage.stalls_excused += 1;
+                }
+                raft.runtime_config().elect(contact.may_start_election(host.avoids_leadership()));
+            });
+        }
+        let next = now + self.nodes[number].clock.lasts(micros(setting::beat(timing)));
+        self.at_node(next, number, NodeEvent::Raft(Happening::Tick(next)));
+        self.follow_contact(number);
+        self.pause_or_resume(number);
+    }
+
+    /// Publishes a new leader whose messages have arrived, even if the core still waits for its disk.
+    fn follow_contact(&mut self, number: usize) {
+        let Some(host) = self.host(number) else { return };
+        let Some((term, node)) = host.contact.as_ref().and_then(|contact| contact.leader()) else { return };
+        let leader = Some(replica_id(node as usize, 1));
+        if term >= host.leadership.term && leader != host.leadership.leader {
+            self.coverage.leaders_known_before_core += 1;
+            self.led_by(number, Leadership { term, leader, we_lead: false });
+        }
+    }
+
+    fn pause_or_resume(&mut self, number: usize) {
+        let now = self.now();
+        let Some(cluster) = &self.cluster else { return };
+        let host = &cluster.hosts[number];
+        let age = |since: Option<Micros>| duration(now - since.unwrap_or(now));
+        let pauses = host.leadership.we_lead && {
+            let led_for = duration(now - host.leadership_since);
+            let since_quorum = runtime::within(number, || cluster.lease(number)?.since_quorum());
+            let alone = since_quorum.map_or(led_for, |since| since.min(led_for));
+            steps_aside(&cluster.setting.timing, alone, age(host.unfit_since), age(host.writing_since))
+        };
+        if pauses && !host.port.is_silent() {
+            match host.unfit_since {
+                Some(_) => self.coverage.pauses_while_unfit += 1,
+                None => self.coverage.pauses_without_majority += 1,
+            }
+        }
+        host.port.set_silent(pauses);
+    }
+}
