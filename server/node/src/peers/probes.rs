@@ -43,11 +43,15 @@ async fn run_rounds(node: Node, handlers: Handle) {
         }
         let round_end = Instant::now() + interval;
         tokio::time::sleep_until(round_end).await;
-        // This delay includes one wait for a thread of each runtime.
-        let task_delay = task_delay.clone();
-        probes.spawn_on(async move { task_delay.send_modify(|delay| *delay = round_end.elapsed()) }, &handlers);
+        probes.spawn_on(measure_task_delay(task_delay.clone(), round_end), &handlers);
         while probes.try_join_next().is_some() {}
     }
+}
+
+/// Records how late this task runs, after one wait for a thread of each runtime. A busy node still runs some tasks at
+/// once, so a long delay fades over the next rounds.
+async fn measure_task_delay(task_delay: watch::Sender<Duration>, due: Instant) {
+    task_delay.send_modify(|delay| *delay = due.elapsed().max(*delay * 2 / 3));
 }
 
 async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
