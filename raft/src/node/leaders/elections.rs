@@ -29,6 +29,9 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             if late >= timing.heartbeat {
                 replica.contact.excuse(late);
             }
+            if group.leadership.borrow().we_lead {
+                replica.contact.note_leading();
+            }
             replica.stand(reluctant);
             group.follow_contact(&replica);
             let pauses = group.alone().is_some_and(|alone| steps_aside(timing, alone, unfit_for, write_latency));

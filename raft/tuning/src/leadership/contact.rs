@@ -15,6 +15,8 @@ pub struct Contact<I = Instant> {
     heard: Mutex<Option<Heard<I>>>,
     timing: Timing,
     started: I,
+    /// When this replica last led, or else started.
+    last_led: Mutex<I>,
     may_have_granted_lease: bool,
 }
 
@@ -33,7 +35,13 @@ struct Heard<I> {
 impl<I: openraft_rt::Instant> Contact<I> {
     /// Creates the state of a replica that starts now. One that ran before with other voters `may_have_granted_lease`.
     pub fn new(timing: Timing, may_have_granted_lease: bool) -> Self {
-        Contact { heard: Mutex::default(), timing, started: I::now(), may_have_granted_lease }
+        Contact {
+            heard: Mutex::default(),
+            timing,
+            started: I::now(),
+            last_led: I::now().into(),
+            may_have_granted_lease,
+        }
     }
 
     /// Records a message from the leader of `term`, which runs on `node`.
@@ -63,6 +71,12 @@ impl<I: openraft_rt::Instant> Contact<I> {
                 });
             }
         }
+    }
+
+    /// Records that this replica leads now. Otherwise a reluctant one would win its group back after a slow transfer,
+    /// because no leader has contacted it for long.
+    pub fn note_leading(&self) {
+        *self.last_led.lock() = I::now();
     }
 
     /// Records that a connection from `node` closed. This happens at once when its process dies.
@@ -114,11 +128,8 @@ impl<I: openraft_rt::Instant> Contact<I> {
     /// leadership waits longer, so that it leads only if no other replica can.
     pub fn may_start_election(&self, is_reluctant: bool) -> bool {
         let longer = if is_reluctant { self.timing.election_max * 2 } else { Duration::ZERO };
-        let is_over = match &*self.heard.lock() {
-            Some(heard) => heard.is_over(&self.timing, longer, I::now()),
-            None => self.started.elapsed() >= longer,
-        };
-        is_over && self.may_be_elected()
+        let is_over = self.heard.lock().as_ref().is_none_or(|heard| heard.is_over(&self.timing, longer, I::now()));
+        is_over && self.last_led.lock().elapsed() >= longer && self.may_be_elected()
     }
 }
 
@@ -154,6 +165,16 @@ mod tests {
         assert!(!contact.may_start_election(true), "a reluctant replica");
         contact.note(3, 7);
         assert!(!contact.may_vote(3, false), "it has granted a new lease");
+    }
+
+    #[test]
+    fn a_reluctant_replica_that_has_just_led_lets_the_others_go_first() {
+        let timing = Timing { election_max: Duration::from_secs(10), ..Timing::default() };
+        let contact: Contact = Contact::new(timing.clone(), false);
+        *contact.last_led.lock() -= timing.election_max * 2;
+        assert!(contact.may_start_election(true));
+        contact.note_leading();
+        assert!(!contact.may_start_election(true) && contact.may_start_election(false));
     }
 
     /// Fails if a replaced leader is mistaken for the current one.

@@ -23,6 +23,9 @@ impl World {
                     contact.excuse(late);
                     self.coverage.stalls_excused += 1;
                 }
+                if host.leadership.we_lead {
+                    contact.note_leading();
+                }
                 raft.runtime_config().elect(contact.may_start_election(host.avoids_leadership()));
             });
         }
