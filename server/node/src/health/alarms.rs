@@ -75,11 +75,14 @@ fn unfit(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
 
 /// Returns the alarm for an unreachable member, with the reason if it runs but cannot work with this node.
 fn absent(node: &Node, id: u64) -> String {
-    node.levels().alarm(id).unwrap_or_else(|| match node.raft().rejection(id) {
-        Some(reason) => format!("node {id} is unreachable: its address rejects connections with \"{reason}\""),
-        None if node.fitness().cause_of(id) == Some(Cause::Network) => format!("node {id} is unreachable"),
+    let subject = match node.fitness().cause_of(id) {
+        Some(Cause::Network) => format!("node {id} is unreachable"),
         // Until the other nodes confirm it, the fault may be that of this node or of the link.
-        None => format!("node {id} is unreachable from node {}", node.raft().id()),
+        _ => format!("node {id} is unreachable from node {}", node.raft().id()),
+    };
+    node.levels().alarm(id).unwrap_or_else(|| match node.raft().rejection(id) {
+        Some(reason) => format!("{subject}: its address rejects connections with \"{reason}\""),
+        None => subject,
     })
 }
 
