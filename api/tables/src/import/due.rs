@@ -31,6 +31,8 @@ enum Guess {
     Skipped,
     /// A clock change repeats the local time.
     Repeated,
+    /// Its offset may be the end of a range over midnight, as in `22:00-06:00`.
+    Offset,
 }
 
 impl Due {
@@ -48,7 +50,9 @@ impl Due {
         if let Some(moment) = input::time::typed_moment(&text) {
             let is_alone = field == Field::Time || cells.text(Field::Time).is_empty();
             cells.require(is_alone, Field::Time, one_time());
-            return Some(Due { moment: moment.to_zoned(zone?), local: None, guess: None });
+            let times = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
+            let guess = times.filter(|(start, end)| start.len() == end.len()).map(|_| Guess::Offset);
+            return Some(Due { moment: moment.to_zoned(zone?), local: None, guess });
         }
         let (text, zone) = split_zone(&text).map_or((text.as_str(), zone), |(rest, zone)| (rest, Some(zone)));
         let ((day, time), zone) = (local(cells, field, text, settings.date_order, settings.time)?, zone?);
@@ -116,14 +120,18 @@ pub fn warnings<'a>(rows: impl Iterator<Item = (u32, &'a Due)> + Clone) -> Vec<M
                 "rows whose time occurs twice because the clocks go back, and which are due the first time",
                 "서머타임 종료 등으로 두 번 있는 시각은 첫 번째에 발동합니다. 해당하는 행",
             ),
+            Guess::Offset => message!(
+                "rows whose time looks like a range, but is read as a time with an offset from UTC",
+                "시간 범위처럼 보이는 값은 UTC 오프셋이 붙은 시각으로 읽습니다. 해당하는 행",
+            ),
         };
         let shown = |(row, due): (u32, &Due)| match guess {
             Guess::Midnight => row.to_string(),
-            Guess::Skipped | Guess::Repeated => format!("{row} ({})", due.moment.strftime("%F %R %Z")),
+            _ => format!("{row} ({})", due.moment.strftime("%F %R %Z")),
         };
         listed(text, rows.clone().filter(|(_, due)| due.guess == Some(guess)).map(shown))
     };
-    [Guess::Midnight, Guess::Skipped, Guess::Repeated].into_iter().filter_map(warning).collect()
+    [Guess::Midnight, Guess::Skipped, Guess::Repeated, Guess::Offset].into_iter().filter_map(warning).collect()
 }
 
 pub fn zone(given: &str) -> Option<TimeZone> {

@@ -247,7 +247,7 @@ fn a_column_with_a_topic_for_each_row_needs_the_header_topic() {
 #[test]
 fn a_time_that_the_file_does_not_determine_causes_a_warning() {
     let file = "id,due\na,2030-03-10\nb,2030-03-10 00:00\nc,2030-03-10 02:30\n\
-                d,2030-11-03 01:30\ne,2030-11-03T01:30-05:00";
+                d,2030-11-03 01:30\ne,2030-11-03T01:30-05:00\nf,2030-02-14 22:00-06:00";
     let warnings = |options: &[&str]| {
         let words = ["import", "-", "--topic", "t", "--zone", "America/New_York"];
         let settings = crate::common::options::parse::<Options>(words.iter().chain(options)).settings();
@@ -256,8 +256,8 @@ fn a_time_that_the_file_does_not_determine_causes_a_warning() {
         let rows = |warning: String| warning.split_once(": ").expect("rows").1.to_owned();
         Vec::from_iter(time_warnings(&entries.expect("rows")).into_iter().map(String::from).map(rows))
     };
-    let changed = ["4 (2030-03-10 03:30 EDT)", "5 (2030-11-03 01:30 EDT)"];
-    assert_eq!(warnings(&[]), ["2", changed[0], changed[1]]);
+    let changed = ["4 (2030-03-10 03:30 EDT)", "5 (2030-11-03 01:30 EDT)", "7 (2030-02-14 23:00 EST)"];
+    assert_eq!(warnings(&[]), ["2", changed[0], changed[1], changed[2]]);
     assert_eq!(warnings(&["--time", "00:00"]), changed);
     // A range of times is not a time with an offset.
     assert!(first_day("due|2033-11-01 18:00-05:00", &[]).is_ok());
