@@ -19,9 +19,13 @@ impl Confirm {
     }
 
     /// Returns whether to ask an optional question: a person must be able to see and answer it. A script that was
-    /// started from a terminal inherits it, but shows itself by JSON output or a redirected stream.
+    /// started from a terminal inherits it, but shows itself by JSON output, a redirected stream, or by running in the
+    /// background, as under `timeout`.
     pub fn is_interactive(self, format: Format) -> bool {
+        let is_in_background = rustix::termios::tcgetpgrp(std::io::stdin())
+            .is_ok_and(|foreground| foreground != rustix::process::getpgrp());
         !self.is_given()
+            && !is_in_background
             && format == Format::Table
             && std::io::stdin().is_terminal()
             && std::io::stdout().is_terminal()
@@ -51,7 +55,11 @@ impl Confirm {
 
 /// Prints `text`, and reads the answer from standard input.
 pub fn is_confirmed(text: &str) -> std::io::Result<bool> {
-    write!(std::io::stderr(), "{text}Continue? [y/N] ")?;
+    let question = format!("{text}Continue? [y/N] ");
+    // A redirection must not hide the question, so it goes to the terminal that answers it, unless that is read-only.
+    if std::io::stderr().is_terminal() || rustix::io::write(std::io::stdin(), question.as_bytes()).is_err() {
+        write!(std::io::stderr(), "{question}")?;
+    }
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))

@@ -36,3 +36,12 @@ fn a_put_that_drops_a_setting_asks_only_a_person() {
         }
     }
 }
+
+#[test]
+fn no_command_waits_for_an_answer_that_a_person_cannot_give() {
+    let put = bosingak(&["calendar", "put", "office", "2027-05-04"]);
+    let shown = terminal::run_in_shell(&put, "timeout 60 $COMMAND; echo exit=$?");
+    assert!(!shown.contains("Continue?") && shown.contains("exit=0"), "{shown}");
+    let shown = terminal::run_in_shell(&bosingak(&["cluster", "remove-node", "3"]), "$COMMAND >/dev/null 2>&1");
+    assert!(shown.contains("Continue?"), "{shown}");
+}

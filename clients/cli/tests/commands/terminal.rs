@@ -45,3 +45,14 @@ fn shown(mut terminal: File) -> Vec<u8> {
     let lines = BufReader::new(terminal).lines().map(|line| line.expect("text"));
     lines.take_while(|line| line != END).collect::<Vec<_>>().join("\n").into_bytes()
 }
+
+/// Runs a line of the shell on a controlling terminal, with the environment of `command`, and types "n". `$COMMAND`
+/// stands for the command. Returns what the terminal shows.
+pub fn run_in_shell(command: &Command, line: &str) -> String {
+    let words: Vec<_> = std::iter::once(command.get_program()).chain(command.get_args()).collect();
+    let mut shell = Command::new("/bin/sh");
+    shell.env_clear().envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    shell.env("PATH", "/usr/bin:/bin").env("COMMAND", words.join(std::ffi::OsStr::new(" ")));
+    let output = shell.args(["-c", r#"echo n | script --quiet --command "$0" /dev/null"#, line]).output();
+    String::from_utf8_lossy(&output.expect("it starts").stdout).into_owned()
+}
