@@ -12,6 +12,19 @@ use crate::crash;
 
 /// Writes a small file so that a crash leaves the old content or the new.
 pub fn write_atomically(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+    blocking(|| write_and_rename(dir, name, content))
+}
+
+/// The name of the threads that run heartbeats and probes.
+pub(crate) const RAFT_THREAD: &str = "raft";
+
+/// Runs a call that waits for the disk. One of Raft's few threads first passes its tasks to another thread, because a
+/// hung disk would otherwise silence the node before it could stand aside.
+pub(crate) fn blocking<T>(call: impl FnOnce() -> T) -> T {
+    if std::thread::current().name() == Some(RAFT_THREAD) { tokio::task::block_in_place(call) } else { call() }
+}
+
+fn write_and_rename(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
     // Crash tests aim at the switch to other rows. A file that is written periodically would always get there first.
     let has_crash_points = name == "CURRENT";
     let tmp = dir.join(format!("{name}.tmp"));

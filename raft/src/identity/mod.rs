@@ -11,6 +11,7 @@ use std::collections::HashSet;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 
@@ -24,6 +25,8 @@ const FORMAT: u32 = 1;
 
 pub(crate) const NODE: &str = "NODE";
 const HEARD: &str = "HEARD";
+/// Each message that waits for another write of `HEARD` occupies a thread, and its sender would repeat it anyway.
+const HEARD_WAIT_MAX: Duration = Duration::from_millis(200);
 /// The folder of a backup that holds the rows of its partitions. No node starts on a directory that has it.
 pub const PARTITIONS: &str = "partitions";
 /// Present while a restore writes the directory.
@@ -139,12 +142,17 @@ impl Identity {
         heard.iter().any(|replica| crate::types::node_of(*replica) == node)
     }
 
-    /// Records durably that `replica` sent a message. Only the first call for a replica syncs.
+    /// Records durably that `replica` sent a message. Only the first call for a replica syncs. Fails with `WouldBlock`
+    /// while an earlier record waits for the disk.
     pub(crate) fn hear(&self, replica: u64) -> io::Result<()> {
         if self.has_heard(replica) {
             return Ok(());
         }
-        let mut ledger = self.ledger.lock();
+        crate::files::blocking(|| self.append_heard(replica))
+    }
+
+    fn append_heard(&self, replica: u64) -> io::Result<()> {
+        let mut ledger = self.ledger.try_lock_for(HEARD_WAIT_MAX).ok_or(io::ErrorKind::WouldBlock)?;
         if self.has_heard(replica) {
             return Ok(());
         }

@@ -417,8 +417,10 @@ impl Host for NodeInner {
             return Err("this node has outdated data".into());
         }
         self.identity.hear(replica).map_err(|e| {
-            // The peer's message must not be used unless it is recorded, and the disk is failing.
-            self.die(format!("cannot write HEARD: {e}"));
+            // The peer's message must not be used unless it is recorded.
+            if e.kind() != std::io::ErrorKind::WouldBlock {
+                self.die(format!("cannot write HEARD: {e}"));
+            }
             format!("cannot record the peer in HEARD: {e}")
         })
     }

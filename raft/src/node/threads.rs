@@ -9,6 +9,7 @@ use std::thread::available_parallelism;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::context::TokioContext;
 
+use crate::files::RAFT_THREAD;
 use crate::replica::pool::Pool;
 use crate::types::PARTITIONS_MAX;
 
@@ -25,7 +26,8 @@ impl Threads {
         let count = available_parallelism().map_or(1, usize::from).div_ceil(2).clamp(2, 8);
         let caller = Handle::try_current().ok().filter(|caller| caller.runtime_flavor() == RuntimeFlavor::MultiThread);
         let count = caller.map_or(count, |caller| count.min(caller.metrics().num_workers()));
-        let runtime = Builder::new_multi_thread().worker_threads(count).thread_name("raft").enable_all().build()?;
+        let runtime =
+            Builder::new_multi_thread().worker_threads(count).thread_name(RAFT_THREAD).enable_all().build()?;
         // Only its blocking threads are used. A group runs one job at a time, so none waits for a thread.
         let appliers =
             Builder::new_current_thread().max_blocking_threads(PARTITIONS_MAX as usize).thread_name("apply").build()?;
@@ -52,6 +54,17 @@ impl Drop for Threads {
 
 #[cfg(test)]
 mod tests {
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_call_that_waits_for_the_disk_stops_no_other_task() {
+        let threads = super::Threads::start().unwrap();
+        let waiting = threads.handle().spawn(async {
+            let (sender, receiver) = std::sync::mpsc::channel();
+            tokio::spawn(async move { sender.send(()) });
+            crate::files::blocking(|| receiver.recv_timeout(std::time::Duration::from_secs(60)))
+        });
+        assert_eq!(waiting.await.unwrap(), Ok(()));
+    }
+
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_node_keeps_to_its_share_of_the_machine() {
         assert_eq!(super::Threads::start().unwrap().handle().metrics().num_workers(), 1);
