@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use node::config::{self, Config, Origin, Values};
@@ -25,6 +26,9 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 #[expect(unsafe_code, reason = "only jemalloc uses this symbol name")]
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 11] = b"thp:always\0";
+
+/// The time that a stopping node gets to close its log and its stores.
+const CLOSE_FILES_WITHIN: Duration = Duration::from_secs(15);
 
 /// In an optimized build, `./dev` appends the commit. No library reads the variable, so a commit recompiles none.
 const VERSION: &str = match option_env!("BOSINGAK_BUILD_VERSION") {
@@ -319,7 +323,13 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
             std::process::exit(1);
         }
     }
-    server.shutdown().await;
+    // The transfer, the calls and the tasks each get the grace. Only a hung disk needs much longer, and an abrupt exit
+    // loses nothing.
+    let limit = server.node().config().shutdown_grace * 3 + CLOSE_FILES_WITHIN;
+    if tokio::time::timeout(limit, server.shutdown()).await.is_err() {
+        tracing::error!("the node did not stop within {limit:?}; check its disk");
+        std::process::exit(1);
+    }
     Ok(())
 }
 
