@@ -93,11 +93,11 @@ pub const INJECTED: [InjectedBug; 56] = [
     openraft(Bug::LeaderRestore, "leader-restore", &[CORE, LOST, REPLICAS], 4),
     openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 2),
     openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 6),
-    openraft(Bug::TrustsAfterHandOver, "trusts-after-hand-over", &[CORE, FENCING], 3),
-    openraft(Bug::LeaseByOpenraft, "lease-by-openraft", &[CORE, FENCING], 1),
-    openraft(Bug::ReadsWithoutBarrier, "reads-without-barrier", &[SEARCH], 41),
+    openraft(Bug::TrustsAfterHandOver, "trusts-after-hand-over", &[CORE, FENCING], 5),
+    openraft(Bug::LeaseByOpenraft, "lease-by-openraft", &[CORE, FENCING], 3),
+    openraft(Bug::ReadsWithoutBarrier, "reads-without-barrier", &[SEARCH], 9),
     openraft(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 8),
-    openraft(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 21),
+    openraft(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 9),
 ];
 
 const fn ideal(bug: Bug, name: &'static str, killers: &'static [&'static str], near: u64) -> InjectedBug {
