@@ -42,7 +42,7 @@ fn fitness(page: &mut Page, node: &Node) {
         m::UNFIT,
         "1 while this node is unfit to serve, because of its disk, clock, network or one link. Labels: cause.",
     );
-    let cause = node.fitness().cause().map(Cause::label);
+    let cause = node.fitness().cause().or(node.has_hung_disk().then_some(Cause::Disk)).map(Cause::label);
     for label in [Cause::Disk, Cause::Clock, Cause::Network, Cause::Link(0)].map(Cause::label) {
         page.value(&[("cause", label.into())], (cause == Some(label)).into());
     }

@@ -206,6 +206,28 @@ async fn a_leader_whose_client_port_is_blocked_stands_aside_until_it_is_open_aga
     within(join_all(servers.into_iter().map(Server::stop))).await;
 }
 
+/// Node 3 misses an entry. Fails if it counts the triggers in its own replica.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unfit_node_reads_from_the_leader() {
+    let mut site = Site::new();
+    let (relayed, switch) = relay(Route::To(site.members[2].peer_endpoint.clone()));
+    site.members[2].peer_endpoint = relayed;
+    let servers = site.start_all().await;
+    let [mut healthy, mut unfit] =
+        [0, 2].map(|index| SchedulerServiceClient::new(channel(&site.members[index].endpoint)));
+    until(async || servers[0].node().partitions()[0].leads().then_some(())).await;
+    until(async || (servers[2].node().partitions()[0].leader() == Some(1)).then_some(())).await;
+
+    switch.send_replace(Route::Nowhere);
+    until(async || servers[2].node().fitness().stands_aside().then_some(())).await;
+    until(async || healthy.schedule(after("a", "t", Duration::from_secs(600))).await.ok()).await;
+    let forecast = until(async || unfit.forecast(proto::v1::ForecastRequest::default()).await.ok()).await;
+    assert_eq!(forecast.into_inner().cells.iter().map(|cell| cell.count).sum::<u64>(), 1);
+    let alarms = within(admin(&servers[2]).status(StatusRequest {})).await.unwrap().into_inner().alarms;
+    assert!(!alarms.iter().any(|alarm| alarm.starts_with("partition 0")), "{alarms:?}");
+    within(join_all(servers.into_iter().map(Server::stop))).await;
+}
+
 /// An orchestrator must not stop another node while an emptied one is being replaced.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_node_is_not_ready_until_it_has_filled_the_gap_among_the_voters() {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use node::call::Call;
+use node::cluster::fitness::Cause;
 use node::cluster::{partition_list, wrong_state};
 use node::error::Error;
 use node::health::drain;
@@ -75,11 +76,23 @@ impl AdminHandler {
         let member = self.known(message.node)?;
         let (action, within) =
             if message.undo { ("be undrained", RESTART_WITHIN) } else { ("be drained", report::PATIENT) };
+        let cause = self.node.fitness().cause_of(message.node);
+        let is_own = message.node == self.node.raft().id();
+        // An unfit node sees the cluster badly, so it trusts the check of the node that has forwarded the call.
+        let is_checked = call.is_forwarded() && cause.is_some();
+        let needs_check = !message.undo && !message.force && !is_checked;
+        if let Some(Cause::Link(other)) = cause
+            && (other == self.node.raft().id() || (is_own && needs_check))
+        {
+            // Clients retry this error at their next address.
+            let reason = format!("the link between nodes {other} and {} is bad, so ask a third node", message.node);
+            return Err(Error::NoQuorum { partition: 0, reason }.into());
+        }
         self.check_reachable(0, message.node, action, within).await?;
-        if !message.undo && !message.force {
+        if needs_check {
             self.check_drain(message.node).await?;
         }
-        if message.node != self.node.raft().id() {
+        if !is_own {
             let error = Error::NotLeader { partition: 0, leader: Some(member.endpoint.clone()) };
             let Some(endpoint) = call.pass_on_to(&error) else {
                 return Err(Error::UnknownNode { node: message.node }.into());

@@ -26,7 +26,7 @@
 //! ```
 //!
 //! - **Place.** A query runs on this node's replica if that is [complete](Replica::is_complete). Nothing is encoded or
-//!   copied then. Otherwise it runs on the partition's leader.
+//!   copied then. Otherwise, and while this node stands aside as unfit, it runs on the partition's leader.
 //! - **Lists** with page tokens implement `rpc::pagination::List` instead.
 //! - **Freshness.** A leader answers with every write that it has acknowledged. A follower may be some milliseconds
 //!   behind, so call `peers::read_index::catch_up` first if the caller must see its own writes.
@@ -52,6 +52,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic_types::pb;
 
+use super::fitness::Fitness;
 use crate::error::Error;
 use crate::partition::{Partition, Replica};
 use crate::replica::machine::Adapter;
@@ -127,6 +128,7 @@ struct Served {
 /// Sends the queries of a node, and answers those of the other nodes.
 pub(crate) struct Queries {
     raft: raft::Node<Adapter>,
+    fitness: Fitness,
     /// How long a query is retried after its first failure.
     retry_for: Duration,
     served: Mutex<BTreeMap<&'static str, Arc<Served>>>,
@@ -134,8 +136,14 @@ pub(crate) struct Queries {
 }
 
 impl Queries {
-    pub fn new(raft: raft::Node<Adapter>, election_max: Duration) -> Queries {
-        Queries { raft, retry_for: election_max * 2, served: Mutex::default(), node_handlers: Mutex::default() }
+    pub fn new(raft: raft::Node<Adapter>, fitness: Fitness, election_max: Duration) -> Queries {
+        Queries {
+            raft,
+            fitness,
+            retry_for: election_max * 2,
+            served: Mutex::default(),
+            node_handlers: Mutex::default(),
+        }
     }
 
     /// Lets other nodes send queries of this type.
@@ -150,7 +158,8 @@ impl Queries {
         assert!(self.served.lock().contains_key(Q::NAME), "Node::serve was not called for {}", Q::NAME);
         let (deadline, mut give_up) = (Instant::now() + within, None);
         loop {
-            let here = if Q::LEADER_ONLY { partition.led_here() } else { partition.complete() };
+            let here =
+                if Q::LEADER_ONLY || self.fitness.stands_aside() { partition.led_here() } else { partition.complete() };
             let answer = match here {
                 Some(replica) if Q::LEADER_ONLY => run_as_leader(query, &replica).await,
                 Some(replica) => query.run(&replica).await,

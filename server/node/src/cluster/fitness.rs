@@ -26,6 +26,11 @@ impl Fitness {
         self.cause().is_none()
     }
 
+    /// Returns whether this node is unfit, and knows that a healthy majority serves without it.
+    pub fn stands_aside(&self) -> bool {
+        self.cause().is_some_and(|cause| cause != Cause::CutOff)
+    }
+
     /// Returns why this node is unfit, if it is.
     pub fn cause(&self) -> Option<Cause> {
         *self.own_cause.borrow()

@@ -26,9 +26,19 @@ pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
     if !node.is_member() {
         return vec![crate::error::Error::NotMember.to_string()];
     }
-    let mut alarms: Vec<String> =
-        node.overdue_canaries().into_iter().map(|(partition, age)| canary(partition, age)).collect();
-    let (groups, members, unreachable) = (groups(node, survey), node.raft().members(), unreachable(node, survey));
+    let mut alarms = Vec::new();
+    let mut groups = groups(node, survey);
+    if node.fitness().stands_aside() {
+        // This node may lack contact with leaders and canaries that work for all the others.
+        for group in &mut groups {
+            group.led |=
+                survey.values().flatten().filter_map(|report| report.replica(group.partition)).any(|it| it.led);
+        }
+    } else {
+        alarms.extend(node.overdue_canaries().into_iter().map(|(partition, age)| canary(partition, age)));
+    }
+    let members = node.raft().members();
+    let unreachable = unreachable(node, survey);
     // A node that lacks partition 0 is not a member, and knows nothing about the others.
     let is_placed = node.layout().replicas().is_some() && groups[0].health != raft::Health::Vacant;
     alarms.extend(groups.iter().filter_map(|status| without_leader(status, &unreachable, is_placed)));
@@ -92,10 +102,8 @@ pub fn own(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Ve
     if let Err(error) = node.disk().check() {
         alarms.push(format!("writes are refused: {error}"));
     }
-    // If the other disks hang too, or there is no other node, this one is not unfit.
-    let write_latency = node.raft().write_latency();
-    if write_latency > SILENT_MAX && node.fitness().cause() != Some(Cause::Disk) {
-        alarms.push(format!("the disk is slow or hangs: a write has taken {} s", write_latency.as_secs()));
+    if node.has_hung_disk() && node.fitness().cause() != Some(Cause::Disk) {
+        alarms.push(Cause::Disk.to_string());
     }
     for partition in node.partitions() {
         if let Some(hold) = partition.clock_hold() {

@@ -209,6 +209,11 @@ impl Node {
         &self.0.fitness
     }
 
+    /// Returns whether a write has waited for seconds. Without a healthy majority of other nodes, this one is not unfit.
+    pub fn has_hung_disk(&self) -> bool {
+        self.0.raft.write_latency() > SILENT_MAX
+    }
+
     /// Returns the set of drained nodes.
     pub fn drained(&self) -> &Drained {
         &self.0.drained

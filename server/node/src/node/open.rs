@@ -57,10 +57,11 @@ impl Node {
         let keys = Keys::open(config.api_keys_file.as_deref())?;
         let may_create = crate::security::preflight::may_create_gift_key(&config);
         let gift_vault = config.gift_key_file.as_deref().map(|file| Vault::open(file, may_create)).transpose()?;
+        let fitness = Fitness::new(me.node, raft.timing());
         Ok(Node(Arc::new(Shared {
             zones,
             forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
-            queries: Queries::new(raft.clone(), config.election_max),
+            queries: Queries::new(raft.clone(), fitness.clone(), config.election_max),
             tls,
             ports,
             reports,
@@ -73,7 +74,7 @@ impl Node {
             pins: Pins::open(&config.data, config.partitions),
             layout: Layout::open(&config.data),
             clocks: Clocks::default(),
-            fitness: Fitness::new(me.node, raft.timing()),
+            fitness,
             is_bootstrapping: AtomicBool::new(!config.join),
             is_new: AtomicBool::new(config.join && raft.groups().iter().all(raft::Group::is_vacant)),
             leaving: CancellationToken::new(),
