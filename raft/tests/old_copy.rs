@@ -72,7 +72,7 @@ async fn an_old_copy_elects_no_leader_and_can_be_replaced() {
     cluster.start(REVERTED).await;
     let member = cluster.members[REVERTED].clone();
     cluster.node(COMPLETE).remove_node(member.node).await.expect("removed");
-    cluster.node(COMPLETE).add_node(member).await.expect("added");
+    cluster.add_restarted(COMPLETE, member).await;
     until("the new directory has counters", || (stored_counter(&cluster, REVERTED) > 0).then_some(())).await;
     cluster.stop(REVERTED).await;
     cluster.start(REVERTED).await;

@@ -119,6 +119,15 @@ pub fn eager() -> Checkpoints {
 }
 
 impl Cluster {
+    /// Adds a node that has just restarted. The first request to it may still get the failure of the last connection.
+    pub async fn add_restarted(&self, via: usize, member: Member) {
+        let begun = Instant::now();
+        while let Err(error) = self.node(via).add_node(member.clone()).await {
+            assert!(matches!(error, raft::ChangeError::Unavailable(_)) && begun.elapsed() < LIMIT, "{error}");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    }
+
     pub async fn new(nodes: usize, partitions: u32) -> Cluster {
         Cluster::with(nodes, partitions, false, Checkpoints::default()).await
     }
