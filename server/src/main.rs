@@ -323,14 +323,21 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
             std::process::exit(1);
         }
     }
-    // The transfer, the calls and the tasks each get the grace. Only a hung disk needs much longer, and an abrupt exit
-    // loses nothing.
-    let limit = server.node().config().shutdown_grace * 3 + CLOSE_FILES_WITHIN;
-    if tokio::time::timeout(limit, server.shutdown()).await.is_err() {
-        tracing::error!("the node did not stop within {limit:?}; check its disk");
-        std::process::exit(1);
-    }
+    // The transfer, the calls and the tasks each get the grace.
+    exit_after(server.node().config().shutdown_grace * 3 + CLOSE_FILES_WITHIN);
+    server.shutdown().await;
     Ok(())
+}
+
+/// Ends the process after `limit`, even if a hung disk blocks every other thread. An abrupt exit loses nothing.
+#[expect(unsafe_code, reason = "`process::exit` would wait for RocksDB's threads")]
+fn exit_after(limit: Duration) {
+    std::thread::spawn(move || {
+        std::thread::sleep(limit);
+        tracing::error!("the node did not stop within {limit:?}; check its disk");
+        // SAFETY: the call has no preconditions.
+        unsafe { libc::_exit(1) }
+    });
 }
 
 /// Parses `--clock-start`. The last year leaves room for due times, which end with the year 9999.
