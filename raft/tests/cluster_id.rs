@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft::{ChangeError, Checkpoints, Error, Health, Node};
+use raft::{Checkpoints, Error, Health, Node};
 use tokio::net::TcpListener;
 
 use crate::cluster_support::*;
@@ -66,14 +66,7 @@ async fn a_founder_with_an_empty_disk_waits_for_the_cluster_and_can_be_replaced(
         cluster.propose(partition, "add a 1").await;
     }
     cluster.node(1).remove_node(1).await.unwrap();
-    // The first request may still meet a connection to the earlier process.
-    let added = async {
-        while let Err(error) = cluster.node(1).add_node(alone[0].clone()).await {
-            assert!(matches!(error, ChangeError::Unavailable(_)), "{error}");
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(LIMIT, added).await.unwrap();
+    cluster.add_restarted(1, alone[0].clone()).await;
     cluster.stop(0).await;
     cluster.start(0).await;
     cluster.settle(1).await;

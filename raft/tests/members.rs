@@ -207,7 +207,7 @@ async fn a_node_is_added_and_another_removed() {
     }
     // The node can rejoin as a new replica.
     let member = cluster.members[leader].clone();
-    cluster.add_restarted(via, member).await;
+    cluster.node(via).add_node(member).await.unwrap();
     for partition in 0..2 {
         cluster.settle(partition).await;
         assert_eq!(counter(&cluster.group(leader, partition).store().unwrap(), "a"), 436);

@@ -25,7 +25,7 @@ use server::start::{Listeners, Server};
 
 use crate::ports::Ports;
 use crate::results::{complete, take, with_output};
-use crate::support::{channel, until, within};
+use crate::support::{channel, unlocked, until, within};
 
 const OLD_LEVEL: u32 = LEVEL_PREVIOUS - 1;
 const SEGMENT_BYTES: u64 = 8 << 20;
@@ -56,6 +56,7 @@ impl Site {
         let is_free = || std::fs::File::open(config.data.join("LOCK")).map_or(true, |lock| lock.try_lock().is_ok());
         until(async || is_free().then_some(())).await;
         let listeners = self.ports.listeners(config.node);
+        unlocked(&config.data).await;
         within(Server::start(config, listeners, Clock::real())).await
     }
 
@@ -65,6 +66,7 @@ impl Site {
 
     async fn start_at_level(&self, node: u64, level: u32) -> Old {
         let (Config { cluster, data, .. }, Listeners { peers, .. }) = (self.config(node), self.ports.listeners(node));
+        unlocked(&data).await;
         let config = raft::Config {
             partitions: 1,
             log: raft::LogConfig { segment_bytes: SEGMENT_BYTES, ..Default::default() },
