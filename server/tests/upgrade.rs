@@ -52,9 +52,6 @@ impl Site {
     }
 
     async fn start(&self, config: Config) -> anyhow::Result<Server> {
-        // In one process, a task of a node that has stopped can hold the directory a moment longer.
-        let is_free = || std::fs::File::open(config.data.join("LOCK")).map_or(true, |lock| lock.try_lock().is_ok());
-        until(async || is_free().then_some(())).await;
         let listeners = self.ports.listeners(config.node);
         unlocked(&config.data).await;
         within(Server::start(config, listeners, Clock::real())).await
