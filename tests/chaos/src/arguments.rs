@@ -8,7 +8,7 @@ use clap::{Parser, ValueEnum};
 use crate::drill::Runbook;
 use crate::faults::{Fault, REPLICAS};
 use crate::nemesis::moves::{Interruption, Party};
-use crate::sick_node::Kind;
+use crate::sickness::Kind;
 
 /// The average duration of a fault, from before its injection until the cluster has recovered.
 const FAULT_LASTS: Duration = Duration::from_secs(5);

@@ -13,7 +13,7 @@
 //! - [`providers`], [`hang`]: the providers that a run has, and the one that hangs.
 //! - [`environment`]: the network, disk, clock and log of each node.
 //! - [`leftovers`]: the final check of the data directories.
-//! - [`sick_node`]: a separate run, which bounds the pauses while one node is sick.
+//! - [`sick_node`], [`sickness`]: a separate run, which bounds the pauses while one node is sick, and its faults.
 //! - [`drill`]: runbook drills, which use a separate cluster on loopback.
 
 pub mod arguments;
@@ -32,4 +32,5 @@ pub mod providers;
 pub mod run;
 pub mod sales;
 pub mod sick_node;
+pub mod sickness;
 pub mod workload;

@@ -8,6 +8,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::status::Subject;
+use crate::sickness::Kind;
 
 /// Values that are clearly above a node's default limits. Between the limits and these, the status may name the node.
 const CLEAR_SYNC_MS: u64 = 700;
@@ -16,24 +17,6 @@ const CLEAR_CLIENT_ROUND_TRIP_MS: u64 = 700;
 const CLEAR_LOSS_PERCENT: u32 = 80;
 /// The longest round trip at which a cluster must work as usual.
 pub const HARMLESS_ROUND_TRIP_MS: u64 = 150;
-
-/// A kind of fault: a name for `--only`, and a row of the final table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub enum Kind {
-    SlowDisk,
-    HungDisk,
-    ShortDelay,
-    LongDelay,
-    Loss,
-    BlockedPort,
-    BrokenLink,
-    CutOff,
-    DroppedConnections,
-    Frozen,
-    Flapping,
-    AllLinksSlow,
-    AllDisksSlow,
-}
 
 /// A fault with all its parameters.
 #[derive(Clone, Debug)]

@@ -23,7 +23,6 @@ use rand::seq::SliceRandom;
 use tokio::time::sleep;
 
 use self::cluster::Cluster;
-pub use self::faults::Kind;
 use self::faults::{Expectation, Fault};
 use self::history::Sample;
 use self::judge::{Episode, Figures, Judge, Violation};

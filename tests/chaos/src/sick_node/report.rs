@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use super::faults::Kind;
 use super::judge::{Figures, Violation};
+use crate::sickness::Kind;
 
 /// The results of a run, by kind of fault.
 #[derive(Debug, Default)]
