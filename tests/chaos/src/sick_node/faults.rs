@@ -69,7 +69,7 @@ pub enum Effect {
     DropConnections,
 }
 
-/// What the status has to report about a fault.
+/// The report that the status must give about a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expectation {
     /// It names nothing, and no leader changes.
