@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use raft::fitness::Candidacy;
+use raft::fitness::{Candidacy, Cause};
 
 use super::alarms;
 use crate::cluster::protocol;
@@ -86,6 +86,8 @@ fn reason_not_to_lead(node: &Node) -> String {
     match node.fitness().cause() {
         _ if node.drained().contains(node.raft().id()) => "it is drained".into(),
         _ if node.disk().check().is_err() => "its disk is nearly full".into(),
+        // The alarm about the clock is raised some rounds before the node counts as unfit.
+        _ if node.clock_verdict().wrong.contains(&node.raft().id()) => Cause::Clock.to_string(),
         Some(cause) => cause.to_string(),
         None if candidacy != Candidacy::Willing => "it has had a fault in the last seconds".into(),
         None => String::new(),
