@@ -40,6 +40,7 @@ const KEYS: &[(&str, &str, &str)] = &[
     ("app", "service", ""),
     ("monitor", "reader", ""),
     ("worker", "executor", ""),
+    ("both", "application", "namespaces = ['shop']"),
     ("tenant", "operator", "namespaces = ['shop']"),
     ("payer", "executor", "namespaces = ['shop']\ntopics = ['payment.*']"),
     ("campaigns", "marketer", "topics = ['campaign.*']"),
@@ -125,7 +126,7 @@ impl Guarded {
     }
 }
 
-fn write_keys(dir: &tempfile::TempDir, without: &[&str]) -> PathBuf {
+pub fn write_keys(dir: &tempfile::TempDir, without: &[&str]) -> PathBuf {
     let hash: String = Sha256::digest("s").iter().map(|byte| format!("{byte:02x}")).collect();
     let mut text = format!("node_secrets = ['{}']\n", "n".repeat(32));
     for (id, role, more) in KEYS.iter().filter(|(id, ..)| !without.contains(id)) {
@@ -137,7 +138,7 @@ fn write_keys(dir: &tempfile::TempDir, without: &[&str]) -> PathBuf {
 }
 
 /// Builds a gRPC request with an API key or a session token.
-fn by<T>(bearer: &str, message: T) -> Request<T> {
+pub fn by<T>(bearer: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     if !bearer.is_empty() {
         request.metadata_mut().insert("authorization", format!("Bearer {bearer}").parse().expect("ASCII"));

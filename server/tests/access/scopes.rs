@@ -22,6 +22,7 @@ async fn keys_keep_to_their_namespaces_and_topics() {
     let http = crate::http::support::Http::at(&nodes.address(0)).await;
     super::work::any_node_serves_all_partitions(&nodes, &http).await;
     super::work::mistakes_are_named(&nodes, &http).await;
+    super::work::an_application_schedules_and_works(&nodes, &http).await;
     super::work::keys_are_kept_to_their_work(&nodes, &http).await;
     super::batches::any_node_takes_items_of_all_partitions(&nodes).await;
     super::batches::roles_and_scopes_apply(&nodes).await;

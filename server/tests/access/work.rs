@@ -77,6 +77,18 @@ pub async fn mistakes_are_named(nodes: &Guarded, http: &Http) {
     assert_eq!(answer.json["results"][1]["error"]["errors"][0]["field"], "outcomes[1].outcome");
 }
 
+pub async fn an_application_schedules_and_works(nodes: &Guarded, http: &Http) {
+    let trigger = json!({ "id": "own-1", "topic": "own", "when": { "after": "0s" } });
+    assert_eq!(nodes.call(0, "worker.s", "POST triggers", trigger.clone()).await.status, 403);
+    nodes.ok("both.s", "POST triggers", trigger).await;
+    let polled = call(nodes, http, 1, "both.s", "poll", json!({ "topics": ["own"], "max": 1, "wait": "10s" })).await;
+    let outcomes = json!({ "outcomes": [success(&polled.json["deliveries"][0])] });
+    assert_eq!(verdicts(&call(nodes, http, 2, "both.s", "complete", outcomes).await), ["ACCEPTED"]);
+    for line in ["DELETE topics/own", "GET /v1/namespaces/mall/triggers/own-1"] {
+        assert_eq!(nodes.call(0, "both.s", line, Value::Null).await.status, 403, "{line}");
+    }
+}
+
 pub async fn keys_are_kept_to_their_work(nodes: &Guarded, http: &Http) {
     for verb in ["poll", "extend", "complete"] {
         for (key, namespace, status) in [("", "shop", 401), ("app.s", "shop", 403), ("payer.s", "mall", 403)] {

@@ -59,6 +59,8 @@ pub enum Role {
     Service,
     /// Receives deliveries and reports their results.
     Executor,
+    /// Has the rights of both service and executor, for a program that schedules and runs jobs.
+    Application,
     /// Redeems gift codes and vouchers.
     Shop,
     /// Reads the cluster status, forecast, topics, products, shops, ledger and metrics, but no personal data.
@@ -75,6 +77,7 @@ impl Role {
             Role::Operator => "operator",
             Role::Service => "service",
             Role::Executor => "executor",
+            Role::Application => "application",
             Role::Shop => "shop",
             Role::Reader => "reader",
             Role::Marketer => "marketer",

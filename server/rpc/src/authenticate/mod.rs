@@ -114,6 +114,10 @@ impl Gate {
         let trust = match caller {
             Caller::Node(_) => Trust::Essential,
             Caller::Key(key) if matches!(key.role, Role::Operator | Role::Executor) => Trust::Essential,
+            // A flood of schedules must not take the capacity that is reserved for work.
+            Caller::Key(key) if key.role == Role::Application && is_for_executors_or_operators(path) => {
+                Trust::Essential
+            }
             Caller::Key(_) => Trust::Key,
             Caller::User(_) | Caller::Public(_) => return,
             Caller::Anonymous if needs_keys || path.starts_with(HEALTH) || http_routes::is_open(path) => return,

@@ -8,7 +8,7 @@
 //! [[keys]]
 //! id = "orders"          # appears in logs; 1 to 64 of a-z, 0-9, - and _
 //! sha256 = "…"           # of the secret, 64 hexadecimal digits; `bosingak api-key new` prints it
-//! role = "service"       # operator, service, executor, shop, reader, marketer or support
+//! role = "service"       # operator, service, executor, application, shop, reader, marketer or support
 //! namespaces = ["shop"]  # optional: the only ones it may use; executors and marketers may also list `topics`
 //! shop = "jongno"        # optional, only with the role shop: the one shop for which it acts
 //! deny = ["full-data"]   # optional, only with the role support: full-data, refunds-beyond-terms

@@ -15,6 +15,8 @@ pub enum Role {
     Service,
     /// Receives and completes work.
     Executor,
+    /// Has the rights of both a service and an executor, for a program whose handlers schedule.
+    Application,
     /// Redeems gift codes and vouchers.
     Shop,
     /// Reads data that is not personal: states, counts and topics.
@@ -34,6 +36,7 @@ impl Role {
             Role::Operator => "operator",
             Role::Service => "service",
             Role::Executor => "executor",
+            Role::Application => "application",
             Role::Shop => "shop",
             Role::Reader => "reader",
             Role::Marketer => "marketer",
@@ -47,6 +50,7 @@ impl Role {
         match self {
             Role::Node => true,
             Role::Operator => !is_declared_for("node", path),
+            Role::Application => Service.may_call(path) || Executor.may_call(path),
             _ => is_declared_for(self.name(), path) || allowed(path).is_some_and(|roles| roles.contains(&self)),
         }
     }
