@@ -1,4 +1,4 @@
-//! A node under a path prefix behind a real nginx, configured as docs/operations/proxy.md shows.
+//! A node behind a real nginx, at the root and under a path prefix, configured as docs/operations/proxy.md shows.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,8 @@ fn find_nginx() -> PathBuf {
 }
 
 fn start_nginx(binary: PathBuf, directory: &Path, listen: SocketAddr, node: SocketAddr) -> Process {
-    let shown = between(PAGE, "```nginx\n", "```");
+    let blocks: Vec<&str> = PAGE.split("```").filter_map(|block| block.strip_prefix("nginx\n")).collect();
+    let shown = blocks[0].replace("listen 80;", &format!("listen 80;\n{}", blocks[1]));
     let shown = shown.replace("10.0.0.1:7300", &node.to_string()).replace("listen 80;", &format!("listen {listen};"));
     let shown: Vec<&str> = shown.lines().filter(|line| !line.contains(":7300")).collect();
     let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|name| format!("{name}_temp_path {name};"));
@@ -103,6 +104,16 @@ async fn the_api_its_documentation_and_gifts_work_under_a_prefix() {
     let (url, page) = submit(&http, form, recipient).await;
     let confirm = url.join(between(&page, " action=\"", "\"")).expect("an address");
     assert_eq!(confirm.path(), format!("/jobs/g/{token}/transfer/confirm"));
+
+    // The libraries encode an id as one segment, which nginx must neither decode nor normalize.
+    fetch(post("triggers", json!({ "id": "a//../{b}%?", "topic": "later", "when": { "after": "1h" } }))).await;
+    for prefix in ["", "/jobs"] {
+        let triggers = format!("http://{listen}{prefix}/v1/namespaces/default/triggers");
+        let (_, trigger) = fetch(http.get(format!("{triggers}/a%2F%2F..%2F%7Bb%7D%25%3F"))).await;
+        assert!(trigger.contains(r#""id":"a//../{b}%?""#), "{trigger}");
+        let (_, list) = fetch(http.get(format!("{triggers}?topic=other"))).await;
+        assert!(list.contains(r#""triggers":[]"#), "{list}");
+    }
 
     // This comes last: the virtual clock would wait for the delivery, which is never completed.
     let created = post("triggers", json!({ "id": "a", "topic": "t", "when": { "after": "0s" } })).send().await;
