@@ -16,5 +16,5 @@ export type { Series, SeriesOptions } from './series.js';
 export { type Schema, topic, type Topic } from './topic.js';
 export type { Delivery } from './worker/delivery.js';
 export { isSnooze } from './worker/outcomes.js';
-export { GiveUp, LeaseLost, Retry, Snooze } from './worker/signals.js';
+export { GiveUp, LeaseLost, Retry, Snooze, UnreadablePayload } from './worker/signals.js';
 export { type Handler, Worker, type WorkerOptions } from './worker/worker.js';

@@ -24,7 +24,7 @@ export interface Topic<Payload = unknown, Output = unknown, Value = Payload> ext
 
 export type TopicOrName<Payload = unknown, Output = unknown> = Topic<Payload, Output, unknown> | string;
 
-/** Names a topic. A worker checks each payload with `schema`, and makes a dead letter of one that fails. */
+/** Names a topic. A worker checks each payload with `schema`, and fails the attempt if it is invalid. */
 export function topic<Payload, Output = unknown, Value = Payload>(name: string, schema?: Schema<Payload, Value>) {
   if (schema !== undefined && typeof schema?.['~standard']?.validate !== 'function') {
     check.reject('schema', 'a Standard Schema, such as one of Zod', schema);

@@ -135,13 +135,34 @@ test('a copy of a delivery has its bytes and dates, and a change to its token do
   assert.deepEqual([seen, success, token.epoch], [[[0, 255], 2000, 1000], {}, '1']);
 });
 
-test('a payload that cannot be decoded is a dead letter, and is not logged', async (t) => {
+test('a payload that cannot be decoded is retried, and is not logged', async (t) => {
   const { node, log } = await working(t, (delivery) => (delivery.id === 'text' ? delivery.text() : delivery.json()));
   const payloads = { cut: '{"secret":', empty: '', bytes: Buffer.from([34, 255, 34]), text: Buffer.from([255]) };
   for (const [id, payload] of Object.entries({ ...payloads, good: 'null' })) node.give(id, { payload });
-  for (const id of Object.keys(payloads)) assert.match((await node.outcome(id)).fail.error, /is not (JSON|UTF)/);
+  for (const id of Object.keys(payloads)) assert.match((await node.outcome(id)).retry.error, /is not (JSON|UTF)/);
   assert.ok((await node.outcome('good')).success);
   assert.doesNotMatch(log.join(), /secret/);
+});
+
+test('a handler can catch an unreadable payload as a GiveUp, and give up itself', async (t) => {
+  const { node } = await working(t, (delivery) => {
+    try {
+      delivery.json();
+    } catch (cause) {
+      if (cause instanceof GiveUp) throw new (delivery.id === 'own' ? GiveUp : Error)('outer', { cause });
+    }
+  });
+  for (const id of ['own', 'wrapped']) node.give(id);
+  assert.ok((await node.outcome('own')).fail);
+  assert.ok((await node.outcome('wrapped')).retry);
+});
+
+test('a delay that is cut is logged', async (t) => {
+  const { node, log } = await working(t, ({ id }) => throwing(new Snooze('', { after: id })));
+  for (const id of ['1d', '2d']) node.give(id);
+  await Promise.all(['1d', '2d'].map(node.outcome));
+  const cuts = log.filter((line) => line.includes('is cut'));
+  assert.deepEqual(cuts, ['bosingak: attempt 1 of 2d has a delay that is cut to the limit of 24 hours']);
 });
 
 test('a schema checks and converts the payload before the handler', async (t) => {
@@ -151,11 +172,11 @@ test('a schema checks and converts the payload before the handler', async (t) =>
   node.give('good', { payload: '{"to":[" kim "]}' });
   node.give('bad', { payload: '{"to":["kim",7]}' });
   assert.ok((await node.outcome('good')).success);
-  assert.match((await node.outcome('bad')).fail.error, /^the payload is invalid: to\.1: .*string/);
+  assert.match((await node.outcome('bad')).retry.error, /^the payload is invalid: to\.1: .*string/);
   assert.deepEqual(seen, [{ to: ['kim'] }]);
 });
 
-test('a schema that throws causes a retry, because the payload may be valid', async (t) => {
+test('a schema that throws causes a retry', async (t) => {
   for (const schema of [{ '~standard': { validate: fail } }, z.number().refine(async () => fail())]) {
     const { node } = await working(t, () => {}, { topic: topic('jobs', schema) });
     node.give('a', { payload: '1' });
@@ -170,7 +191,7 @@ test('any Standard Schema converts and rejects payloads, and new fields of a del
   node.give('good', { payload: '1', progress: {}, signal: 'new' });
   node.give('bad', { payload: '0' });
   assert.deepEqual((await node.outcome('good')).success, { output: btoa('-1') });
-  assert.equal((await node.outcome('bad')).fail.error, 'the payload is invalid: n: zero');
+  assert.equal((await node.outcome('bad')).retry.error, 'the payload is invalid: n: zero');
 });
 
 test('a job inherits the context of neither the code that starts the worker nor another job', async (t) => {

@@ -43,7 +43,7 @@ impl SendAlert {
     async fn send(self, delivery: Delivery) -> Outcome {
         let alert: Alert = match serde_json::from_slice(delivery.payload()) {
             Ok(alert) => alert,
-            Err(error) => return Outcome::fail(format!("payload: expected JSON with a text: {error}")),
+            Err(error) => return Outcome::retry(format!("payload: expected JSON with a text: {error}")),
         };
         let text = input::text::cut(&input::text::line(&alert.text), TEXT_CHARS_MAX).to_owned();
         post(&self.0, &delivery, "the operators' channel", text).await
@@ -54,7 +54,7 @@ impl SendToChannel {
     async fn send(self, delivery: Delivery) -> Outcome {
         let ChannelMessage { channel, text } = match serde_json::from_slice(delivery.payload()) {
             Ok(message) => message,
-            Err(error) => return Outcome::fail(format!("payload: expected JSON with a channel and a text: {error}")),
+            Err(error) => return Outcome::retry(format!("payload: expected JSON with a channel and a text: {error}")),
         };
         let text = input::text::lines(&text).replace(|c: char| c.is_control() && c != '\n', " ");
         let length = text.chars().count();

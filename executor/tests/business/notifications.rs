@@ -288,5 +288,5 @@ async fn an_alert_arrives_once_after_slack_was_busy() {
     assert_eq!(send(alert).await, Outcome::Success);
     let [received] = world.inbox(OPERATORS).try_into().unwrap();
     assert!(format!("{received:?}").contains("node 2 is unreachable"));
-    assert!(failure(send("plain").await).contains("expected JSON with a text"));
+    assert!(retry(send("plain").await).1.contains("expected JSON with a text"));
 }

@@ -141,8 +141,8 @@ async fn a_message_reaches_the_named_channel_as_text_and_a_bad_one_names_its_fie
 
     for (payload, is_retried, expected) in [
         (json!({ "channel": "reviews", "text": "a" }), true, "payload.channel: expected a name"),
-        (json!({ "text": "a" }), false, "missing field `channel`"),
-        (json!({ "channel": "review", "text": "a", "blocks": [] }), false, "unknown field `blocks`"),
+        (json!({ "text": "a" }), true, "missing field `channel`"),
+        (json!({ "channel": "review", "text": "a", "blocks": [] }), true, "unknown field `blocks`"),
         (json!({ "channel": "review", "text": " \u{200b}" }), false, "payload.text: expected 1 to 2000 characters"),
         (json!({ "channel": "review", "text": "가".repeat(2_001) }), false, "not 2001"),
     ] {

@@ -7,7 +7,7 @@ import { jsonOf, read } from '../responses.js';
 import type { Issue, Result, Schema } from '../topic.js';
 import { wellFormed } from './causes.js';
 import type { Lease } from './lease.js';
-import { GiveUp } from './signals.js';
+import { UnreadablePayload } from './signals.js';
 
 const MESSAGE_CHARS_MAX = 200;
 
@@ -23,6 +23,8 @@ export class Delivery<Payload = unknown, Output = unknown> {
   readonly idempotencyKey!: string;
   readonly token!: FencingToken;
   readonly due: Date;
+  /** The due time of the request, if that was in the past or links have delayed the job. Needs servers of 0.5.0. */
+  readonly requestedDue?: Date;
   /** The time at which the id was first scheduled. A restored cluster can reuse an idempotency key, but not this. */
   readonly created: Date;
   readonly payload: Uint8Array;
@@ -30,7 +32,7 @@ export class Delivery<Payload = unknown, Output = unknown> {
   readonly shardKey!: string;
   /** The W3C trace context of the call that scheduled the trigger, or empty. */
   readonly traceparent!: string;
-  /** Two or more of its leases have expired, so the worker runs it while no other job runs. */
+  /** It may have crashed a worker, so this one runs it while no other job runs. */
   readonly runAlone!: boolean;
   /** The topic's limit for one attempt. */
   readonly maxRunTime?: Duration;
@@ -45,6 +47,7 @@ export class Delivery<Payload = unknown, Output = unknown> {
     for (const name in this) this[name] = lease.polled[name as never];
     const { due, created, payload, dependencies = [] } = lease.polled;
     [this.due, this.created, this.payload] = [new Date(due), new Date(created), Buffer.from(payload, 'base64')];
+    this.requestedDue &&= new Date(this.requestedDue);
     this.dependencies = read(dependencies);
     this.#lease = lease;
   }
@@ -54,18 +57,18 @@ export class Delivery<Payload = unknown, Output = unknown> {
     return this.#lease.signal;
   }
 
-  /** Returns the payload as text. Throws `GiveUp` if it is not UTF-8. */
+  /** Returns the payload as text. Throws `UnreadablePayload` if it is not UTF-8. */
   text(): string {
-    if (this.#lease.polled.payloadText === undefined) throw new GiveUp('the payload is not UTF-8');
+    if (this.#lease.polled.payloadText === undefined) throw new UnreadablePayload('the payload is not UTF-8');
     return this.#lease.polled.payloadText;
   }
 
-  /** Returns the payload, or the value that the topic's schema has made of it. Throws `GiveUp` if it is not JSON. */
+  /** Returns the payload, or the value that a schema has made of it. Throws `UnreadablePayload` if it is not JSON. */
   json(): Payload {
     if (this.#checked) return this.#checked.value;
     // The parser's message quotes the payload, which does not belong in a log.
     const value = safely(() => jsonOf(this.text()));
-    if (value === undefined) throw new GiveUp('the payload is not JSON');
+    if (value === undefined) throw new UnreadablePayload('the payload is not JSON');
     return value as Payload;
   }
 
@@ -103,7 +106,9 @@ export class Delivery<Payload = unknown, Output = unknown> {
     // Zod's own `validate` starts an async check twice, and leaves the first rejection unhandled.
     const byZod = await schema.safeParseAsync?.(this.json()).then(({ error, data }) => error ?? { value: data });
     const result: Result<Payload> = byZod ?? (await schema['~standard'].validate(this.json()));
-    if (result.issues) throw new GiveUp(`the payload is invalid: ${result.issues.slice(0, 5).map(issue).join('; ')}`);
+    if (result.issues) {
+      throw new UnreadablePayload(`the payload is invalid: ${result.issues.slice(0, 5).map(issue).join('; ')}`);
+    }
     this.#checked = result;
   }
 }

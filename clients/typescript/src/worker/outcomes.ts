@@ -4,10 +4,17 @@ import { type Logger, parseDuration, seconds } from '../checks.js';
 import { safely } from '../errors.js';
 import { deciding, describe, isSignal } from './causes.js';
 import type { Lease, Outcome } from './lease.js';
-import { GiveUp, LeaseLost, Retry, Snooze } from './signals.js';
+import { GiveUp, LeaseLost, Retry, Snooze, UnreadablePayload } from './signals.js';
 
 const DELAY_MAX_MS = 86_400_000;
 const SNOOZE_DEFAULT_MS = 1000;
+/** An earlier kind prevails over a later one. */
+const KINDS = [GiveUp, Retry, Snooze];
+
+/** During a deployment, another instance may be able to read a payload that this one cannot. */
+function kindOf(error: unknown) {
+  return error instanceof UnreadablePayload ? Retry : KINDS.find((kind) => error instanceof kind);
+}
 
 /** Returns whether an error of a handler snoozes its job. A snooze does not hide another error of its group. */
 export function isSnooze(error: unknown): boolean {
@@ -26,10 +33,10 @@ export function outcomeOf(lease: Lease, thrown: { error: unknown } | undefined, 
     return { snooze: { reason, after: seconds(1), cause: 'SNOOZE_CAUSE_INTERRUPTED' } };
   }
   const error = thrown ? thrown.error : lease.lostError();
-  const warn = () => log.warn(`${attempt} has a delay that is ignored: expected text with a unit, such as "5m"`);
-  // GiveUp prevails over Retry, and that over Snooze. Among equals, the longest delay does.
-  const [errors, kinds] = [deciding(error), [GiveUp, Retry, Snooze]];
-  const signals = kinds.map((kind) => errors.filter((one) => one instanceof kind)).find((all) => all[0]);
+  const warn = (effect: string) => log.warn(`${attempt} has a delay that is ${effect}`);
+  const errors = deciding(error);
+  const signals = KINDS.map((kind) => errors.filter((one) => kindOf(one) === kind)).find((all) => all[0]);
+  // Among signals of one kind, the longest delay prevails.
   const [request] = (signals ?? []).map((one) => requestOf(one, warn)).sort((a, b) => b.delayMs - a.delayMs);
   const { signal = error, delayMs = 0, isExact = false } = request ?? {};
   const text = describe(error, signal);
@@ -37,18 +44,19 @@ export function outcomeOf(lease: Lease, thrown: { error: unknown } | undefined, 
   const isExpected = isSignal(error) || error instanceof LeaseLost;
   const frames = isExpected ? '' : safely(() => (error as Error).stack?.match(/\n +at .*/g)?.join(''));
   log[isExpected ? 'warn' : 'error'](`${attempt} failed: ${text}${frames ?? ''}`);
-  if (signal instanceof GiveUp) return { fail: { error: text } };
+  if (kindOf(signal) === GiveUp) return { fail: { error: text } };
   return { retry: { error: text, retryAfter: seconds(delayMs), atLeast: !isExact } };
 }
 
 /** Returns the delay that a signal asks for, and whether it replaces the backoff. */
-function requestOf(signal: unknown, warn: () => void): { signal: unknown; delayMs: number; isExact: boolean } {
+function requestOf(signal: unknown, warn: (effect: string) => void) {
   const [after, atLeast] = (['after', 'atLeast'] as const).map((name) => {
     const given: unknown = safely(() => (signal as Retry)[name]) ?? undefined;
     const [, sign, text = ''] = (typeof given === 'string' && /^(-?)(.*)$/.exec(given.trim())) || [];
     const untilDate = text.endsWith(' GMT') ? `${Math.max(Date.parse(text) - Date.now(), 0)}ms` : undefined;
     const ms = parseDuration(untilDate ?? text) ?? parseDuration(`${text}s`);
-    if (ms === undefined && given !== undefined) warn();
+    if (ms === undefined && given !== undefined) warn('ignored: expected text with a unit, such as "5m"');
+    if (ms && !sign && ms > DELAY_MAX_MS) warn('cut to the limit of 24 hours');
     return ms && (sign ? 0 : Math.min(Math.max(ms, 1), DELAY_MAX_MS));
   });
   const snoozeMs = signal instanceof Snooze ? Math.max(after ?? atLeast ?? SNOOZE_DEFAULT_MS, 1) : 0;

@@ -24,7 +24,9 @@ export class Retry extends Delayed<{ after?: Delay; atLeast?: Delay }> {}
 export class Snooze extends Delayed<{ after: Delay }> {}
 /** Makes the trigger a dead letter at once. */
 export class GiveUp extends Error {}
+/** The payload cannot be decoded or fails its schema. Unlike its base class, it causes a retry after the backoff. */
+export class UnreadablePayload extends GiveUp {}
 /** The reason with which a delivery's `signal` is aborted. */
 export class LeaseLost extends Error {}
 
-brand({ Retry, Snooze, GiveUp, LeaseLost });
+brand({ Retry, Snooze, GiveUp, UnreadablePayload, LeaseLost });
