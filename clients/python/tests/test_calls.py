@@ -1,16 +1,39 @@
 """Calls about triggers, and their errors."""
 
 import unittest
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
+from decimal import Decimal
+from uuid import UUID
 
 import bosingak
 from bosingak import Client, RetryPolicy
-from support import ask
+from support import ask, losing
 
 client = Client()
 
 
 class Calls(unittest.TestCase):
+    def test_json_takes_ids_times_and_decimals_as_text(self) -> None:
+        values = [UUID(int=1), datetime(2030, 2, 14, tzinfo=UTC), date(2030, 2, 14), Decimal("0.10")]
+        texts = ["00000000-0000-0000-0000-000000000001", "2030-02-14T00:00:00+00:00", "2030-02-14", "0.10"]
+        self.assertEqual(client.get(client.schedule("typed", after="1h", json=values).id).json(), texts)
+        self.assertRaises(bosingak.InvalidError, client.schedule, "typed", after="1h", json={1})
+
+    def test_call_repeats_a_post_only_with_a_request_id(self) -> None:
+        body = {"topic": "raw", "quiet": "1h"}
+        with losing(2) as lossy:
+            with self.assertRaises(bosingak.UnavailableError) as raised:
+                lossy.call("POST", "debounce/raw-1", body)
+            self.assertTrue(raised.exception.outcome_unknown)
+            self.assertEqual(lossy.call("POST", "debounce/raw-2", body, request_id="once")["calls"], 1)
+        self.assertEqual(len(client.call("GET", "/v1/cluster")["nodes"]), 3)
+        self.assertRaises(bosingak.InvalidError, client.call, "GET", "triggers/a b")
+        self.assertRaises(bosingak.InvalidError, client.call, "GET", "triggers", {})
+
+    def test_a_zero_that_selects_the_default_is_logged(self) -> None:
+        with self.assertLogs("bosingak", "WARNING"):
+            RetryPolicy(max_attempts=0)
+
     def test_a_trigger_comes_back_as_it_was_scheduled(self):
         due = datetime(2030, 2, 14, 0, 0, 0, 7000, timezone(timedelta(hours=9)))
         for id in ["seat-{concert-7}/A12?x=%41#", ".."]:

@@ -231,6 +231,7 @@ class Delays(Case):
             retries = [(Retry("x", after=given), retry("x", sent)) for given, sent, _ in cases]
             snoozes = [(Snooze("x", after=given), snooze("x", sent)) for given, _, sent in cases]
         self.assertIn("'soon'", "".join(logs.output))
+        self.assertEqual("".join(logs.output).count("is cut"), 8)
         self.check(*retries, *snoozes)
 
     def test_a_delay_that_is_assigned_later_is_clamped(self):
@@ -272,9 +273,10 @@ class Reports(unittest.TestCase):
         self.assertIn("the outcome of bad was rejected", "".join(logs.output))
 
     def test_a_malformed_response_ends_neither_reports_nor_renewals(self):
-        with Node([delivery("a")], [delivery("b")]) as node, self.assertLogs("bosingak"):
+        with Node([delivery("a")], [delivery("b")]) as node:
+            malformed = [{"results": []}]
             node.extend = lambda body: node.extensions.append(body) or {"unexpected": True}
-            node.complete = lambda body: Node.complete(node, body) and {"results": []}
+            node.complete = lambda body: malformed.pop() if malformed else Node.complete(node, body)
             worker = Worker(node.client(), concurrency=1, prefetch=0)
             worker.handler("t")(lambda _: until(lambda: len(node.extensions) >= 2))
             worker.start()

@@ -182,6 +182,7 @@ class AsyncClient(_AsyncCalls):
     retry_now = _awaitable(Client.retry_now)
     close_children = _awaitable(Client.close_children)
     transact = _awaitable(Client.transact)
+    call = _awaitable(Client.call)
 
     async def watch(
         self, id: str | None = None, *, cursor: str | None = None, **filter: Unpack[Filter]

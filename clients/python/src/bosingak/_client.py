@@ -3,17 +3,18 @@
 import contextlib
 import math
 import os
+import re
 import ssl
 import time
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from datetime import datetime
-from typing import Self, Unpack
+from typing import Literal, Self, Unpack
 
 from . import _access, _batch, _requests
 from ._batch import Schedule
 from ._calendars import CalendarCalls
 from ._dead_letters import DeadLetterCalls
-from ._errors import BosingakError, ConfigurationError, UnavailableError, of_problem
+from ._errors import BosingakError, ConfigurationError, UnavailableError, invalid, of_problem
 from ._interceptor import Call, Interceptor, Interceptors, intercepted, only_topic
 from ._links import ChildCounts
 from ._models import Debounced, Duration, Event, Json, LocalTime, Receipt, Scheduled, Trigger
@@ -216,6 +217,29 @@ class Client:
         body = {"operations": operations, "traceparent": traceparent}
         call = Call("transact", only_topic(one["schedule"]["topic"] for one in operations if "schedule" in one))
         return Transacted._read(operations, self._create(call, "transact", body, or_random(request_id)))
+
+    @intercepted("call")
+    def call(
+        self,
+        method: Literal["GET", "POST", "PUT", "PATCH", "DELETE"],
+        path: str,
+        body: Json | None = None,
+        *,
+        request_id: str | None = None,
+    ) -> Json:
+        """Makes any other call of the HTTP API, and returns its JSON unchanged.
+
+        `path` is relative to the namespace, unless it begins with a slash. After an attempt with an unknown outcome, a
+        POST or a PATCH is repeated only if it has a `request_id`.
+        """
+        if not re.fullmatch("[!-~]+", path):
+            raise invalid("path", f"expected a URL-encoded path, got {path!r}")
+        if method not in ("GET", "DELETE"):
+            body = body or {}
+        elif body is not None:
+            raise invalid("body", f"expected none with {method}")
+        is_idempotent = method in ("GET", "PUT", "DELETE") or bool(request_id)
+        return self._transport.call(method, path, body, request_id=request_id, is_idempotent=is_idempotent)
 
     def watch(
         self, id: str | None = None, *, cursor: str | None = None, **filter: Unpack[Filter]

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, Literal, NamedTuple, Self
 
 from ._links import Blocked, ChildCounts, Dependency, Progress
+from ._log import log
 
 Json = dict[str, Any]
 State = Literal["scheduled", "fired", "completed", "dead_lettered", "cancelled", "aborted"]
@@ -65,6 +66,11 @@ class RetryPolicy:
     max_backoff: Duration | None = None
     multiplier_percent: int | None = None
     jitter_percent: int | None = None
+
+    def __post_init__(self) -> None:
+        # The protocol cannot tell these zeros from omitted fields, and released programs may rely on that.
+        if 0 in (self.max_attempts, self.multiplier_percent):
+            log.warning("a max_attempts or multiplier_percent of 0 selects the topic's value; the least are 1 and 100")
 
     @classmethod
     def _read(cls, answer: Json) -> Self:
@@ -176,6 +182,8 @@ class Work:
     """The fields that a trigger and its deliveries share.
 
     `dependencies` is in the order of `depends_on`. `child_counts` is set for a parent, until it ends.
+    `requested_due` is the due time of the request, if that was in the past or links have delayed the trigger.
+    Deliveries of servers before 0.5.0 lack it.
     """
 
     id: str
@@ -188,6 +196,7 @@ class Work:
     traceparent: str = ""
     dependencies: tuple[Dependency, ...] = ()
     child_counts: ChildCounts | None = None
+    requested_due: datetime | None = None
 
     @property
     def text(self) -> str:
@@ -218,6 +227,7 @@ class Work:
             "traceparent": answer.get("traceparent", ""),
             "dependencies": tuple(map(Dependency._read, answer.get("dependencies", ()))),
             "child_counts": ChildCounts._read(answer.get("childCounts")),
+            "requested_due": moment(answer.get("requestedDue")),
         }
 
 
@@ -227,8 +237,7 @@ class Trigger(Work):
 
     `failures` counts the failed attempts. `delivered` is true while a worker holds it; watches do not report this.
     `unreadable` is true if the payload is encrypted with a key that the node lacks. `payload` is then empty.
-    `requested_due` is the due time of the request, if that was in the past or links have delayed the trigger. `retry`
-    has durations in seconds, and shows a `jitter_percent` of 0 as None.
+    `retry` has durations in seconds, and shows a `jitter_percent` of 0 as None.
 
     `output` is set when the trigger completes, `progress` while an attempt runs, and `blocked` while its links keep it
     from firing. `blocks_others` marks a dead letter that other triggers wait for. The links have the names of the
@@ -243,7 +252,6 @@ class Trigger(Work):
     last_error: str
     retry_at: datetime | None
     receipt: Receipt | None
-    requested_due: datetime | None = None
     local_time: LocalTime | None = None
     retry: RetryPolicy | None = None
     skip_when_later_than: float | None = None
@@ -282,7 +290,6 @@ class Trigger(Work):
             last_error=answer["lastError"],
             retry_at=moment(answer.get("retryAt")),
             receipt=Receipt._read(answer["receipt"]) if answer.get("receipt") else None,
-            requested_due=moment(answer.get("requestedDue")),
             local_time=LocalTime._read(answer["localTime"]) if answer.get("localTime") else None,
             retry=RetryPolicy._read(answer["retry"]) if answer.get("retry") else None,
             skip_when_later_than=seconds(answer.get("late", {}).get("skipWhenLaterThan", "0s")) or None,

@@ -6,7 +6,8 @@ import math
 import re
 import uuid
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
+from decimal import Decimal
 from typing import Any, Literal, TypedDict
 from urllib.parse import quote
 
@@ -281,15 +282,26 @@ def bulk_filter(given: BulkFilter) -> Json:
     }
 
 
+def json_text(value: object) -> str:
+    """Returns the text for a value that has no JSON type. As a number, a `Decimal` would lose digits."""
+    if isinstance(value, date):
+        return value.isoformat()
+    if isinstance(value, uuid.UUID | Decimal):
+        return str(value)
+    raise TypeError(f"{type(value).__name__} is not JSON serializable")
+
+
+# With sorted keys, equal values have equal bytes. The server recognizes a duplicate request by them.
+_JSON = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), sort_keys=True, default=json_text)
+
+
 def as_bytes(field: str, given: Mapping[str, Any]) -> bytes:
     """Returns the bytes of the argument `field`, or else of the argument `json`."""
     if "json" in given:
         if field in given:
             raise invalid(field, f"expected one of {field} and json, got both")
         try:
-            # With sorted keys, equal values have equal bytes. The server recognizes a duplicate request by them.
-            text = json.dumps(given["json"], ensure_ascii=False, allow_nan=False, separators=(",", ":"), sort_keys=True)
-            return text.encode()
+            return _JSON.encode(given["json"]).encode()
         except (TypeError, ValueError) as error:
             raise invalid("json", f"expected a value that JSON can hold: {error}") from None
     payload = given.get(field, b"")

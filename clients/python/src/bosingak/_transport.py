@@ -16,7 +16,7 @@ from ._access import Access
 from ._errors import BosingakError, ConfigurationError, UnavailableError, invalid, of_problem
 from ._log import log
 from ._models import Json
-from ._requests import or_random, segment
+from ._requests import json_text, or_random, segment
 
 # An election takes less than a second, and a retry should follow soon after it ends.
 _BACKOFF_FIRST_S, _BACKOFF_MAX_S = 0.05, 0.5
@@ -30,7 +30,7 @@ BODY_BYTES_MAX = 1 << 20
 class Transport:
     """Connections to the nodes, for one namespace. It uses one node until that node fails.
 
-    Requests are retried unchanged, so callers must send only idempotent requests.
+    Requests are retried unchanged, so callers must mark those that are not idempotent.
     """
 
     def __init__(self, access: Access, namespace: str, timeout: float) -> None:
@@ -57,16 +57,19 @@ class Transport:
         query: Json | None = None,
         request_id: str | None = None,
         timeout: float | None = None,
+        is_idempotent: bool = True,
     ) -> Json:
-        """Sends a request to a path below the namespace, and returns the response."""
+        """Returns the response to a request. The path is below the namespace, unless it begins with a slash."""
         headers = {}
         if request_id is not None:
             if not isinstance(request_id, str) or not (request_id.isascii() and request_id.isprintable()):
                 raise invalid("request_id", f"expected 1 to 128 printable ASCII characters, got {request_id!r}")
             headers["Idempotency-Key"] = request_id
-        data = None if body is None else json.dumps(body).encode()
+        data = None if body is None else json.dumps(body, default=json_text).encode()
         try:
-            _, response = self._send(method, self._url(path, query), data, headers, timeout or self.timeout, 0)
+            _, response = self._send(
+                method, self._url(path, query), data, headers, timeout or self.timeout, 0, is_idempotent=is_idempotent
+            )
         except UnavailableError as error:
             error.request_id = request_id
             raise
@@ -129,7 +132,7 @@ class Transport:
 
     def _url(self, path: str, query: Json | None) -> str:
         given = urlencode({name: value for name, value in (query or {}).items() if value is not None}, doseq=True)
-        return self._prefix + path + (f"?{given}" if given else "")
+        return ("" if path.startswith("/") else self._prefix) + path + (f"?{given}" if given else "")
 
     def _send(
         self,

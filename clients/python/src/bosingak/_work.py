@@ -77,7 +77,7 @@ class Delivery(Work):
         created: The time at which the id was first scheduled; None from servers before 0.3.0. A new or restored
             cluster can reuse an idempotency key, so store this with it.
         traceparent: The W3C trace context of the call that scheduled the trigger, or empty.
-        run_alone: Two or more of its leases have expired, so the worker runs it while no other job runs.
+        run_alone: It may have crashed a worker, so this one runs it while no other job runs.
         max_run_time: The topic's limit for one attempt in seconds, if it has one.
     """
 
@@ -106,7 +106,7 @@ class Delivery(Work):
         """
         lease = self._lease
         lease.check_deadline()
-        if lease.lost.is_set() or time.monotonic() > lease.renewed + lease.length:
+        if lease.lost.is_set() or lease.is_overdue():
             lease.is_watched = True
             raise LeaseLost(lease.describe_loss())
 
@@ -134,6 +134,7 @@ class Delivery(Work):
     def _read(cls, answer: Json) -> Self:
         name = {part: answer[part] for part in ("id", "generation", "attempt", "token")}
         lease = Lease(name, answer["partition"], seconds(answer["lease"]), time.monotonic())
+        lease.is_offer = answer.get("offer", False)
         return cls(
             **cls._fields(answer),
             attempt=answer["attempt"],
@@ -179,6 +180,8 @@ def _clamped(given: Any) -> float | None:
             given = in_seconds("after", given) if given[-1].isalpha() else float(given)
         # Compare first, because a huge integer does not fit into a float.
         if not math.isnan(delay := float(min(max(given, 0), _DELAY_MAX_S))):
+            if given > _DELAY_MAX_S:
+                log.warning("a delay is cut to the limit of 24 hours")
             return delay
     log.warning('ignoring a delay: expected a timedelta, seconds, or text such as "5m", got %s', reprlib.repr(given))
     return None
