@@ -43,6 +43,14 @@ async fn run() -> Result<()> {
     for result in world.client().batch_schedule((0..1_000).map(coupon).collect()).await? {
         result?;
     }
+    // The worker has run each of its topics before, and the partner's hook works again.
+    for topic in ["cart.reminder", "points.expire", "partner.webhook", "report.daily"] {
+        let when = Some(When { when: Some(when::When::After(prost_types::Duration::default())) });
+        let request =
+            ScheduleRequest { id: format!("{topic}-evening"), topic: topic.into(), when, ..Default::default() };
+        world.client().send(request).await?;
+    }
+    world.clock().advance_to(shop.midnight - jiff::SignedDuration::from_secs(299)).await?;
     let (node, provider) = (world.addresses()[0], world.fakes().addr());
     println!("\n  Console:  http://{node}/console/\n  Messages: http://{provider}/inbox\n");
     println!("It is 23:55 in Seoul, and the campaign of midnight has no executor.");

@@ -56,6 +56,7 @@ impl Dispatcher {
             poll: false,
             instance: 0,
             is_displaced: false,
+            is_offer: false,
             length: Delay::ZERO,
             started: Uptime::MAX,
             deadline: Uptime::MAX,

@@ -52,9 +52,9 @@ pub struct Minute {
     /// One bit for each second of the minute in which an attempt was in flight.
     #[prost(fixed64, tag = "11")]
     pub busy_seconds: u64,
-    /// The most executors that shared the topic.
-    #[prost(uint32, tag = "12")]
-    pub executors: u32,
+    /// The most handlers that the topic's executors had together, or 0 if that is unknown. Field 12 is retired.
+    #[prost(uint32, tag = "13")]
+    pub handlers: u32,
 }
 
 /// The failed attempts whose errors have the same group text.
@@ -96,7 +96,7 @@ impl Minute {
         self.run_ms += other.run_ms;
         self.last_ms = self.last_ms.max(other.last_ms);
         self.busy_seconds |= other.busy_seconds;
-        self.executors = self.executors.max(other.executors);
+        self.handlers = self.handlers.max(other.handlers);
     }
 
     /// Counts an attempt that ran from `first_ms` to `last_ms`, which is in this minute.
@@ -179,10 +179,12 @@ impl Dispatcher {
     pub(super) fn count_attempt(&mut self, now: Now, lane: LaneId, token: Token, started: Uptime) {
         let Some(topic) = self.topics.get_mut(&lane.topic()).filter(|_| token.term == self.term.term) else { return };
         let is_saturated = topic.lanes.iter().any(|lane| lane.is_saturated && lane.backlog());
-        let (executors, last_ms) = (topic.shards.members().len() as u32, now.time.as_millis());
+        let sessions = topic.shards.members().iter().filter_map(|member| self.sessions.get(&member.session));
+        let handlers = sessions.filter(|session| !session.poll).map(|session| session.handlers).sum();
+        let last_ms = now.time.as_millis();
         let minute = topic.minute(now.time);
         minute.count_attempt(last_ms.saturating_sub(now.up.since(started).as_millis()), last_ms, is_saturated);
-        minute.executors = minute.executors.max(executors);
+        minute.handlers = minute.handlers.max(handlers);
     }
 
     /// Counts the outcome of a single command. `topic` is `None` if its trigger had no current lease.

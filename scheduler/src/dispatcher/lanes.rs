@@ -38,8 +38,8 @@ pub(super) struct Lane {
     /// A row before this position may already be ready or held, because the cursor was set back or a lease was adopted.
     known_until: Position,
     /// Rows that were dispatched, were taken back, and have not ended. They precede the other rows of their shards, so
-    /// their number depends on the executors' credit, and not on the backlog.
-    taken_back: BTreeMap<Position, TakenBack>,
+    /// their number depends on the executors' credit, and not on the backlog. Each has the time of its last delivery.
+    taken_back: BTreeMap<Position, (TakenBack, Timestamp)>,
     /// The ready rows of each member of the topic, in order of position.
     queues: Vec<VecDeque<Row>>,
     pub ready: usize,
@@ -143,7 +143,7 @@ impl Lane {
     }
 
     /// Puts a dispatched row back. The rows that are ready are dropped and read again, so that it keeps its place.
-    pub fn rewind(&mut self, position: Position, effect: TakenBack) {
+    pub fn rewind(&mut self, position: Position, effect: TakenBack, delivered: Timestamp) {
         let first = self.first_waiting().map_or(position, |first| first.min(position));
         self.queues.iter_mut().for_each(VecDeque::clear);
         self.hot.clear();
@@ -151,8 +151,8 @@ impl Lane {
         self.set_back(first);
         self.unread = true;
         self.counted = None;
-        let worst = self.taken_back.entry(position).or_insert(effect);
-        *worst = effect.max(*worst);
+        let worst = self.taken_back(position).map_or(effect, |earlier| earlier.max(effect));
+        self.taken_back.insert(position, (worst, delivered));
     }
 
     /// Returns true only if this term has never dispatched the row at this position, provided that it is not held.
@@ -162,7 +162,12 @@ impl Lane {
 
     /// Returns `None` if this term has never taken back the row at this position.
     pub fn taken_back(&self, position: Position) -> Option<TakenBack> {
-        self.taken_back.get(&position).copied().filter(|_| !planted::is(Bug::ForgetsTakeBack))
+        self.taken_back.get(&position).map(|(effect, _)| *effect).filter(|_| !planted::is(Bug::ForgetsTakeBack))
+    }
+
+    /// Returns the time of the last delivery of a row that was taken back.
+    pub fn delivered_before(&self, position: Position) -> Option<Timestamp> {
+        self.taken_back.get(&position).map(|(_, delivered)| *delivered)
     }
 
     /// Records that a row has ended or left the lane.

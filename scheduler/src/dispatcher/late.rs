@@ -215,7 +215,7 @@ impl Lateness {
         self.slow.push_back((index, now));
     }
 
-    /// Records a late row as it is dispatched, or dead-lettered for lateness.
+    /// Records a late row as it is dispatched, or dead-lettered for lateness. Returns the cause.
     pub fn late_delivery(
         &mut self,
         topic: &Arc<Topic>,
@@ -223,7 +223,7 @@ impl Lateness {
         delivered: Timestamp,
         behind: Option<Cause>,
         waited: Option<Cause>,
-    ) {
+    ) -> LateCause {
         let slow = self.slow.binary_search_by_key(&row.fired.index, |&(index, _)| index);
         let fired = match slow {
             Ok(place) if row.fired.index >= self.first_index => self.slow[place].1,
@@ -233,6 +233,7 @@ impl Lateness {
         let facts = FirstDelivery { due, fired, delivered, silence: self.silence, behind, waited };
         let (cause, detail) = cause_of_late_delivery(&facts);
         self.note(Late { topic: topic.clone(), id: row.id.clone(), due, until: delivered, cause, detail });
+        cause
     }
 
     /// Records a trigger that was dispatched on time but completed late.

@@ -7,6 +7,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
 
 use super::Dispatcher;
+use super::lanes::TakenBack;
 use super::types::{Extended, HeldLease, SessionId, WorkProgress};
 use crate::command::{Kind, Report, Retry, Token};
 use crate::lane::{Generation, LaneId, Position};
@@ -33,6 +34,8 @@ pub(super) struct Held {
     /// Whether another process took its executor's name while the stream was open. The holder may still be working, so
     /// only the deadline ends the lease.
     pub is_displaced: bool,
+    /// Whether it is an [offer](super::Delivery::is_offer) that has not been claimed.
+    pub is_offer: bool,
     /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
     /// leader made the delivery, the longest that it can have stated.
     pub length: Delay,
@@ -218,6 +221,19 @@ impl Dispatcher {
         }
     }
 
+    /// Begins the attempts of the offers among these leases. Call it before [`extend`](Self::extend), instead of
+    /// [`not_started`](Self::not_started).
+    pub fn claim(&mut self, now: Now, leases: &[HeldLease]) {
+        for lease in leases {
+            if self.working(lease).is_some_and(|held| held.is_offer)
+                && let Some(held) = self.leases.get_mut(lease.generation)
+            {
+                held.is_offer = false;
+                held.started = now.up;
+            }
+        }
+    }
+
     /// Returns the delivery that a lease names, if it is still in flight.
     pub(super) fn working(&self, lease: &HeldLease) -> Option<&Held> {
         let held = self.leases.get(lease.generation)?;
@@ -267,8 +283,11 @@ impl Dispatcher {
         }
     }
 
-    /// Proposes a failed attempt for work in flight whose outcome will never be reported.
+    /// Proposes a failed attempt for work in flight whose outcome will never be reported. An offer is taken back.
     pub(super) fn give_up(&mut self, now: Now, generation: Generation, loss: Loss) {
+        if self.leases.get(generation).is_some_and(|held| held.is_offer) {
+            return self.take_back(now, generation, TakenBack::InDoubt);
+        }
         self.stop_working(now, generation);
         let Some(held) = self.leases.get(generation) else {
             return;
@@ -364,6 +383,7 @@ mod tests {
             poll: false,
             instance: 0,
             is_displaced: false,
+            is_offer: false,
             length: Delay::ZERO,
             started: Uptime::default(),
             deadline: Uptime::from_millis(deadline),

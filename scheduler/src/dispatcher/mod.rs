@@ -209,7 +209,11 @@ impl TopicState {
     fn note(&mut self, place: usize, cause: Cause) {
         let paused = self.info.settings.paused;
         let lane = &mut self.lanes[place];
-        lane.cause = lane.backlog().then_some(cause);
+        // A backlog that the executors have caused is still theirs while it waits for its next turn.
+        lane.cause = lane.backlog().then_some(match (lane.cause, cause) {
+            (Some(Cause::NoCredit | Cause::NoExecutor), Cause::Queued) => Cause::NoCredit,
+            _ => cause,
+        });
         lane.is_saturated = cause == Cause::NoCredit && lane.ready > 0;
         let waits_to_fire = paused || lane.marks.released.is_some() && lane.unreleased;
         if lane.cause.is_none() && !waits_to_fire {

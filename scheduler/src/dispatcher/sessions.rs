@@ -19,6 +19,8 @@ pub(super) struct Session {
     /// The subscribed topics that exist.
     pub topics: Vec<TopicId>,
     pub poll: bool,
+    pub accepts_offers: bool,
+    pub handlers: u32,
     /// See [`Hello::instance`].
     pub instance: u64,
     /// Number of further deliveries that the executor allows.
@@ -85,6 +87,8 @@ impl Dispatcher {
             executor: hello.executor,
             namespace: hello.namespace,
             poll: hello.poll,
+            accepts_offers: hello.accepts_offers,
+            handlers: hello.handlers.max(1),
             instance: hello.instance,
             credit: hello.in_flight_max,
             in_flight: 0,
@@ -220,6 +224,8 @@ impl Dispatcher {
         let topic = self.topics.get(&lane.topic());
         let longest = topic.map_or(Delay::ZERO, |topic| topic.lease().max(topic.former_leases.longest(position.due)));
         let (started, length) = known.map_or((now.up, longest), |held| (held.started, held.length));
+        let lists_offers = poll && self.sessions.get(&session).is_some_and(|session| session.accepts_offers);
+        let is_offer = self.working(lease).map_or(lists_offers, |held| held.is_offer);
         let progress = lease.progress.clone().or_else(|| self.working(lease)?.progress.clone());
         self.forget(now, lease.generation);
         let deadline = self.deadline(now, lane, started, length);
@@ -248,6 +254,7 @@ impl Dispatcher {
             poll,
             instance,
             is_displaced: false,
+            is_offer,
             length,
             started,
             deadline,

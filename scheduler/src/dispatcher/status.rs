@@ -55,6 +55,8 @@ pub struct SessionStatus {
     pub subscribed: Vec<Arc<str>>,
     pub in_flight: u32,
     pub in_flight_max: u32,
+    /// The number of jobs that it can run at once, for each topic in `subscribed`.
+    pub handlers: Vec<u32>,
     /// Number of further deliveries that it allows.
     pub credit: u32,
     /// Whether it has asked for no more deliveries.
@@ -117,6 +119,7 @@ impl Dispatcher {
             subscribed: open.names.clone(),
             in_flight: open.in_flight,
             in_flight_max: open.in_flight_max,
+            handlers: vec![open.handlers; open.names.len()],
             credit: open.credit,
             draining: open.draining,
             stalled: open.stalled,

@@ -5,10 +5,10 @@
 
 use super::Dispatcher;
 use super::lanes::TakenBack;
-use super::leases::Phase;
+use super::leases::{Held, Phase};
 use super::types::{Cause, SessionId};
 use crate::lane::Generation;
-use crate::time::Now;
+use crate::time::{Now, Timestamp};
 
 impl Dispatcher {
     /// Closes the session of a poll whose caller hung up before the response, and takes back all its deliveries.
@@ -47,14 +47,13 @@ impl Dispatcher {
 
     /// Ends a lease, and makes the lane read its row again before dispatching any later row.
     pub(super) fn take_back(&mut self, now: Now, generation: Generation, effect: TakenBack) {
-        let Some((id, position)) = self.leases.get(generation).map(|held| (held.lane, held.position)) else {
-            return;
-        };
+        let Some(&Held { lane: id, position, started, .. }) = self.leases.get(generation) else { return };
         self.forget(now, generation);
         if let Some(lane) = self.lane_mut(id) {
             let freed = lane.ready_bytes;
-            lane.rewind(position, effect);
-            lane.cause = Some(Cause::Queued);
+            let delivered_ms = now.time.as_millis().saturating_sub(now.up.since(started).as_millis());
+            lane.rewind(position, effect, Timestamp::from_millis(delivered_ms));
+            lane.cause = Some(Cause::NoCredit);
             self.ready_bytes -= freed;
         }
     }

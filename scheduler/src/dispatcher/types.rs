@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::late::LateCause;
 use crate::command::{Kind, Token, TopicSettings};
 use crate::lane::{Generation, LaneId, Position, TopicId};
 use crate::record::Progress;
@@ -128,6 +129,10 @@ pub struct Row {
     pub shard: u16,
     /// The number of its next attempt, counted from 1.
     pub attempt: u32,
+    /// The limit of its own retry policy, or 0 if the topic's limit applies.
+    pub max_attempts: u32,
+    /// The number of its attempts that ended with an expired lease.
+    pub expired_leases: u32,
     /// The number of times that it was snoozed.
     pub snoozes: u32,
     /// The entry that fired it.
@@ -144,6 +149,18 @@ pub struct Row {
 }
 
 impl Row {
+    pub(super) fn is_last_attempt(&self, topic: &Topic) -> bool {
+        match self.max_attempts {
+            0 => topic.settings.retry.is_some_and(|policy| self.attempt >= policy.max_attempts),
+            max_attempts => self.attempt >= max_attempts,
+        }
+    }
+
+    /// Returns whether it must run alone, because it or a job that was held with it may be crashing its executor.
+    pub fn runs_alone(&self, topic: &Topic) -> bool {
+        self.expired_leases >= if self.is_last_attempt(topic) { 1 } else { 2 }
+    }
+
     /// Returns the number that selects the executor of a retry. Snoozes count, so snoozed work changes executors too.
     pub(super) fn turn(&self) -> u32 {
         self.attempt.saturating_add(self.snoozes)
@@ -234,6 +251,10 @@ pub struct Hello {
     pub instance: u64,
     /// The instances of earlier polls whose responses never arrived.
     pub lost_polls: Vec<u64>,
+    /// Whether the executor claims [offers](Delivery::is_offer). The leases that such a poll lists are offers too.
+    pub accepts_offers: bool,
+    /// The number of jobs that it can run at once, or 0 if that is unknown.
+    pub handlers: u32,
 }
 
 /// A lease as an executor refers to it.
@@ -395,6 +416,15 @@ pub struct Delivery {
     pub first: bool,
     /// True if an earlier delivery of the row, in its present lane, may have had an effect.
     pub in_doubt: bool,
+    /// True if that holds for a delivery that this leader has made or adopted.
+    pub in_doubt_from_this_term: bool,
+    /// True if the loss of the lease uses no attempt until the executor [claims](super::Dispatcher::claim) it. So a
+    /// last attempt can wait for a handler, and does not pay for the crash that another job causes.
+    pub is_offer: bool,
+    /// The time of the previous delivery of this attempt, if that was taken back.
+    pub delivered_before: Option<Timestamp>,
+    /// Set for the first delivery of a trigger that is later than [`Config::late_bound`].
+    pub late_cause: Option<LateCause>,
 }
 
 impl Delivery {
@@ -408,6 +438,12 @@ impl Delivery {
         let is_of_this_term = |token: Token| (token.epoch, token.term) == (self.token.epoch, self.token.term);
         let is_reported = |progress: &Progress| progress.no_effect && progress.token.is_some_and(is_of_this_term);
         !self.in_doubt && progress.is_some_and(is_reported)
+    }
+
+    /// Returns true only if the change of leader is the sole reason why an earlier delivery may have had an effect.
+    pub fn is_inherited(&self, progress: Option<&Progress>) -> bool {
+        let has_doubtful_attempt = self.lane.class().is_retry() && !progress.is_some_and(|it| it.no_effect);
+        !(self.first || self.has_no_earlier_effect(progress) || self.in_doubt_from_this_term || has_doubtful_attempt)
     }
 }
 

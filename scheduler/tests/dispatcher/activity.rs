@@ -60,7 +60,7 @@ fn attempts_are_saturated_only_while_work_waits_for_the_executors() {
         w.complete(a, &jobs);
     }
     let minute = minutes(&mut w).remove(0);
-    assert_eq!((minute.ended, minute.saturated, minute.executors), (6, 4, 1));
+    assert_eq!((minute.ended, minute.saturated, minute.handlers), (6, 4, 1));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::world::*;
 use scheduler::command::TopicSettings;
-use scheduler::dispatcher::{Config, Late, LateCause, Noted};
+use scheduler::dispatcher::{Config, Done, Late, LateCause, Noted};
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp};
 
@@ -38,6 +38,26 @@ fn punctual_triggers_are_not_recorded() {
     w.complete(a, &of(&delivered, a));
     w.settle();
     assert_eq!(w.d.take_noted(), None);
+}
+
+#[test]
+fn a_backlog_of_busy_executors_is_theirs_and_returned_work_counts_once() {
+    let mut w = world();
+    let topic = w.topic("shop", "send");
+    for number in 0..80 {
+        w.schedule(topic, Class::Normal, 3_000, &format!("t{number}"), "");
+    }
+    // Its credit lasts for several turns of the topic.
+    let a = w.open("a", "shop", &["send"], 40);
+    w.advance(3_000);
+    for is_returned in [true, true, false, false] {
+        let jobs = of(&w.settle(), a);
+        w.wait(1_500);
+        w.report(a, &jobs, if is_returned { Done::Release { no_effect: true } } else { success() });
+        w.d.credit(w.now(), a, 40);
+    }
+    w.settle();
+    assert_eq!(noted(&mut w).late_counts, [0, 0, 0, 0, 80, 0]);
 }
 
 /// Fails if `newly_due` does not record the missing executor, if a delivery is not checked for lateness, or if a late

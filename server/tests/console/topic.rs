@@ -79,6 +79,11 @@ async fn a_repeated_form_never_undoes_a_later_change() {
     assert_eq!(topic().await["limits"]["ratePerSecond"], 25);
     operator.submit(&rejected.post_form("rate")).await.assert_shows(&["limited to 10"], &[]);
 
+    let form = operator.open("rate?topic=mail&back=topic").await.post_form("rate").with("rate_per_second", "7");
+    operator.submit(&form.clone().with("target", "2d")).await.assert_shows(&["keep 5 minutes"], &["limited to 7"]);
+    operator.submit(&form.with("target", "90s")).await.assert_shows(&["limited to 7", "target is 1 minute 30"], &[]);
+    assert_eq!(topic().await["target"], "90s");
+
     for (query, path) in [("?topic=mail", "topics/mail/"), ("", ""), ("?all=yes", "/v1/namespaces/*/")] {
         let colleague = async |action: &str| shop.api(&format!("POST {path}{action}"), json!({})).await;
         let pause = operator.open(&format!("pause{query}")).await.post_form("pause").with("reason", "wrong price");

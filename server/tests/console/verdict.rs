@@ -35,13 +35,14 @@ async fn each_problem_is_named_for_its_own_topic_with_its_remedy() {
     page.assert_shows(&[], &["Not ready"]);
     kim.until_shows("tonight", "Ready All work").await.assert_shows(&["2027-02-14 00:03:20 KST"], &[]);
 
-    // Blocked work may be released before it is due.
+    // Blocked work is a doubt only if it must meet a target that was set.
     shop.api("POST triggers", json!({ "id": "cause{x}", "topic": "sms", "when": { "at": "2027-02-13T14:00:00Z" } }))
         .await;
     let blocked = json!({ "topic": "sms", "when": { "at": MIDNIGHT }, "dependsOn": ["cause{x}"] });
     shop.schedule("next{x}", 100, blocked).await;
-    let doubts = findings(&shop, "doubts").await;
-    assert!(doubts.len() == 1 && doubts[0].starts_with("default/sms RATE_LIMIT"), "{doubts:?}");
+    assert_eq!(findings(&shop, "doubts").await, ["default/sms BLOCKED 100"]);
+    shop.api("PUT topics/sms/target", json!({ "target": "0s" })).await;
+    kim.until_shows("tonight", "Not judged").await.assert_shows(&["Ready All work", "100 triggers blocked"], &[]);
     shop.api("POST triggers/cause%7Bx%7D/cancel", json!({})).await;
     until(async || findings(&shop, "doubts").await.is_empty().then_some(())).await;
 
@@ -91,4 +92,18 @@ async fn gifts_and_sales_need_executors_for_the_work_that_they_will_create() {
     }
     // The notification of the reservation exists, and that of the sending will.
     assert!(problems.iter().any(|it| it.starts_with("default/notify.") && it.ends_with("PAUSED 2")), "{problems:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn work_that_fits_into_the_handlers_of_a_polling_worker_is_ready() {
+    let shop = Shop::start().await;
+    shop.schedule("night", 8, json!({ "topic": "sms", "when": { "at": MIDNIGHT } })).await;
+    for (handlers, readiness) in [(8, "READINESS_READY"), (7, "READINESS_UNCERTAIN")] {
+        let poll = json!({ "executor": "worker", "topics": ["sms"], "max": 1, "handlers": handlers });
+        until(async || {
+            shop.api("POST work/poll", poll.clone()).await;
+            (shop.api("GET verdict", Value::Null).await["readiness"] == readiness).then_some(())
+        })
+        .await;
+    }
 }

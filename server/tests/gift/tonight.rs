@@ -151,9 +151,9 @@ async fn lateness_counts_from_the_target_and_not_for_a_pause() {
     for topic in ["plain", "notify.sms", "payment.refund", "set"] {
         schedule(topic).await;
     }
-    world.advance(100).await;
+    world.advance(400).await;
     for (topic, past) in
-        [("plain", Some(99)), ("notify.sms", Some(40)), ("payment.refund", None), ("set", Some(10)), ("held", None)]
+        [("plain", Some(100)), ("notify.sms", Some(340)), ("payment.refund", None), ("set", Some(310)), ("held", None)]
     {
         let found = backlog(&world, topic).await;
         assert_eq!((found.waiting, found.past_target.map(|by| by.seconds)), (1, past), "{topic}");

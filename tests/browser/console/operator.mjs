@@ -18,7 +18,7 @@ await check('the verdict names a missing executor and a rate that is too low', a
   await inspect(page, 'en-not-ready');
   await link(page, 'Change rate').click();
   await page.getByLabel('Triggers a second').fill('0');
-  await button(page, 'Set rate').click();
+  await button(page, 'Save').click();
   await shows(page, '#notice', 'no rate limit');
   // No executor has shown its speed yet, so doubts remain.
   await until('the verdict', async () => (await work('coupon.issue')) === 0 && /^Uncertain/.test(await page.innerText('#verdict')));
@@ -81,7 +81,7 @@ await check('a cancellation that comes after midnight leads to a skip', async ()
   await shows(page, '#pauses', 'too late');
   await page.goto(urlOf('bulk?topic=late.send&action=cancel'));
   await shows(page, '#result', 'already fired');
-  await link(page, 'Skip').click();
+  await page.goto(urlOf('bulk?topic=late.send&action=skip'));
   await page.getByLabel('Reason').fill('wrong coupon');
   await button(page, 'Skip 3 triggers').click();
   await shows(page, '#notice', 'Skipped 3 triggers.');

@@ -40,10 +40,25 @@ impl Finding {
 }
 
 /// Returns the verdict on all namespaces, and the state of their work. Instead of a verdict, it may return the reason
-/// why there is none.
-pub async fn of_cluster(client: &Client) -> (Result<GetVerdictResponse, String>, Vec<Finding>) {
+/// why there is none. With `is_brief`, the two do not repeat each other.
+pub async fn of_cluster(client: &Client, is_brief: bool) -> (Result<GetVerdictResponse, String>, Vec<Finding>) {
     let client = client.with_policy(Policy { total: WITHIN, attempt: WITHIN, ..client.policy() });
-    let (verdict, findings) = tokio::join!(client.send(GetVerdictRequest { namespace: "*".into() }), states(&client));
+    let (mut verdict, backlog) = tokio::join!(
+        client.send(GetVerdictRequest { namespace: "*".into() }),
+        client.send(ListBacklogRequest { namespace: "*".into(), ..Default::default() })
+    );
+    let problems = match &mut verdict {
+        Ok(verdict) if is_brief => &mut verdict.problems,
+        _ => &mut Vec::new(),
+    };
+    let findings = match backlog {
+        Ok(backlog) => states(&client, &backlog, problems).await,
+        // Release 0.1.0 reports no backlog.
+        Err(error) if pause::is_too_new(&error) => Vec::new(),
+        Err(error) => vec![note(format!("the state of the work is unknown: {error}"))],
+    };
+    // The state of a pause also has its author and its reason, so it replaces the problem.
+    problems.retain(|it| it.kind() != FindingKind::Paused || findings.iter().all(|state| state.command != remedy(it)));
     let reason = |error| if pause::is_too_new(&error) { "this release has none".into() } else { error.to_string() };
     (verdict.map_err(reason), findings)
 }
@@ -72,6 +87,7 @@ pub fn of_verdict(verdict: Result<GetVerdictResponse, String>) -> Vec<Finding> {
     let problems =
         verdict.problems.iter().map(|it| Finding { text: format!("problem: {}", it.text), command: remedy(it) });
     let doubts = verdict.doubts.iter().map(|it| note(format!("doubt: {}", it.text)));
+    let unjudged = verdict.unjudged.iter().map(|it| note(format!("not judged: {}", it.text)));
     let peaks = verdict.peaks.iter().map(|peak| {
         let finish = match (peak.finish, peak.not_before) {
             (Some(at), _) => format!("should finish by {}", show(at, true)),
@@ -84,7 +100,13 @@ pub fn of_verdict(verdict: Result<GetVerdictResponse, String>) -> Vec<Finding> {
             show(start.unwrap_or_default(), false)
         ))
     });
-    [note(format!("the next 24 hours: {readiness}"))].into_iter().chain(problems).chain(doubts).chain(peaks).collect()
+    [note(format!("the next 24 hours: {readiness}"))]
+        .into_iter()
+        .chain(problems)
+        .chain(doubts)
+        .chain(unjudged)
+        .chain(peaks)
+        .collect()
 }
 
 fn remedy(problem: &v1::Finding) -> String {
@@ -94,19 +116,16 @@ fn remedy(problem: &v1::Finding) -> String {
         FindingKind::NoExecutor | FindingKind::SlowExecutors => executor_command(namespace, topic),
         FindingKind::RateLimit => format!("bosingak -n {namespace} topic update {topic} --rate N"),
         FindingKind::ConcurrencyLimit => format!("bosingak -n {namespace} topic update {topic} --max-concurrency N"),
-        FindingKind::Failing => format!("bosingak -n {namespace} dead-letter list --topic {topic}"),
+        FindingKind::Failing | FindingKind::DeadLetter => {
+            format!("bosingak -n {namespace} dead-letter list --topic {topic}")
+        }
         FindingKind::Blocked => format!("bosingak -n {namespace} trigger list --topic {topic} --blocked"),
         _ => "bosingak cluster late".to_owned(),
     }
 }
 
-/// Describes the pauses, and the work that is due or has failed. A cluster of release 0.1.0 reports none.
-async fn states(client: &Client) -> Vec<Finding> {
-    let backlog = match client.send(ListBacklogRequest { namespace: "*".into(), ..Default::default() }).await {
-        Ok(backlog) => backlog,
-        Err(error) if pause::is_too_new(&error) => return Vec::new(),
-        Err(error) => return vec![note(format!("the state of the work is unknown: {error}"))],
-    };
+/// Describes the pauses, and the work that is due or has failed unless one of `problems` does.
+async fn states(client: &Client, backlog: &v1::ListBacklogResponse, problems: &[v1::Finding]) -> Vec<Finding> {
     // Report a namespace's pause once, even if it has no topics yet.
     let mut pauses: BTreeMap<String, (Pause, u64)> = BTreeMap::new();
     if !backlog.unconfirmed.contains(&0) {
@@ -124,23 +143,26 @@ async fn states(client: &Client) -> Vec<Finding> {
         text: format!("{waiting} due, {}", pause::describe(&pause)),
         command: pause::resume_command(&pause, "", ""),
     });
-    let mut findings: Vec<_> = paused.chain(backlog.topics.iter().flat_map(of_topic)).collect();
+    let mut findings: Vec<_> = paused.chain(backlog.topics.iter().flat_map(|it| of_topic(it, problems))).collect();
     if !backlog.unconfirmed.is_empty() {
         findings.push(note(format!("the backlog of partitions {:?} is not confirmed yet", backlog.unconfirmed)));
     }
     findings
 }
 
-fn of_topic(backlog: &TopicBacklog) -> Vec<Finding> {
+fn of_topic(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Finding> {
     let TopicBacklog { namespace, topic, waiting, retrying, refused, dead_lettered, .. } = backlog;
     let mut findings = Vec::new();
     let mut add =
         |text: String, command| findings.push(Finding { text: format!("{namespace}/{topic}: {text}"), command });
+    let has_problem =
+        |kind| problems.iter().any(|it| (&it.namespace, &it.topic, it.kind()) == (namespace, topic, kind));
     let error = cut(&backlog.last_error, 120);
     match (&backlog.pause, duration::of_proto(backlog.past_target)) {
         (Some(pause), _) if pause.namespace.is_empty() => {
             add(format!("{waiting} due, {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic))
         }
+        _ if has_problem(FindingKind::NoExecutor) || has_problem(FindingKind::Late) => {}
         (None, _) if *waiting > 0 && backlog.executors == 0 => {
             add(format!("{waiting} due, and no executor is connected"), executor_command(namespace, topic))
         }
@@ -156,7 +178,7 @@ fn of_topic(backlog: &TopicBacklog) -> Vec<Finding> {
             format!("bosingak -n {namespace} gift summary --due today"),
         );
     }
-    if *retrying > 0 {
+    if *retrying > 0 && !has_problem(FindingKind::Failing) {
         add(
             format!("{retrying} failed or were postponed, and will run again: {error}"),
             format!("bosingak -n {namespace} trigger list --topic {topic} --state fired"),

@@ -14,7 +14,7 @@ use crate::dispatcher::{Dispatcher, Sessions, TopicState};
 use crate::lane::{Position, TopicId};
 use crate::planted::{self, Bug};
 use crate::store::StoreError;
-use crate::time::{Delay, Now, Uptime};
+use crate::time::{Delay, Now, Timestamp, Uptime};
 
 /// Upper bound on the size of a delivery, excluding its row.
 const DELIVERY_BYTES: usize = 512;
@@ -190,18 +190,20 @@ impl Dispatcher {
         // A row that was snoozed or taken back keeps its attempt number.
         let is_first_attempt = row.attempt == 1 && !lane.id.class().is_retry();
         let is_late = is_first_attempt && self.lateness.is_late(overdue);
-        if is_late {
+        let is_counted = |before: Timestamp| self.lateness.is_late(before.since(row.position.due));
+        let is_newly_late = is_late && !lane.delivered_before(row.position).is_some_and(is_counted);
+        let late_cause = is_newly_late.then(|| {
             let mostly_paused = topic.resumed.since(row.fired.time) > present.since(topic.resumed);
             let waited = if mostly_paused { Some(Cause::Paused) } else { lane.cause };
-            self.lateness.late_delivery(&topic.info, &row, present, lane.behind, waited);
-        }
+            self.lateness.late_delivery(&topic.info, &row, present, lane.behind, waited)
+        });
         if is_first_attempt && row.is_too_late(overdue) {
             progress.too_late.push((place, row));
             return Some(());
         }
         let session = topic.shards.members()[member].session;
         let delivery = self.lease_row(topic, place, row, session, is_late, now.up)?;
-        self.enqueue(session, delivery, &mut progress.rooms[member], now.up, actions)
+        self.enqueue(session, Delivery { late_cause, ..delivery }, &mut progress.rooms[member], now.up, actions)
     }
 
     /// Leases a row to an executor, and returns its delivery. Returns `None` if the session is closed.
@@ -221,6 +223,8 @@ impl Dispatcher {
         let open = self.sessions.get(&session)?;
         let mut held = held(topic, place, &row, token, &open.executor, session, open.poll, deadline);
         (held.late, held.instance, held.started, held.length) = (is_late, open.instance, now, lease);
+        let is_offer = open.accepts_offers && (row.is_last_attempt(&topic.info) || row.runs_alone(&topic.info));
+        held.is_offer = is_offer;
         topic.lanes[place].hold(row.position);
         topic.begins(&held);
         self.leases.insert(held);
@@ -229,8 +233,23 @@ impl Dispatcher {
         // so only the token of its report can show that.
         let is_inherited = !lane.id.class().is_retry() && row.position.generation.index() < self.term.first_index;
         let first = lane.is_first_delivery(row.position) && !is_inherited;
-        let in_doubt = is_inherited || lane.taken_back(row.position) == Some(TakenBack::InDoubt);
-        Some(Delivery { topic: topic.info.clone(), lane: lane.id, row, token, lease, waited, first, in_doubt })
+        let in_doubt_from_this_term = lane.taken_back(row.position) == Some(TakenBack::InDoubt);
+        let in_doubt = is_inherited || in_doubt_from_this_term;
+        let delivered_before = lane.delivered_before(row.position);
+        Some(Delivery {
+            topic: topic.info.clone(),
+            lane: lane.id,
+            row,
+            token,
+            lease,
+            waited,
+            first,
+            in_doubt,
+            in_doubt_from_this_term,
+            is_offer,
+            delivered_before,
+            late_cause: None,
+        })
     }
 
     /// Charges a delivery to the executor's credit and `room`, and puts it into the outbox, which is sent when full.
@@ -363,6 +382,7 @@ fn held(
         poll,
         instance: 0,
         is_displaced: false,
+        is_offer: false,
         length: Delay::ZERO,
         started: Uptime::MAX,
         deadline,

@@ -3,6 +3,7 @@
 use super::*;
 use crate::validate::{RESERVED_NAMESPACE, Violations};
 
+const SELLER_CHARS_MAX: usize = 60;
 const NETWORKS_SHAPE: &str = "addresses and networks such as \"10.0.0.0/8\"";
 
 impl Config {
@@ -125,6 +126,7 @@ impl Config {
             )?,
             console_enabled: values.is_true("console.enabled")?,
             console_commerce: values.is_true("console.commerce")?,
+            seller_name: seller_name(values)?,
             waiting_room: WaitingRoomConfig::check(values)?,
             wallet_enabled: values.is_true("wallet.enabled")?,
             // Members call each other at least once per election timeout. None can know a port that is chosen anew.
@@ -147,6 +149,10 @@ impl Config {
             canary_interval: Some(canary_interval).filter(|interval| !interval.is_zero()),
             alerts_namespace: alerts_namespace(values)?,
             late_bound: values.duration("late.bound")?,
+            default_target: match values.is_default("late.bound") {
+                true => Duration::from_secs(300),
+                false => values.duration("late.bound")?,
+            },
             shutdown_grace: values.duration("shutdown.grace")?,
             log_json: values.text("log.format")? == "json",
             log_filter: values.text("log.filter")?,
@@ -234,4 +240,13 @@ fn member(text: &str) -> Option<raft::Member> {
         (!host.is_empty() && port.parse::<u16>().is_ok()).then(|| address.to_owned())
     };
     Some(raft::Member { node, endpoint: checked(endpoint.trim())?, peer_endpoint: checked(peer_endpoint.trim())? })
+}
+
+fn seller_name(values: &Values) -> Result<String, Error> {
+    let key = if values.text("seller.name")?.trim().is_empty() { "waiting_room.seller" } else { "seller.name" };
+    let name = values.text(key)?.trim().to_owned();
+    if name.chars().count() > SELLER_CHARS_MAX || name.contains(char::is_control) {
+        return Err(values.refuse(key, format!("one line of up to {SELLER_CHARS_MAX} characters")));
+    }
+    Ok(name)
 }

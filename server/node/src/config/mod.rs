@@ -144,6 +144,8 @@ pub struct Config {
     pub allowed_origins: Vec<String>,
     pub console_enabled: bool,
     pub console_commerce: bool,
+    /// `seller.name`; empty if it is unset.
+    pub seller_name: String,
     /// `waiting_room.*`.
     pub waiting_room: WaitingRoomConfig,
     pub wallet_enabled: bool,
@@ -180,6 +182,8 @@ pub struct Config {
     pub canary_interval: Option<Duration>,
     pub alerts_namespace: Option<String>,
     pub late_bound: Duration,
+    /// How long a topic without a target may wait for its executors: five minutes, or `late.bound` if that is set.
+    pub default_target: Duration,
     pub shutdown_grace: Duration,
     /// `log.format` is "json".
     pub log_json: bool,

@@ -421,6 +421,13 @@ pub const OPTIONS: &[Opt] = &[
         default: "true",
     },
     Opt {
+        key: "seller.name",
+        meaning: "Name of your shop, at most 60 characters. Customers read it in messages, on gift pages and in the \
+                  waiting room. Give all nodes the same name. If empty, they see no name.",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
         key: "waiting_room.return_urls",
         meaning: "Addresses to which the waiting room at /wait/ may send admitted users, such as \
                   \"https://tickets.example.com/buy\". Each also allows the paths below it. The first is the default. \
@@ -430,7 +437,7 @@ pub const OPTIONS: &[Opt] = &[
     },
     Opt {
         key: "waiting_room.seller",
-        meaning: "Name at the top of the waiting room, at most 60 characters. If empty, the page shows no name.",
+        meaning: "Former name of seller.name. It applies if that is empty.",
         kind: Kind::Text,
         default: "",
     },
@@ -527,7 +534,7 @@ pub const OPTIONS: &[Opt] = &[
     Opt {
         key: "late.bound",
         meaning: "A trigger that is dispatched or completed more than this after its due time is counted as late, with \
-                  the cause.",
+                  the cause. If set, it also replaces the default target of five minutes.",
         kind: Kind::Duration(10, 3_600 * SECOND),
         default: "1s",
     },

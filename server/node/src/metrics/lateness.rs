@@ -26,7 +26,7 @@ impl Default for Lateness {
 impl Lateness {
     /// Counts triggers that were dispatched at `now`. Only first attempts count, because retries are late on purpose.
     pub fn add(&mut self, now: Timestamp, deliveries: &[Delivery]) {
-        for delivery in deliveries.iter().filter(|delivery| is_first(delivery)) {
+        for delivery in deliveries.iter().filter(|delivery| is_first(delivery) && delivery.delivered_before.is_none()) {
             let late_ms = now.since(delivery.row.position.due).as_millis();
             self.0[bucket(late_ms)] += 1;
         }

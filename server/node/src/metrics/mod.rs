@@ -227,10 +227,10 @@ pub fn delivered(now: Timestamp, deliveries: &[Delivery]) {
     let late = histogram!(LATENESS, "stage" => "dispatched");
     let mut again = 0;
     for delivery in deliveries {
-        if is_first(delivery) {
-            late.record(lateness(now, delivery.row.position.due));
-        } else {
+        if !is_first(delivery) {
             again += 1;
+        } else if delivery.delivered_before.is_none() {
+            late.record(lateness(now, delivery.row.position.due));
         }
     }
     if again > 0 {

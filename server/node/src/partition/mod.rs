@@ -63,6 +63,7 @@ struct Shared {
     /// The number of partitions in the cluster.
     partitions: u32,
     late_bound: Duration,
+    default_target: Duration,
     late: LateTriggers,
     activity: History,
     /// The latest sample of each other node's clock.
@@ -99,6 +100,7 @@ impl Partition {
             canary: Canary::new(config.canary_interval, clock.clone()),
             partitions: config.partitions,
             late_bound: config.late_bound,
+            default_target: config.default_target,
             late,
             activity,
             group,

@@ -157,6 +157,7 @@ impl Partition {
                 clock: clock.clone(),
                 proposer: self.0.proposer.clone(),
                 late_bound: self.0.late_bound,
+                default_target: self.0.default_target,
                 late: self.0.late.clone(),
                 activity: self.0.activity.clone(),
                 keyring: self.0.keyring.clone(),

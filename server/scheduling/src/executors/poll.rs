@@ -76,10 +76,17 @@ impl ExecutorHandler {
             topics,
             poll_id: message.poll_id,
             lost_polls: message.lost_poll_ids,
+            accepts_offers: message.accepts_offers,
             is_forwarded,
             failures: Failures::default(),
         };
-        let subscription = self.watches.subscribe(&self.node, &poller.namespace, &poller.topics, &poller.executor);
+        let subscription = self.watches.subscribe(
+            &self.node,
+            &poller.namespace,
+            &poller.topics,
+            &poller.executor,
+            message.handlers.min(DELIVERIES_MAX),
+        );
         let mut poll = LongPoll {
             poller,
             watch: subscription.watch.clone(),

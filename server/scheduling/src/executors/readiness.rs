@@ -34,6 +34,8 @@ pub(super) struct Worker {
     /// The time since its last poll ended, or 0 during a poll.
     #[prost(uint32, tag = "2")]
     pub idle_ms: u32,
+    #[prost(uint32, tag = "3")]
+    pub handlers: u32,
 }
 
 impl Query for AwaitReadiness {
@@ -48,7 +50,9 @@ impl Query for AwaitReadiness {
         for worker in &self.workers {
             let name = PollerName { namespace: namespace.clone(), executor: worker.executor.as_str().into() };
             let ago = Duration::from_millis(worker.idle_ms.into());
-            dispatcher.send(replica.number(), Event::Seen(name, Activity::Poll(topics.clone()), ago)).await?;
+            dispatcher
+                .send(replica.number(), Event::Seen(name, Activity::Poll(topics.clone(), worker.handlers), ago))
+                .await?;
         }
         let (reply, changed) = oneshot::channel();
         let waiter = Waiter { namespace, topics, known: decode(self.known), reply };

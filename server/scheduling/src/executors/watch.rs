@@ -56,6 +56,7 @@ pub(super) struct Watch {
 struct Presence {
     open_polls: usize,
     last_ended: Instant,
+    handlers: u32,
 }
 
 /// Keeps a watch running for the duration of one poll.
@@ -72,6 +73,7 @@ impl Watches {
         namespace: &Arc<str>,
         topics: &[Arc<str>],
         executor: &Arc<str>,
+        handlers: u32,
     ) -> Subscription {
         let mut key = (namespace.clone(), topics.to_vec());
         key.1.sort_unstable();
@@ -80,8 +82,14 @@ impl Watches {
         let running = watches.get(&key).cloned();
         let starts = running.is_none() && watches.len() < WATCHES_MAX;
         let watch = running.unwrap_or_else(|| Arc::new(Watch::new(key, node.partitions().len())));
-        let new = Presence { open_polls: 0, last_ended: Instant::now() };
-        watch.workers.lock().entry(executor.clone()).or_insert(new).open_polls += 1;
+        let new = Presence { open_polls: 0, last_ended: Instant::now(), handlers };
+        watch
+            .workers
+            .lock()
+            .entry(executor.clone())
+            .and_modify(|it| it.handlers = handlers)
+            .or_insert(new)
+            .open_polls += 1;
         if starts {
             watches.insert(watch.key.clone(), watch.clone());
             tokio::spawn(self.clone().run(node.clone(), watch.clone()));
@@ -180,7 +188,11 @@ impl Watch {
         let workers = self.workers.lock();
         let reported = workers.iter().take(REPORTED_MAX);
         reported
-            .map(|(name, it)| Worker { executor: name.to_string(), idle_ms: it.idle().as_millis() as u32 })
+            .map(|(name, it)| Worker {
+                executor: name.to_string(),
+                idle_ms: it.idle().as_millis() as u32,
+                handlers: it.handlers,
+            })
             .collect()
     }
 }

@@ -235,7 +235,7 @@ impl TopicHandler {
         topic.unconfirmed.clone_from(&totals.unconfirmed);
         let within = self.paused_namespace(namespace)?.filter(|_| record::pauses_with_namespace(name));
         topic.pause = pause::of_topic(&settings, within);
-        topic.target = Some(wire::delay(targets::of(name, &settings, self.node.config().late_bound)));
+        topic.target = Some(wire::delay(targets::of(name, &settings, self.node.config().default_target)));
         Ok(topic)
     }
 }

@@ -49,8 +49,6 @@ pub(super) struct Load {
     pub pause: Option<Pause>,
     /// In order.
     pub cells: Vec<Cell>,
-    /// The cells together with the blocked work that is not due yet, in order. Empty if there is no such work.
-    pub with_blocked: Vec<Cell>,
     /// The part of the cells that never waits together with the rest: a series may skip or replace an occurrence while
     /// the previous one has not ended.
     pub repeats: u64,
@@ -64,30 +62,22 @@ pub(super) struct Load {
     pub waiting: u64,
     pub waiting_ms: u64,
     pub blocked: u64,
-    pub blocked_ms: u64,
+    pub failed: u64,
+    pub blocking: u64,
     /// The numbers of partitions with work in which the topic has an executor, and has none.
     pub served: usize,
     pub unserved: usize,
-    /// The connected executors, each with the deliveries that it accepts at once in those partitions.
-    pub executors: BTreeMap<String, u64>,
+    /// The connected executors, each with its handlers.
+    pub executors: BTreeMap<String, u32>,
+    /// The deliveries that they accept at once in those partitions.
+    pub credit: u64,
     pub recent: Recent,
-}
-
-impl Load {
-    pub fn count(&self) -> u64 {
-        self.cells.iter().map(Cell::count).sum()
-    }
-
-    /// Returns the work of the worst case, in which blocked triggers are released before they are due.
-    pub fn possible(&self) -> &[Cell] {
-        if self.with_blocked.is_empty() { &self.cells } else { &self.with_blocked }
-    }
 }
 
 /// Combines the evidence. `dates` returns the timestamps at which a series of a namespace runs in the next 24 hours.
 pub(super) fn night(
     Evidence { now, parts, mut recent, is_partial }: Evidence,
-    late_bound: Duration,
+    default_target: Duration,
     mut dates: impl FnMut(&str, &Series) -> Option<Vec<u64>>,
 ) -> Night {
     let is_unknown = |number: &usize| parts[*number].as_ref().is_none_or(|part| part.is_new);
@@ -122,11 +112,7 @@ pub(super) fn night(
             }
             is_same
         });
-        if !load.with_blocked.is_empty() {
-            load.with_blocked.extend(&load.cells);
-            load.with_blocked.sort_by_key(|cell| (cell.from, cell.to));
-        }
-        load.target_ms = targets::of(&name.1, &load.settings, late_bound).as_millis();
+        load.target_ms = targets::of(&name.1, &load.settings, default_target).as_millis();
         load.follows_gifts = followers.contains(&name);
         load.recent = recent.remove(&name).unwrap_or_default();
         loads.insert(name, load);
@@ -138,28 +124,32 @@ pub(super) fn night(
 fn sum(parts: Vec<TopicPart>) -> (Load, Vec<Alike>) {
     let newest = parts.iter().max_by_key(|part| part.version);
     let mut load = Load { settings: newest.map(|part| part.settings.clone()).unwrap_or_default(), ..Load::default() };
-    let (mut series, mut classes) = (BTreeMap::<Vec<u8>, Alike>::new(), BTreeSet::new());
+    let mut series = BTreeMap::<Vec<u8>, Alike>::new();
+    let mut classes = 0_u32;
     for mut part in parts {
         if !part.cells.is_empty() || !part.series.is_empty() || part.blocked + part.running > 0 {
             *(if part.is_served { &mut load.served } else { &mut load.unserved }) += 1;
-            for (name, slots) in part.executors {
-                *load.executors.entry(name).or_default() += u64::from(slots);
+            for (name, credit) in part.executors {
+                load.credit += u64::from(credit);
+                load.executors.entry(name).or_insert(1);
             }
         }
+        load.executors.append(&mut part.handlers);
         load.pause = load.pause.or(part.pause);
         load.cells.append(&mut part.cells);
-        load.with_blocked.append(&mut part.blocked_cells);
         load.running += part.running;
         (load.waiting, load.waiting_ms) = (load.waiting + part.waiting, load.waiting_ms.max(part.waiting_ms));
-        (load.blocked, load.blocked_ms) = (load.blocked + part.blocked, load.blocked_ms.max(part.blocked_ms));
-        classes.extend((0..u32::BITS).filter(|class| (part.classes >> class) & 1 == 1));
+        load.blocked += part.blocked;
+        load.failed += part.failed;
+        load.blocking += part.blocking;
+        classes |= part.classes;
         for alike in part.series {
-            classes.insert(alike.series.settings.template.priority);
+            classes |= 1 << alike.series.settings.template.priority;
             let add = |sum: &mut Alike| (sum.count, sum.owed) = (sum.count + alike.count, sum.owed + alike.owed);
             series.entry(alike.series.encode_to_vec()).and_modify(add).or_insert(alike);
         }
     }
-    load.is_mixed = classes.len() > 1;
+    load.is_mixed = classes.count_ones() > 1;
     (load, series.into_values().collect())
 }
 

@@ -74,7 +74,7 @@ async fn of(node: &Node, namespace: &str, call: Call) -> Result<v1::GetVerdictRe
                 |rows: &dyn Read| Ok(crate::series::coming::dates(rows, node.zones(), (namespace, series), span));
             calendars.as_ref()?.read_local(read).ok()?
         };
-        model::judge(&load::night(evidence, node.config().late_bound, dates))
+        model::judge(&load::night(evidence, node.config().default_target, dates))
     };
     tokio::task::spawn_blocking(judge).await.map_err(|error| Error::Internal(error.to_string()))
 }

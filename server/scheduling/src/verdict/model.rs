@@ -1,9 +1,7 @@
 //! Judges the load of each topic, and predicts when its peaks finish. This module is pure.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
-use domain::triggers::GIFT_SEND;
 use node::wire;
 use proto::v1::{Finding, FindingKind as Kind, GetVerdictResponse, Peak, Readiness};
 use scheduler::time::{Delay, Timestamp};
@@ -25,12 +23,8 @@ const ATTEMPTS_MIN: u64 = 3;
 const FAILING_ONE_IN: u64 = 10;
 /// A worker may pause this long between two polls.
 const POLL_PAUSE_MS: u64 = 600_000;
-/// An executor announces this much credit for each of its handlers, and returns the work that it cannot start soon.
-pub(super) const CREDIT_PER_HANDLER: u32 = 4;
 /// Work waits this long for a busy executor before another one gets it.
 const STALL_MS: f64 = 1_000.0;
-/// Work that is blocked this far past its due time is a doubt, and then a problem.
-const BLOCKED_MS: [u64; 2] = [60_000, 86_400_000];
 /// The number of triggers in a minute from which they can be a peak.
 const PEAK_MIN: u64 = 10;
 const PEAKS_MAX: usize = 10;
@@ -45,11 +39,22 @@ pub(super) fn judge(night: &Night) -> GetVerdictResponse {
     let mut verdict =
         GetVerdictResponse { as_of: moment(night.now), until: moment(night.now + AHEAD_MS), ..Default::default() };
     let topics: Vec<_> = night.loads.iter().map(|(name, load)| Judged::new(night, name, load)).collect();
-    let crowded = crowded(&topics, night.now);
-    for (topic, crowded) in topics.iter().zip(crowded) {
-        for (is_sure, mut finding) in topic.findings(crowded) {
-            finding.text = text::of(&finding, is_sure);
-            if is_sure { &mut verdict.problems } else { &mut verdict.doubts }.push(finding);
+    for group in groups(&topics) {
+        for (topic, crowded) in group.iter().zip(crowded(&group, night.now)) {
+            for (is_sure, mut finding) in topic.findings(crowded) {
+                finding.text = text::of(&finding, is_sure);
+                match finding.kind() {
+                    _ if is_sure => verdict.problems.push(finding),
+                    Kind::Blocked if topic.load.settings.target_ms == 0 => verdict.unjudged.push(finding),
+                    _ => verdict.doubts.push(finding),
+                }
+            }
+            // The notifications of gifts only repeat the peak of the gifts.
+            if !topic.load.follows_gifts {
+                let mut bursts = topic.bursts();
+                bursts.sort_by_key(|(_, count, _)| Reverse(*count));
+                verdict.peaks.extend(bursts.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|it| topic.peak(it, &group)));
+            }
         }
     }
     if !night.unknown.is_empty() || night.is_partial {
@@ -59,14 +64,8 @@ pub(super) fn judge(night: &Night) -> GetVerdictResponse {
     for findings in [&mut verdict.problems, &mut verdict.doubts] {
         findings.sort_by_key(|finding| finding.at.map(|at| at.seconds));
     }
-    let mut bursts = Vec::new();
-    for topic in &topics {
-        let mut own = topic.bursts();
-        own.sort_by_key(|(_, count, _)| Reverse(*count));
-        bursts.extend(own.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|burst| (topic, burst)));
-    }
-    bursts.sort_by_key(|(_, (_, count, _))| Reverse(*count));
-    verdict.peaks = bursts.into_iter().take(PEAKS_MAX).map(|(topic, burst)| topic.peak(burst, &topics)).collect();
+    verdict.peaks.sort_by_key(|peak| Reverse(peak.count));
+    verdict.peaks.truncate(PEAKS_MAX);
     verdict.peaks.sort_by_key(|peak| peak.start.map(|at| at.seconds));
     verdict.set_readiness(match (verdict.problems.is_empty(), verdict.doubts.is_empty()) {
         (false, _) => Readiness::NotReady,
@@ -84,7 +83,7 @@ struct Judged<'a> {
     count: u64,
     /// The mean time from dispatch to outcome.
     run_ms: Option<f64>,
-    /// The triggers per second that its executors have been seen to do.
+    /// The triggers per second that its executors are expected to do.
     shown: Option<f64>,
     /// Everything that is known to limit its triggers per second, slowest first.
     limits: Vec<(Kind, f64)>,
@@ -92,27 +91,25 @@ struct Judged<'a> {
 
 impl<'a> Judged<'a> {
     fn new(night: &'a Night, name: &'a Name, load: &'a Load) -> Self {
-        let (recent, settings, connected) = (&load.recent, &load.settings, load.executors.len() as f64);
+        let Load { recent, settings, .. } = load;
         let run_ms = (recent.ended > 0).then(|| recent.run_ms as f64 / recent.ended as f64);
-        let speed = recent.speed.filter(|speed| speed.per_second > 0.0);
-        let left = |before: u32| if before == 0 || connected == 0.0 { 1.0 } else { connected / f64::from(before) };
-        // Sparse work shows the speed of one handler. Under a rate limit, only the measured speed counts.
-        let one_handler = run_ms.filter(|_| settings.rate_per_second_total == 0).map(|ms| 1e3 / (ms + TURNAROUND_MS));
-        let shown = speed.map(|speed| {
-            let least = one_handler.filter(|_| !speed.is_limit).unwrap_or(0.0);
-            least.max(speed.per_second * left(speed.executors).min(1.0))
+        let handlers = load.executors.values().sum::<u32>().max(1);
+        // A measured speed holds only for the handlers that showed it: fewer are slower, and more lift its limit.
+        let limit = recent.speed.filter(|speed| speed.is_limit && handlers <= speed.handlers && !night.is_partial);
+        let shown = recent.speed.zip(run_ms).map(|(speed, run_ms)| {
+            let measured = speed.per_second * f64::from(handlers) / f64::from(speed.handlers.max(handlers));
+            if limit.is_some() { measured } else { measured.max(f64::from(handlers) * 1e3 / (run_ms + TURNAROUND_MS)) }
         });
-        let is_limit = speed.is_some_and(|speed| speed.is_limit && left(speed.executors) <= 1.0) && !night.is_partial;
         let concurrency = run_ms.filter(|ms| *ms > 0.0 && recent.ended >= ATTEMPTS_MIN);
         let mut limits = vec![
             (Kind::RateLimit, f64::from(settings.rate_per_second_total)),
             (Kind::ConcurrencyLimit, concurrency.map_or(0.0, |ms| f64::from(settings.concurrency_total) * 1e3 / ms)),
             // The executors that are gone may have been the slow ones.
-            (Kind::SlowExecutors, speed.filter(|_| is_limit).map_or(0.0, |speed| speed.per_second)),
+            (Kind::SlowExecutors, limit.map_or(0.0, |speed| speed.per_second)),
         ];
         limits.retain(|(_, per_second)| *per_second > 0.0);
         limits.sort_by(|one, other| one.1.total_cmp(&other.1));
-        Judged { night, name, load, count: load.count(), run_ms, shown, limits }
+        Judged { night, name, load, count: load.cells.iter().map(Cell::count).sum(), run_ms, shown, limits }
     }
 
     /// Returns the reason why none of its work is dispatched.
@@ -127,19 +124,9 @@ impl<'a> Judged<'a> {
         (kind != Kind::SlowExecutors && self.shown? >= KEPT_UP * per_second).then_some(per_second)
     }
 
-    /// Returns the number of deliveries that find a free handler, wherever their partitions and shards send them.
-    fn slots(&self) -> f64 {
-        let smallest = self.load.executors.values().min().copied().unwrap_or(0);
-        // Each partition has an equal share of the credit, which is rounded up.
-        let share = smallest / self.load.served.max(1) as u64;
-        let handlers = share.saturating_sub(1) * self.night.partitions as u64 / u64::from(CREDIT_PER_HANDLER) + 1;
-        (smallest / self.load.served.clamp(1, 2) as u64).clamp(1, handlers) as f64
-    }
-
     fn flow(&self, gate: Gate, running: u64) -> Flow<'a> {
-        let cells = self.load.possible();
-        let most = cells.iter().map(Cell::count).sum::<u64>() - self.load.repeats + running;
-        Flow { cells, gate, target_ms: self.load.target_ms, running, most }
+        let most = self.count - self.load.repeats + running;
+        Flow { cells: &self.load.cells, gate, target_ms: self.load.target_ms, running, most }
     }
 
     fn slow_run_ms(&self) -> f64 {
@@ -150,19 +137,16 @@ impl<'a> Judged<'a> {
     fn findings(&self, crowded: Option<Missed>) -> Vec<(bool, Finding)> {
         let (load, now, mut found) = (self.load, self.night.now, Vec::new());
         let has_sure_work = load.cells.iter().any(|cell| cell.sure > 0);
-        let all = |kind, count| Finding {
-            at: moment(load.cells.first().map_or(now, |it| it.from)),
-            ..self.finding(kind, count)
-        };
-        if load.pause.is_some() && self.count + load.blocked > 0 {
-            let paused = Finding { pause: load.pause.clone(), ..all(Kind::Paused, self.count + load.blocked) };
-            found.push((has_sure_work, paused));
+        let expected = self.count + load.blocked;
+        let all =
+            |kind| Finding { at: moment(load.cells.first().map_or(now, |it| it.from)), ..self.finding(kind, expected) };
+        if load.pause.is_some() && expected > 0 {
+            found.push((has_sure_work, Finding { pause: load.pause.clone(), ..all(Kind::Paused) }));
         }
         let is_between_polls = load.executors.is_empty() && load.running == 0 && load.target_ms < POLL_PAUSE_MS;
         let is_connecting = self.stopped_by() != Some(Kind::NoExecutor) && !self.night.unknown.is_empty();
-        if self.count + load.blocked > 0 && (load.unserved > 0 || is_between_polls) && !is_connecting {
-            let count = if self.count > 0 { self.count } else { load.blocked };
-            found.push((has_sure_work && load.served == 0, all(Kind::NoExecutor, count)));
+        if expected > 0 && (load.unserved > 0 || is_between_polls) && !is_connecting {
+            found.push((has_sure_work && load.served == 0, all(Kind::NoExecutor)));
         }
         if let Some(finding) = self.sure_delay() {
             found.push((true, finding));
@@ -177,14 +161,17 @@ impl<'a> Judged<'a> {
         }
 
         let (failed, completed) = (load.recent.failed, load.recent.completed);
-        if failed > completed || (failed >= ATTEMPTS_MIN && failed * FAILING_ONE_IN >= failed + completed) {
+        let are_many = failed > completed || (failed >= ATTEMPTS_MIN && failed * FAILING_ONE_IN >= failed + completed);
+        // Failures are over when their triggers have ended, unless more work comes and none has succeeded.
+        if are_many && (load.failed > 0 || (completed == 0 && expected > 0)) {
             let failing = Finding { error: load.recent.error.clone(), ..self.finding(Kind::Failing, failed) };
             found.push((failed > completed && failed >= ATTEMPTS_MIN, failing));
         }
-        if load.blocked_ms > BLOCKED_MS[0].max(load.target_ms) {
-            let (at, late_by) = (moment(now.saturating_sub(load.blocked_ms)), length(load.blocked_ms as f64));
-            let blocked = Finding { at, late_by, ..self.finding(Kind::Blocked, load.blocked) };
-            found.push((load.blocked_ms >= BLOCKED_MS[1], blocked));
+        if load.blocking > 0 {
+            found.push((true, self.finding(Kind::DeadLetter, load.blocking)));
+        }
+        if load.blocked > 0 {
+            found.push((false, self.finding(Kind::Blocked, load.blocked)));
         }
         if load.lacks_dates {
             found.push((false, self.finding(Kind::Unavailable, 0)));
@@ -201,7 +188,7 @@ impl<'a> Judged<'a> {
                 Kind::RateLimit => (per_second / 10.0 + self.night.partitions as f64, 1.0),
                 Kind::ConcurrencyLimit => (load.settings.concurrency_total.into(), MARGIN),
                 // Executors also take work in advance.
-                _ => (load.executors.values().sum::<u64>() as f64 + per_second, MARGIN),
+                _ => (load.credit as f64 + per_second, MARGIN),
             };
             let gate = Gate { slots, cost_ms: 1e3 / per_second / margin, run_ms: 0.0 };
             Some((kind, queue::at_best(&load.cells, gate, self.night.now, load.target_ms)?))
@@ -278,13 +265,9 @@ impl<'a> Judged<'a> {
         peaks
     }
 
-    /// Describes a peak. Other topics of its executors may delay it.
-    fn peak(&self, (start, count, [earliest, latest]): Burst, topics: &[Judged<'_>]) -> Peak {
-        let shares_executor = |other: &&Judged<'_>| {
-            let is_neighbour = other.name.0 == self.name.0 && other.name != self.name && other.stopped_by().is_none();
-            is_neighbour && other.load.executors.keys().any(|name| self.load.executors.contains_key(name))
-        };
-        let delay_ms = |other: &Judged<'_>| {
+    /// Describes a peak. The other topics of its group may delay it.
+    fn peak(&self, (start, count, [earliest, latest]): Burst, group: &[&Judged<'_>]) -> Peak {
+        let delay_ms = |other: &&Judged<'_>| {
             let cost_ms = other.shown.map_or(UNKNOWN_MS, |shown| 1e3 / shown);
             let (mut free, mut during_ms) = (0.0, 0.0);
             for cell in &other.load.cells {
@@ -298,16 +281,12 @@ impl<'a> Judged<'a> {
             }
             during_ms
         };
-        let doubt_ms = latest - earliest + topics.iter().filter(shares_executor).map(delay_ms).sum::<f64>();
+        let doubt_ms =
+            latest - earliest + group.iter().filter(|other| other.name != self.name).map(delay_ms).sum::<f64>();
         let allowed_ms = FINISH_WITHIN_MS.max((earliest - start.max(self.night.now) as f64) * (MARGIN - 1.0));
         let is_incomplete = !self.night.unknown.is_empty() || self.load.lacks_dates;
         let obstacle = self.stopped_by().or(is_incomplete.then_some(Kind::Unavailable));
-        let cause = self.cause(start, topics);
-        let obstacle = obstacle.or(cause.as_ref().filter(|cause| cause.finish.is_none()).map(Peak::bound));
         let obstacle = obstacle.or((doubt_ms > allowed_ms).then_some(Kind::UnknownSpeed));
-        let caused_ms =
-            cause.and_then(|cause| cause.finish).map(|at| at.seconds as f64 * 1e3 + f64::from(at.nanos) / 1e6);
-        let latest = latest.max(caused_ms.unwrap_or(0.0));
         let limit = self.limits.first().map(|(kind, _)| *kind);
         let (namespace, topic) = self.name.clone();
         Peak {
@@ -320,62 +299,39 @@ impl<'a> Judged<'a> {
             not_before: obstacle.and(limit).and(moment(earliest as u64)),
         }
     }
-
-    /// Returns the peak of gifts that creates this topic's peak at `start`.
-    fn cause(&self, start: u64, topics: &[Judged<'_>]) -> Option<Peak> {
-        if !self.load.follows_gifts || self.name.1 == GIFT_SEND {
-            return None;
-        }
-        let gifts = topics.iter().find(|other| other.name.0 == self.name.0 && other.name.1 == GIFT_SEND)?;
-        let overlaps = |(from, _, [_, latest]): &Burst| *from < start + 60_000 && *latest >= start as f64;
-        Some(gifts.peak(gifts.bursts().into_iter().rfind(overlaps)?, topics))
-    }
 }
 
-/// Returns, for each topic, the work that its executors may delay. Topics that share an executor share its queue.
-fn crowded(topics: &[Judged<'_>], now: u64) -> Vec<Option<Missed>> {
-    // Each topic points to an earlier one of its group, or to itself.
-    let (mut groups, mut first) = (Vec::from_iter(0..topics.len()), BTreeMap::new());
-    let root = |groups: &[usize], mut place: usize| {
-        while groups[place] != place {
-            place = groups[place];
-        }
-        place
-    };
-    let has_work = |load: &Load| !load.possible().is_empty() || load.running > 0;
-    let active = || topics.iter().enumerate().filter(|(_, it)| it.stopped_by().is_none() && has_work(it.load));
-    for (place, topic) in active() {
-        for executor in topic.load.executors.keys() {
-            let other = *first.entry((&topic.name.0, executor)).or_insert(place);
-            let (one, other) = (root(&groups, place), root(&groups, other));
-            groups[one.max(other)] = one.min(other);
-        }
-    }
-    let mut members = BTreeMap::<usize, Vec<usize>>::new();
-    active().for_each(|(place, _)| members.entry(root(&groups, place)).or_default().push(place));
-
-    let mut missed = vec![None; topics.len()];
-    for mut group in members.into_values() {
-        // A topic that its limit holds back forms no queue at the executors, but occupies some of their slots.
-        let occupied = |place: &usize| topics[*place].held_to().map(|it| it * topics[*place].slow_run_ms() / 1e3);
-        let taken = group.iter().filter_map(occupied).map(f64::ceil).sum::<f64>();
-        let slots = group.iter().map(|place| topics[*place].slots()).fold(f64::MAX, f64::min);
-        let has_room = group.len() == 1 || taken < slots;
-        group.retain(|place| !has_room || occupied(place).is_none());
-        let left = if has_room && !group.is_empty() { slots - taken } else { slots };
-        let flow = |place: &usize| {
-            let topic = &topics[*place];
-            let cost_ms = topic.shown.map_or(UNKNOWN_MS, |shown| 1e3 / shown * MARGIN * slots / left);
-            let run_ms = topic.slow_run_ms() + if topic.load.executors.len() > 1 { STALL_MS } else { 0.0 };
-            topic.flow(Gate { slots: left, cost_ms, run_ms }, topic.load.running)
+/// Divides the topics into groups whose work shares executors, and so one queue.
+fn groups<'a>(topics: &'a [Judged<'a>]) -> Vec<Vec<&'a Judged<'a>>> {
+    let is_idle = |topic: &&Judged<'_>| topic.stopped_by().is_some() || topic.count + topic.load.running == 0;
+    let mut groups = Vec::<Vec<_>>::new();
+    for topic in topics.iter().filter(|topic| !is_idle(topic)) {
+        let shares_executor = |other: &&Judged<'_>| {
+            other.name.0 == topic.name.0 && other.load.executors.keys().any(|it| topic.load.executors.contains_key(it))
         };
-        let flows: Vec<_> = group.iter().map(flow).collect();
-        let is_in_order = matches!(group[..], [only] if !topics[only].load.is_mixed);
-        for (place, found) in group.iter().zip(queue::at_worst(&flows, is_in_order, now)) {
-            missed[*place] = found;
-        }
+        let joined =
+            groups.extract_if(.., |group| group.iter().any(shares_executor)).flatten().chain([topic]).collect();
+        groups.push(joined);
     }
-    missed
+    groups.extend(topics.iter().filter(is_idle).map(|topic| vec![topic]));
+    groups
+}
+
+/// Returns, for each topic of a group, the work that its executors may delay.
+fn crowded(group: &[&Judged<'_>], now: u64) -> Vec<Option<Missed>> {
+    // Shards may send all deliveries to the smallest executor.
+    let slots = f64::from(*group.iter().flat_map(|topic| topic.load.executors.values()).min().unwrap_or(&1));
+    // A topic that its limit holds back forms no queue at the executors, but occupies some of their slots.
+    let taken: f64 = group.iter().filter_map(|topic| Some((topic.held_to()? * topic.slow_run_ms() / 1e3).ceil())).sum();
+    let left = if taken < slots { slots - taken } else { slots };
+    let flows = group.iter().map(|topic| {
+        let cost_ms = topic.shown.map_or(UNKNOWN_MS, |shown| 1e3 / shown * MARGIN * slots / left);
+        let run_ms = topic.slow_run_ms() + if topic.load.executors.len() > 1 { STALL_MS } else { 0.0 };
+        let flow = topic.flow(Gate { slots: left, cost_ms, run_ms }, topic.load.running);
+        let is_held = topic.held_to().is_some() && (group.len() == 1 || taken < slots);
+        if is_held { Flow { cells: &[], running: 0, most: 0, ..flow } } else { flow }
+    });
+    queue::at_worst(&flows.collect::<Vec<_>>(), matches!(group, [only] if !only.load.is_mixed), now)
 }
 
 fn moment(ms: u64) -> Option<prost_types::Timestamp> {
@@ -394,18 +350,13 @@ mod tests {
 
     /// Returns a load of due times and counts, whose executor has four handlers and has run jobs of 40 ms.
     fn load(executor: &str, speed: Option<(f64, bool)>, dues: impl IntoIterator<Item = (u64, u64)>) -> Load {
-        let speed = speed.map(|(per_second, is_limit)| Speed {
-            per_second,
-            is_limit,
-            attempts: 10,
-            executors: 1,
-            at: Timestamp::MIN,
-        });
+        let speed = speed.map(|(per_second, is_limit)| Speed { per_second, is_limit, handlers: 4 });
         Load {
             target_ms: 1_000,
             cells: dues.into_iter().map(|(at, sure)| Cell { from: at, to: at, sure, more: 0 }).collect(),
             served: 1,
-            executors: [(executor.to_owned(), 16)].into(),
+            executors: [(executor.to_owned(), 4)].into(),
+            credit: 16,
             recent: speed.map_or_else(Recent::default, |_| Recent {
                 ended: 10,
                 run_ms: 400,
@@ -422,13 +373,13 @@ mod tests {
     }
 
     #[test]
-    fn sparse_work_shows_the_speed_of_one_handler() {
+    fn sparse_work_shows_the_speed_of_each_handler() {
         let readiness = |count, is_limit| {
             let dues = (1..=60).map(|second| (second * 1_000, count));
             verdict([("orders", load("w", Some((1.0, is_limit)), dues))]).readiness()
         };
-        assert_eq!(readiness(5, false), Readiness::Ready);
-        assert_eq!(readiness(50, false), Readiness::Uncertain);
+        assert_eq!(readiness(50, false), Readiness::Ready);
+        assert_eq!(readiness(100, false), Readiness::Uncertain);
         assert_eq!(readiness(5, true), Readiness::NotReady);
     }
 
@@ -452,15 +403,30 @@ mod tests {
 
     #[test]
     fn only_the_work_that_has_a_handler_needs_no_speed() {
-        for (partitions, share, handlers) in [(1, 16, 4), (4, 4, 4), (16, 1, 1), (16, 4, 13)] {
-            let readiness = |count| {
-                let executors = [("w".to_owned(), share * partitions as u64)].into();
-                let load = Load { served: partitions, executors, ..load("w", None, [(60_000, count)]) };
-                let loads = [(("shop".into(), "mail".into()), load)].into();
-                judge(&Night { now: 0, loads, partitions, unknown: Vec::new(), is_partial: false }).readiness()
-            };
-            assert_eq!([readiness(handlers), readiness(handlers + 1)], [Readiness::Ready, Readiness::Uncertain]);
-        }
+        let readiness = |count| verdict([("mail", load("w", None, [(60_000, count)]))]).readiness();
+        assert_eq!([4, 5].map(readiness), [Readiness::Ready, Readiness::Uncertain]);
+    }
+
+    #[test]
+    fn a_speed_holds_only_for_the_handlers_that_showed_it() {
+        let readiness = |handlers, count| {
+            let executors = [("w".to_owned(), handlers)].into();
+            let measured = load("w", Some((100.0, true)), [(60_000, count)]);
+            verdict([("mail", Load { target_ms: 60_000, executors, ..measured })]).readiness()
+        };
+        assert_eq!([readiness(4, 3_000), readiness(1, 3_000)], [Readiness::Ready, Readiness::Uncertain]);
+        assert_eq!([readiness(4, 9_000), readiness(16, 9_000)], [Readiness::NotReady, Readiness::Ready]);
+    }
+
+    #[test]
+    fn failures_are_over_when_their_triggers_have_completed() {
+        let readiness = |unresolved, completed| {
+            let recent = Recent { failed: 4, completed, ..Recent::default() };
+            verdict([("mail", Load { failed: unresolved, recent, ..load("w", None, [(60_000, 1)]) })]).readiness()
+        };
+        assert_eq!(readiness(1, 1), Readiness::NotReady);
+        assert_eq!(readiness(0, 2), Readiness::Ready);
+        assert_eq!(readiness(0, 0), Readiness::NotReady, "dropping the dead letters repairs nothing");
     }
 
     #[test]
@@ -478,13 +444,10 @@ mod tests {
     }
 
     #[test]
-    fn the_notifications_of_gifts_finish_after_the_gifts() {
-        let finishes = |speed| {
-            let news = Load { follows_gifts: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
-            let peaks = verdict([(GIFT_SEND, load("gifts", speed, [(60_000, 100)])), ("notify.sms", news)]).peaks;
-            peaks.iter().map(|peak| peak.finish).collect::<Vec<_>>()
-        };
-        assert_eq!(finishes(None), [None, None]);
-        assert_eq!(finishes(Some((2.0, true))), [moment(110_040), moment(110_080)]);
+    fn the_notifications_of_gifts_are_not_a_second_peak() {
+        let gifts = load("gifts", Some((2.0, true)), [(60_000, 100)]);
+        let news = Load { follows_gifts: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
+        let peaks = verdict([("gift.send", gifts), ("notify.sms", news)]).peaks;
+        assert_eq!(peaks.iter().map(|peak| peak.finish).collect::<Vec<_>>(), [moment(110_040)]);
     }
 }

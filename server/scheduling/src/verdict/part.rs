@@ -14,6 +14,7 @@ use node::validate::RESERVED;
 use proto::v1::Pause;
 use scheduler::command::TopicSettings;
 use scheduler::lane::{Class, LaneId, Position, TopicId};
+use scheduler::read::ListQuery;
 use scheduler::record::{EVERY_NAMESPACE, Topic};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
@@ -26,6 +27,8 @@ use crate::topics::{delivery, pause};
 
 /// The most slots of a partition whose rows are probed for more exact due times.
 const PROBES_MAX: usize = 64;
+/// The most dead letters of a topic that are read in a partition with blocked work.
+const DEAD_LETTERS_MAX: usize = 1_000;
 
 /// A namespace and the name of a topic.
 pub(super) type Name = (String, String);
@@ -80,6 +83,7 @@ pub(super) struct TopicPart {
     /// The blocked triggers that are due in the next 24 hours or before, and for how long the oldest has been due.
     #[prost(uint64, tag = "13")]
     pub blocked: u64,
+    /// Only nodes of release 0.4.0 read it.
     #[prost(uint64, tag = "14")]
     pub blocked_ms: u64,
     /// Also true for a worker between two polls.
@@ -88,9 +92,15 @@ pub(super) struct TopicPart {
     /// The connected executors, each with the number of deliveries that it accepts at once.
     #[prost(btree_map = "string, uint32", tag = "16")]
     pub executors: BTreeMap<String, u32>,
-    /// The blocked triggers that are not due yet. They may be released before they are.
-    #[prost(message, repeated, tag = "17")]
-    pub blocked_cells: Vec<Cell>,
+    /// The handlers of each executor. Field 17 is retired.
+    #[prost(btree_map = "string, uint32", tag = "18")]
+    pub handlers: BTreeMap<String, u32>,
+    /// The dead letters and the triggers that are being retried.
+    #[prost(uint64, tag = "19")]
+    pub failed: u64,
+    /// The dead letters that other triggers wait for.
+    #[prost(uint64, tag = "20")]
+    pub blocking: u64,
 }
 
 /// Triggers that are due from `from` up to and including `to`.
@@ -176,7 +186,14 @@ impl PartQuery {
         narrow(rows, dues, &mut stored)?;
 
         let mut found = BTreeMap::<Name, TopicPart>::new();
+        let has_blocked = stored.iter().any(|(_, part)| part.blocked > 0);
         for (topic, mut part) in stored {
+            if has_blocked && part.failed > 0 {
+                let all = ListQuery::of_dead_letters(&topic.namespace);
+                let query = ListQuery { topic: Some(topic.name.clone()), limit: DEAD_LETTERS_MAX, ..all };
+                part.blocking =
+                    read::list(rows, &query, None)?.items.iter().filter(|it| it.blocks_others).count() as u64;
+            }
             part.follow_on = follow_on::of_gifts(rows, topic, &part.cells)?;
             for name in part.follow_on.keys() {
                 found.entry((topic.namespace.clone(), name.clone())).or_default();
@@ -191,10 +208,11 @@ impl PartQuery {
         }
 
         for session in standing.status.sessions.iter().filter(|session| !session.draining) {
-            for topic in &session.subscribed {
+            for (topic, handlers) in session.subscribed.iter().zip(&session.handlers) {
                 if let Some(part) = found.get_mut(&(session.namespace.to_string(), topic.to_string())) {
                     *part.executors.entry(session.executor.to_string()).or_default() +=
                         session.credit + session.in_flight;
+                    part.handlers.insert(session.executor.to_string(), *handlers);
                 }
             }
         }
@@ -216,16 +234,17 @@ fn of_topic(
     now: u64,
 ) -> Result<TopicPart, StoreError> {
     let mut part = TopicPart { settings: topic.settings.clone(), version: topic.version, ..TopicPart::default() };
-    for class in Class::ALL.into_iter().filter(|class| *class != Class::Dead) {
+    for class in Class::ALL {
         let lane = topic.lane(class);
         let (live, _) = read::lane_counts(rows, lane)?;
         let due = live.saturating_sub(dues.pending(lane));
+        if class == Class::Dead || class.is_retry() {
+            part.failed += live;
+        }
         if class == Class::Blocked {
-            let slots = dues.blocked.get(&topic.id).into_iter().flatten();
-            part.blocked_cells =
-                slots.map(|&(from, to, more)| Cell { from: from.max(now).min(to), to, sure: 0, more }).collect();
-            part.blocked = due + part.blocked_cells.iter().map(Cell::count).sum::<u64>();
-        } else if live > 0 {
+            part.blocked =
+                due + dues.blocked.get(&topic.id).into_iter().flatten().map(|(.., count)| count).sum::<u64>();
+        } else if live > 0 && class.is_delivered() {
             part.classes |= 1 << class as u32;
             let status = standing.status.lanes.iter().find(|status| status.lane == lane);
             let held = status.map_or(0, |status| status.held as u64);

@@ -25,11 +25,9 @@ pub(super) fn of(finding: &Finding, is_sure: bool) -> String {
         Kind::SlowExecutors => format!("at the executors' recent speed of {limit} a second, {late}"),
         Kind::UnknownSpeed => format!("the executors have not shown that they are fast enough, so {late}"),
         Kind::Late => format!("{count} due, the oldest has waited {by}, past its target of {target}"),
-        Kind::Failing => {
-            let attempts = if *count == 1 { "attempt" } else { "attempts" };
-            format!("{count} {attempts} failed in the last 15 minutes: {error}")
-        }
-        Kind::Blocked => format!("{count} blocked, the oldest is {by} past its due time"),
+        Kind::Failing => format!("{count} of its latest attempts failed. {error}"),
+        Kind::Blocked => format!("{work} blocked, with an unknown start"),
+        Kind::DeadLetter => format!("other triggers wait for {count} of its dead letters"),
         Kind::Unavailable | Kind::Unspecified => "the dates of some of its series could not be calculated".to_owned(),
     };
     format!("{namespace}/{topic}: {text}")

@@ -144,6 +144,8 @@ impl Setup {
             "cluster.replicas=0",
             "canary.interval=0ms",
             "wallet.enabled=true",
+            // The default target of the recorded releases.
+            "late.bound=1s",
             "gift.link_base=https://gift.test/g/",
             "storage.free_space_min=0B",
             "storage.cache=128MiB",

@@ -71,6 +71,8 @@ async fn replay_later(file: &str) {
     let settings = vec![
         ("payload.key_directory".into(), keys.path().display().to_string()),
         ("canary.interval".into(), "0ms".into()),
+        // The default target of the recorded releases.
+        ("late.bound".into(), "1s".into()),
     ];
     let options = Options { nodes: 1, executors: 1, settings, ..Options::default() };
     replay(World::start(options).await.expect("started"), file, &[ANY, ANY_LATER].concat()).await;

@@ -13,13 +13,10 @@ const AUDIT_PAGE_SIZE: u32 = 200;
 
 pub async fn show(cx: &Cx) -> Answer {
     let status = cx.shared(StatusRequest {}).await?;
-    let mut notices = vec![match status.alarms.len() as u64 {
+    let alarms = [&status.alarms[..], &status.review_alarms].concat();
+    let mut notices = vec![match alarms.len() as u64 {
         0 => Notice::new(Tone::Good, cx.t("경보가 없습니다", "There is no alarm"), Vec::<String>::new()),
-        count => Notice::new(
-            Tone::Bad,
-            format!("{}{}", cx.t("경보 ", ""), cx.counted(count, "건", "alarm")),
-            status.alarms.clone(),
-        ),
+        count => Notice::new(Tone::Bad, format!("{}{}", cx.t("경보 ", ""), cx.counted(count, "건", "alarm")), alarms),
     }];
     if !status.warnings.is_empty() {
         notices.push(Notice::new(Tone::Warning, cx.t("권고 사항", "Warnings"), status.warnings.clone()));
@@ -101,12 +98,12 @@ fn partitions(cx: &Cx, status: &StatusResponse) -> Block {
             },
             Cell::Time(it.voters.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")),
             match it.canary_age {
-                None => Cell::text(cx.t("알 수 없음", "unknown")),
+                // Canaries are off, or the clock is virtual.
+                None => Cell::text("–"),
                 Some(_) if it.canary_overdue => Cell::Badge(Tone::Bad, tr!(cx, "지연: {age}", "Overdue: {age}")),
                 Some(_) => Cell::Time(tr!(cx, "{age} 전", "{age} ago")),
             },
             known("scheduled", it.scheduled),
-            known("in_flight", it.in_flight),
             known("dead_lettered", it.dead_lettered),
             known("completed_total", it.completed_total),
         ]
@@ -117,7 +114,6 @@ fn partitions(cx: &Cx, status: &StatusResponse) -> Block {
         cx.t("투표 노드", "Voters"),
         cx.t("최근 카나리", "Last canary"),
         cx.t("예약", "Scheduled"),
-        cx.t("처리 중", "In flight"),
         cx.t("데드 레터", "Dead letters"),
         cx.t("완료", "Completed"),
     ];

@@ -1,4 +1,4 @@
-//! The forms that pause and resume delivery, and set the rate of a topic.
+//! The forms that pause and resume delivery, and set the rate and the target of a topic.
 //!
 //! Each form carries the state that it showed. It may set the state that it asks for again, but it never overrides a
 //! later change, so it is safe to repeat.
@@ -11,10 +11,11 @@ use node::error::Error;
 use node::peers::{pause_sync, read_index};
 use proto::v1::{
     GetTopicRequest, ListBacklogRequest, PauseDeliveryRequest, PauseNamespaceRequest, ResumeNamespaceRequest,
-    ResumeTopicRequest, Topic, TopicLimits, UpdateTopicRequest,
+    ResumeTopicRequest, SetTopicTargetRequest, Topic, TopicLimits, UpdateTopicRequest,
 };
 
 use crate::context::Cx;
+use crate::format::millis;
 use crate::view::{Answer, Block, Form, Reply};
 
 /// The parameters that name what is paused: a topic, all namespaces, or with neither the page's namespace.
@@ -171,16 +172,24 @@ pub async fn rate_form(cx: &Cx) -> Answer {
     let hint = tr!(cx, "현재 {rate}입니다. 0은 무제한입니다.", "It is {rate} now. 0 means no limit.");
     let field =
         cx.field_with("rate_per_second", cx.t("초당 트리거 수", "Triggers a second"), &rate).required().hint(hint);
-    let form =
-        cx.form("rate", &[cx.kept(TARGET), vec![("version", &*version)]].concat(), cx.t("속도 저장", "Set rate"));
-    Ok(cx.form_page(tr!(cx, "{name} 속도", "Rate of {name}"), Vec::new(), form.fields([field]), back(cx)))
+    let current = cx.length(millis(topic.target));
+    let hint = tr!(cx, "비워 두면 {current} 그대로입니다.", "Leave it empty to keep {current}.");
+    let target = cx.field("target", cx.t("허용 지연(목표)", "Lateness target")).hint(hint);
+    let form = cx.form("rate", &[cx.kept(TARGET), vec![("version", &*version)]].concat(), cx.t("저장", "Save"));
+    Ok(cx.form_page(
+        tr!(cx, "{name} 속도와 목표", "Rate and target of {name}"),
+        Vec::new(),
+        form.fields([field, target]),
+        back(cx),
+    ))
 }
 
 pub async fn rate(cx: &Cx) -> Answer {
     let (name, rate) = (cx.required("topic")?, cx.number::<u32>("rate_per_second")?);
-    let (Topic { version, .. }, current) = topic(cx, &name).await?;
+    let (Topic { mut version, target: current_target, .. }, current) = topic(cx, &name).await?;
+    let target = if cx.has("target") { cx.duration("target")?.try_into().ok() } else { current_target };
     // The API cannot check version 0, which a topic has until it is first configured.
-    if rate != current && version != cx.number::<u64>("version")? {
+    if (rate != current || target != current_target) && version != cx.number::<u64>("version")? {
         let current = grouped(current.into());
         let text = tr!(
             cx,
@@ -188,6 +197,10 @@ pub async fn rate(cx: &Cx) -> Answer {
             "The topic was changed after you opened this form. Its rate is {current} now. Submit again to change it.",
         );
         return Err(Error::invalid("rate_per_second", text));
+    }
+    if target != current_target {
+        let request = SetTopicTargetRequest { name: name.clone(), target, ..Default::default() };
+        version = cx.call(request).await?.topic.unwrap_or_default().version;
     }
     if rate != current {
         let limits = Some(TopicLimits { rate_per_second: Some(rate), ..Default::default() });
@@ -198,5 +211,6 @@ pub async fn rate(cx: &Cx) -> Answer {
         _ if rate == 0 => tr!(cx, "{name}의 속도 제한을 없앴습니다.", "{name} has no rate limit now."),
         rate => tr!(cx, "{name}의 속도를 초당 {rate}개로 제한했습니다.", "{name} is limited to {rate} a second."),
     };
-    Ok(done(cx, notice))
+    let target = cx.length(millis(target));
+    Ok(done(cx, tr!(cx, "{notice} 목표는 {target}입니다.", "{notice} Its target is {target}.")))
 }

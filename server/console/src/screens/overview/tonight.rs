@@ -26,7 +26,7 @@ pub async fn show(cx: &Cx) -> Answer {
         let status = OptionFuture::from(whole.then(|| cx.shared(StatusRequest {}))).await;
         verdict::sections(cx, status.as_ref()).await
     };
-    let (verdict, day, seconds, late, backlog, topics) = tokio::join!(
+    let ([verdict, peaks], day, seconds, late, backlog, topics) = tokio::join!(
         verdict,
         OptionFuture::from(whole.then(|| cx.shared(Step::Minute.request()))),
         OptionFuture::from(whole.then(|| cx.shared(Step::Second.request()))),
@@ -41,9 +41,12 @@ pub async fn show(cx: &Cx) -> Answer {
     });
     let figures = backlog.clone().and_then(|backlog| Ok(vec![figures(cx, day.clone().transpose()?, &backlog)]));
     let table = topics.and_then(|list| Ok(vec![topic_table(cx, &list.topics, &backlog?)]));
-    let mut sections = verdict;
-    sections.insert(sections.len().min(1), cx.section_or_error("", figures).bare().live("figures"));
-    sections.push(cx.section_or_error(cx.t("토픽", "Topics"), table).live("topics"));
+    let mut sections = vec![
+        verdict,
+        cx.section_or_error("", figures).bare().live("figures"),
+        peaks,
+        cx.section_or_error(cx.t("토픽", "Topics"), table).live("topics"),
+    ];
     if let Some((day, seconds)) = day.zip(seconds) {
         let (zone, namespace) = (cx.zone_name(), &cx.namespace);
         let note = tr!(
@@ -51,12 +54,12 @@ pub async fn show(cx: &Cx) -> Answer {
             "모든 네임스페이스, {zone} 기준. 링크는 네임스페이스 {namespace}의 목록을 엽니다.",
             "All namespaces, in {zone}. Links open the lists of the namespace {namespace}."
         );
-        for (id, title, step, forecast) in [
-            ("day", cx.t("앞으로 24시간, 분 단위", "The next 24 hours, by minute"), Step::Minute, day),
-            ("seconds", cx.t("앞으로 24분, 초 단위", "The next 24 minutes, by second"), Step::Second, seconds),
+        for (place, id, title, step, forecast) in [
+            (2, "day", cx.t("앞으로 24시간, 분 단위", "The next 24 hours, by minute"), Step::Minute, day),
+            (5, "seconds", cx.t("앞으로 24분, 초 단위", "The next 24 minutes, by second"), Step::Second, seconds),
         ] {
             let blocks = forecast.map(|forecast| forecast::blocks(cx, &forecast, step));
-            sections.push(cx.section_or_error(title, blocks).note(&note).live(id));
+            sections.insert(place, cx.section_or_error(title, blocks).note(&note).live(id));
         }
     }
     if let Some(late) = late {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use input::number::grouped;
 use jiff::SignedDuration;
 use proto::v1::{
-    ActivityStep, ErrorGroup, FindingKind, GetTopicActivityRequest, GetTopicActivityResponse, GetTopicRequest,
-    ListBacklogRequest, Topic, TopicBacklog, TopicExecutor,
+    ActivityStep, ErrorGroup, GetTopicActivityRequest, GetTopicActivityResponse, GetTopicRequest, ListBacklogRequest,
+    Topic, TopicBacklog, TopicExecutor,
 };
 
 use super::counts::Count;
@@ -56,7 +56,7 @@ pub async fn show(cx: &Cx) -> Answer {
     let params = [("topic", name), ("back", "topic")];
     Ok(cx.live(Page::new(tr!(cx, "토픽 {name}", "Topic {name}"), sections).actions([
         cx.link(cx.t("트리거 보기", "Show triggers"), "triggers", &params[..1]),
-        cx.link(cx.t("속도 변경", "Change rate"), "rate", &params),
+        cx.link(cx.t("속도·목표 변경", "Change rate or target"), "rate", &params),
         match topic.is_ok_and(|topic| topic.paused) {
             true => cx.link(cx.t("재개", "Resume"), "resume", &params),
             false => cx.link(cx.t("중지", "Pause"), "pause", &params).map(Link::dangerous),
@@ -65,12 +65,7 @@ pub async fn show(cx: &Cx) -> Answer {
 }
 
 /// The page of a topic that does not exist. A series or a sale may have work for it, and so `findings`.
-fn unknown(
-    cx: &Cx,
-    name: &str,
-    findings: Vec<(FindingKind, Line)>,
-    activity: Option<GetTopicActivityResponse>,
-) -> Page {
+fn unknown(cx: &Cx, name: &str, findings: Vec<Line>, activity: Option<GetTopicActivityResponse>) -> Page {
     let namespace = &cx.namespace;
     let text = tr!(
         cx,
@@ -83,7 +78,7 @@ fn unknown(
             cx.t("없는 토픽", "Unknown topic").to_owned(),
             Notice::new(Tone::Warning, cx.t("이름을 확인해 주세요", "Check the name"), [line]),
         ),
-        false => (tr!(cx, "토픽 {name}", "Topic {name}"), attention(cx, findings.into_iter().map(|it| it.1).collect())),
+        false => (tr!(cx, "토픽 {name}", "Topic {name}"), attention(cx, findings)),
     };
     let mut sections = vec![Section::new("", vec![notice.into()]).bare().live("now")];
     if let Some(activity) = activity.filter(|activity| !activity.executors.is_empty()) {
@@ -113,32 +108,9 @@ fn lacks_executor(topic: &Topic, backlog: &TopicBacklog) -> bool {
     backlog.executors == 0 && (counts.scheduled > counts.blocked || backlog.waiting + backlog.retrying > 0)
 }
 
-fn now(
-    cx: &Cx,
-    topic: &Topic,
-    backlog: &TopicBacklog,
-    findings: Vec<(FindingKind, Line)>,
-    is_partial: bool,
-) -> Vec<Block> {
-    let (name, counts, mut lines) = (&topic.name, topic.counts.unwrap_or_default(), Vec::new());
-    if lacks_executor(topic, backlog) {
-        let text = cx.t("작업이 있지만 실행기가 없습니다.", "It has work, and no executor.");
-        lines.push(cx.start_executor(text, &topic.namespace, name));
-    }
-    if millis(backlog.past_target) > 0 {
-        let by = cx.length(millis(backlog.past_target));
-        lines.push(
-            tr!(cx, "가장 오래 기다린 작업이 목표보다 {by} 늦었습니다.", "Its oldest work is {by} past the target.")
-                .into(),
-        );
-    }
-    let is_shown = |kind: &FindingKind| match kind {
-        FindingKind::Paused => true,
-        FindingKind::NoExecutor => lacks_executor(topic, backlog),
-        FindingKind::Late => millis(backlog.past_target) > 0,
-        _ => false,
-    };
-    lines.extend(findings.into_iter().filter(|(kind, _)| !is_shown(kind)).map(|(_, line)| line));
+fn now(cx: &Cx, topic: &Topic, backlog: &TopicBacklog, mut lines: Vec<Line>, is_partial: bool) -> Vec<Block> {
+    let name = &topic.name;
+    let counts = topic.counts.unwrap_or_default();
     if is_partial {
         let text = cx.t(
             "일부 노드가 응답하지 않아, 수치가 실제보다 낮을 수 있습니다.",

@@ -13,7 +13,7 @@ use crate::view::{Block, Cell, Line, Link, Notice, Section, Tone};
 const SHOWN_MAX: usize = 20;
 
 /// Returns the verdict and its peaks. `status` is absent if the key is limited to namespaces.
-pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -> Vec<Section> {
+pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -> [Section; 2] {
     let namespace = if cx.sees_cluster() { "*" } else { "" }.into();
     let verdict = cx.shared(GetVerdictRequest { namespace }).await;
     let alarms = status.into_iter().flatten().flat_map(|status| &status.alarms);
@@ -50,23 +50,30 @@ pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -
             "All work of the next 24 hours is expected to start within its target.",
         );
         let alarms = match status {
+            Some(Ok(status)) if !status.review_alarms.is_empty() => {
+                cx.t("검토가 필요한 선물이나 주문이 있습니다.", "Gifts or orders need manual review.")
+            }
             Some(_) => cx.t("경보가 없습니다.", "There is no alarm."),
             None => cx.t("이 키로는 경보를 볼 수 없습니다.", "This key does not see alarms."),
         };
         notices.push(Notice::new(Tone::Good, cx.t("준비 완료", "Ready"), [format!("{work} {alarms}")]).into());
     }
+    if !verdict.unjudged.is_empty() {
+        let title = cx.t("판정 제외", "Not judged");
+        notices.push(Notice::new(Tone::Plain, title, lines(cx, &verdict.unjudged, false)).into());
+    }
     let peaks = Section::new(cx.t("피크", "Peaks"), vec![peak_table(cx, &verdict.peaks, verdict.as_of.is_some())]);
-    vec![Section::new("", notices).bare().live("verdict"), peaks.live("peaks")]
+    [Section::new("", notices).bare().live("verdict"), peaks.live("peaks")]
 }
 
 /// Returns the problems and doubts of one topic, for its own page. It has none if the verdict is unavailable.
-pub async fn of_topic(cx: &Cx, topic: &str) -> Vec<(Kind, Line)> {
+pub async fn of_topic(cx: &Cx, topic: &str) -> Vec<Line> {
     let verdict = cx.shared(GetVerdictRequest::default()).await.unwrap_or_default();
     let findings = verdict.problems.iter().map(|it| (it, true)).chain(verdict.doubts.iter().map(|it| (it, false)));
     let own = |(finding, is_sure): (&Finding, bool)| {
         let mut line = line(cx, finding, is_sure);
         line.link.take_if(|link| link.href.starts_with("topic?"));
-        (finding.kind(), line)
+        line
     };
     findings.filter(|(finding, _)| !topic.is_empty() && finding.topic == topic).map(own).collect()
 }
@@ -173,20 +180,27 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             ),
             topic_link(),
         ),
-        Kind::Failing => {
-            let attempts = cx.counted(*count, "번", "failed attempt");
-            let text = tr!(
+        Kind::Failing => (
+            tr!(
                 cx,
-                "{name}: 최근 15분 동안 {attempts} 실패했습니다. 가장 많은 오류: {error}",
-                "{name} has had {attempts} in the last 15 minutes. The most frequent error is: {error}"
-            );
-            (text, topic_link())
-        }
+                "{name}: 최근 시도가 {count}번 실패했습니다. {error}",
+                "{name} has failed {count} of its latest attempts. {error}"
+            ),
+            topic_link(),
+        ),
+        Kind::DeadLetter => (
+            tr!(
+                cx,
+                "{name}: 데드 레터 {count}개가 다른 작업을 막고 있습니다.",
+                "{name} blocks other work with {count} of its dead letters."
+            ),
+            cx.link(cx.t("데드 레터", "Dead letters"), "dead-letters", &params[..2]),
+        ),
         Kind::Blocked => (
             tr!(
                 cx,
-                "{name}: {work}가 차단되어 있고, 가장 오래된 작업은 예정 시각이 {by} 지났습니다.",
-                "{name} has {work} blocked, the oldest for {by} past its due time."
+                "{name}: {work}가 차단되어 시작 시각을 알 수 없습니다.",
+                "{name} has {work} blocked, with an unknown start."
             ),
             cx.link(cx.t("트리거 보기", "Show triggers"), "triggers", &params),
         ),

@@ -19,12 +19,10 @@ pub use summary::{Recent, Speed, Summary};
 
 /// How long every minute is kept, with its errors.
 pub const KEPT: Delay = Delay::from_secs(6 * 3_600);
-/// How long the minutes that show a topic's speed are kept: two nights.
-const SPEED_KEPT: Delay = Delay::from_secs(50 * 3_600);
 /// The interval between the samples of waiting triggers.
 pub const SAMPLE_MS: u64 = 10_000;
 
-/// The limits for all topics together. The minutes that show a topic's speed come on top.
+/// The limits for all topics together. The minutes that are a topic's evidence come on top.
 const LIMITS: Limits = Limits { topics: 20_000, minutes: 131_072, errors: 20_000 };
 
 struct Limits {
@@ -95,14 +93,10 @@ impl History {
     }
 
     /// Returns a summary of each topic in the wanted namespaces.
-    pub fn summaries(&self, is_wanted: impl Fn(&str) -> bool, now: Timestamp) -> Vec<Summary> {
+    pub fn summaries(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<Summary> {
         let topics = self.topics.lock();
         let wanted = topics.iter().filter(|((namespace, _), _)| is_wanted(namespace));
-        let summary = |((namespace, topic), history): (&Name, &TopicHistory)| {
-            let minutes = from(&history.minutes, start_before(now, SPEED_KEPT));
-            Summary::of(namespace, topic, minutes, start_before(now, summary::LATELY))
-        };
-        wanted.map(summary).collect()
+        wanted.map(|((namespace, topic), history)| Summary::of(namespace, topic, &history.minutes)).collect()
     }
 
     /// Drops what is too old, and then the oldest figures of the topics that exceed an equal share of the limits.
@@ -139,7 +133,7 @@ impl TopicHistory {
         }
         let from_ms = start_before(now, KEPT).max(self.complete_from_ms);
         if self.minutes.first().is_some_and(|first| first.start_ms < from_ms) {
-            let evidence = summary::evidence(from(&self.minutes, start_before(now, SPEED_KEPT)));
+            let evidence = summary::evidence(&self.minutes);
             self.minutes.retain(|minute| minute.start_ms >= from_ms || evidence.contains(&minute.start_ms));
         }
         self.minutes.shrink_to(self.minutes.len() + self.minutes.len() / 4);

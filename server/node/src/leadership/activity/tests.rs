@@ -14,7 +14,7 @@ fn at(ms: u64) -> Timestamp {
 fn burst(nodes: &[History], from_ms: u64, count: u64, (handlers, run_ms): (u64, u64), is_saturated: bool) {
     for number in 0..count {
         let began = from_ms + number / handlers * run_ms + number % handlers * run_ms / handlers;
-        let mut minute = Minute::at(at(began + run_ms));
+        let mut minute = Minute { completed: 1, handlers: handlers as u32, ..Minute::at(at(began + run_ms)) };
         minute.count_attempt(T0 + began, T0 + began + run_ms, is_saturated);
         nodes[number as usize % nodes.len()].add("shop".into(), "mail".into(), [minute]);
     }
@@ -29,7 +29,7 @@ fn recent(nodes: &[History], ms: u64) -> Recent {
     let mut sum = Summary::default();
     for node in nodes {
         node.trim(at(ms));
-        node.summaries(|_| true, at(ms)).into_iter().for_each(|summary| sum.add(summary));
+        node.summaries(|_| true).into_iter().for_each(|summary| sum.add(summary));
     }
     sum.into_recent()
 }
@@ -78,8 +78,27 @@ fn last_night_counts_until_newer_work_contradicts_it() {
     assert_speed(&nodes, 26 * HOUR, 30.0, false);
     burst(&nodes, 26 * HOUR, 1_000, (2, 1_000), true);
     assert_speed(&nodes, 27 * HOUR, 2.0, true);
-    assert_eq!(recent(&nodes, 77 * HOUR).speed, None);
-    assert!(nodes.iter().all(|node| node.topics.lock().is_empty()));
+    assert_speed(&nodes, 200 * HOUR, 2.0, true);
+    burst(&nodes, 200 * HOUR, 1, (1, 1_000), false);
+    assert_speed(&nodes, 201 * HOUR, 1.0, false);
+}
+
+#[test]
+fn a_limit_is_that_of_the_latest_capacity() {
+    let nodes = nodes();
+    burst(&nodes, 0, 2_000, (10, 100), true);
+    burst(&nodes, HOUR, 100, (1, 100), true);
+    assert_speed(&nodes, 2 * HOUR, 10.0, true);
+}
+
+#[test]
+fn failures_last_until_successes_on_any_node_replace_them() {
+    for (after_ms, successes, failed) in [(0, 0, 200), (60_000, 2, 200), (60_000, 3, 0), (HOUR, 1, 0)] {
+        let nodes = nodes();
+        (0..200).for_each(|_| fail(&nodes[0], "mail", 0, "rejected"));
+        burst(&nodes[1..], after_ms, successes, (1, 10), false);
+        assert_eq!(recent(&nodes, 200 * HOUR).failed, failed, "{successes} after {after_ms} ms");
+    }
 }
 
 #[test]
@@ -91,7 +110,6 @@ fn a_frequent_error_is_found_among_different_ones_and_expires() {
     }
     let found = recent(&nodes, Minute::MS);
     assert_eq!((found.failed, &*found.error), (1_000, "full"));
-    assert_eq!(recent(&nodes, HOUR).failed, 0);
     assert!(recent(&nodes, 6 * HOUR + 1).speed.is_some());
     assert!(!format!("{:?}", nodes[0]).contains("full"), "the minute stays as evidence, but without its errors");
 }

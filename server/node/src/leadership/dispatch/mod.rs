@@ -70,6 +70,7 @@ pub struct Context {
     pub proposer: Proposer,
     /// The delay after which a trigger counts as late.
     pub late_bound: Duration,
+    pub default_target: Duration,
     pub late: LateTriggers,
     pub activity: History,
     /// Decrypts sealed payloads.
@@ -446,6 +447,8 @@ impl Runner {
             Event::Extend { session, leases, not_started } => {
                 if not_started {
                     self.driver.dispatcher.not_started(now, &leases);
+                } else {
+                    self.driver.dispatcher.claim(now, &leases);
                 }
                 let extended = self.driver.dispatcher.extend(now, leases);
                 self.send(session, Outbound::Extended(extended));
@@ -453,9 +456,11 @@ impl Runner {
             Event::ExtendByCall { executor, namespace, leases, not_started, reply } => {
                 if not_started {
                     self.driver.dispatcher.not_started(now, &leases);
+                } else {
+                    self.driver.dispatcher.claim(now, &leases);
                 }
                 let rows = self.store()?.snapshot();
-                let answer = self.driver.extend_by_call(now, executor, namespace, leases, &Rows(&rows))?;
+                let answer = self.driver.extend_by_call(now, executor, namespace, leases, not_started, &Rows(&rows))?;
                 self.renewals += u64::from(!answer.extended.is_empty());
                 let _ = reply.send(answer);
             }
@@ -519,7 +524,7 @@ impl Runner {
 
     fn begin(&mut self, watermark: Timestamp) -> Result<(), StoreError> {
         let (now, topics) = (self.now(), read::topics(&Rows(&self.store()?.snapshot()))?);
-        topics.iter().for_each(|topic| self.targets.set(topic, now.time, self.context.late_bound));
+        topics.iter().for_each(|topic| self.targets.set(topic, now.time, self.context.default_target));
         self.driver.begin(now, watermark, topics);
         Ok(())
     }
@@ -538,7 +543,7 @@ impl Runner {
             }
             self.driver.take_in(now, fed, |id| {
                 let topic = read::topic(&Rows(&store_of(&self.context)?.snapshot()), id)?;
-                Ok(topic.inspect(|topic| self.targets.set(topic, now.time, self.context.late_bound)))
+                Ok(topic.inspect(|topic| self.targets.set(topic, now.time, self.context.default_target)))
             })?;
         }
         Ok(())

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use scheduler::dispatcher::{Cause, Delivery, SessionId, SessionStatus, Status};
+use scheduler::dispatcher::{Cause, Delivery, SessionId, SessionStatus, Status, Topic};
 use scheduler::lane::{LaneId, Position};
+
+use crate::leadership::activity::SAMPLE_MS;
 
 /// A worker counts as connected for this long after its last poll or renewal, also while a virtual clock stands still.
 const CONNECTED_FOR: Duration = Duration::from_secs(5);
@@ -42,8 +44,8 @@ pub type TopicName = (Arc<str>, Arc<str>);
 /// A call that shows that a worker is alive.
 #[derive(Clone, Debug)]
 pub enum Activity {
-    /// It has polled for these topics.
-    Poll(Vec<Arc<str>>),
+    /// It has polled for these topics, and has this many handlers. 0 keeps the known number.
+    Poll(Vec<Arc<str>>, u32),
     /// It has renewed a lease, of this topic if that is known. The topics of its last polls stay valid.
     Renewal(Option<Arc<str>>),
 }
@@ -63,8 +65,8 @@ pub(super) struct Pollers {
 #[derive(Debug)]
 struct Poller {
     seen: Instant,
-    /// Each topic with the time of its last poll. Threads that share a name may poll different topics.
-    topics: BTreeMap<Arc<str>, Instant>,
+    /// Each topic with the time of its last poll, and its handlers. Threads that share a name may poll different topics.
+    topics: BTreeMap<Arc<str>, (Instant, u32)>,
 }
 
 impl Pollers {
@@ -79,12 +81,12 @@ impl Pollers {
         let namespace = name.namespace.clone();
         let poller = self.known.entry(name).or_insert_with(|| Poller { seen: now, topics: BTreeMap::new() });
         poller.seen = poller.seen.max(now);
-        let topics = match activity {
-            Activity::Poll(topics) => {
-                poller.topics.retain(|_, polled| is_recent(*polled, now));
-                topics
+        let (topics, handlers) = match activity {
+            Activity::Poll(topics, handlers) => {
+                poller.topics.retain(|topic, (polled, _)| is_recent(*polled, now) || topics.contains(topic));
+                (topics, handlers)
             }
-            Activity::Renewal(topic) => Vec::from_iter(topic),
+            Activity::Renewal(topic) => (Vec::from_iter(topic), 0),
         };
         for topic in topics {
             let served = (namespace.clone(), topic.clone());
@@ -92,7 +94,11 @@ impl Pollers {
                 self.served.insert(served, now);
             }
             if poller.topics.len() < TOPICS_MAX || poller.topics.contains_key(&topic) {
-                poller.topics.insert(topic, now);
+                let (polled, known) = poller.topics.entry(topic).or_insert((now, 1));
+                *polled = now;
+                if handlers > 0 {
+                    *known = handlers;
+                }
             }
         }
     }
@@ -103,9 +109,16 @@ impl Pollers {
         self.served.keys().cloned().collect()
     }
 
+    /// Returns the handlers of the workers that may have run a topic's work since the last sample of its activity.
+    pub fn handlers(&self, topic: &Topic) -> u32 {
+        let workers = self.known.iter().filter(|(name, _)| name.namespace == topic.namespace);
+        let polls = workers.filter_map(|(_, poller)| poller.topics.get(&topic.name));
+        polls.filter(|(polled, _)| polled.elapsed() < Duration::from_millis(SAMPLE_MS)).map(|(_, count)| count).sum()
+    }
+
     /// Records the session of a poll.
     pub fn open(&mut self, now: Instant, session: SessionId, name: PollerName, topics: Vec<Arc<str>>) {
-        self.see(now, name.clone(), Activity::Poll(topics));
+        self.see(now, name.clone(), Activity::Poll(topics, 0));
         self.open.insert(session, name);
     }
 
@@ -163,6 +176,7 @@ impl Pollers {
                 subscribed: poller.topics.keys().cloned().collect(),
                 in_flight,
                 in_flight_max: in_flight + credit,
+                handlers: poller.topics.values().map(|(_, handlers)| *handlers).collect(),
                 credit,
                 draining: false,
                 stalled: false,
@@ -210,7 +224,7 @@ mod tests {
     }
 
     fn poll(topics: &[&str]) -> Activity {
-        Activity::Poll(topics.iter().map(|&topic| topic.into()).collect())
+        Activity::Poll(topics.iter().map(|&topic| topic.into()).collect(), 0)
     }
 
     /// Returns each connected worker as its name and its topics.

@@ -72,7 +72,11 @@ impl Runner {
         match request {
             // The caller records the minutes, so that this thread does not wait for the history's lock.
             ActivityRequest::TakeActivity(reply) => {
-                if let Err(abandoned) = reply.send(dispatcher.take_activity()) {
+                let mut activity = dispatcher.take_activity();
+                for (topic, minutes) in &mut activity {
+                    minutes.iter_mut().for_each(|minute| minute.handlers += self.pollers.handlers(topic));
+                }
+                if let Err(abandoned) = reply.send(activity) {
                     self.context.activity.record(abandoned);
                 }
             }

@@ -206,6 +206,7 @@ impl TopicQuery {
 struct RecentQuery {
     #[prost(string, tag = "1")]
     namespace: String,
+    /// Only nodes of release 0.4.0 read it.
     #[prost(uint64, tag = "2")]
     now_ms: u64,
 }
@@ -224,6 +225,6 @@ impl NodeQuery for RecentQuery {
     async fn run(self, partitions: Arc<Vec<Partition>>, first: Partition) -> Result<Summaries, Error> {
         sampling::collect(&partitions).await;
         let is_wanted = |namespace: &str| [EVERY_NAMESPACE, namespace].contains(&self.namespace.as_str());
-        Ok(Summaries { topics: first.activity().summaries(is_wanted, Timestamp::from_millis(self.now_ms)) })
+        Ok(Summaries { topics: first.activity().summaries(is_wanted) })
     }
 }

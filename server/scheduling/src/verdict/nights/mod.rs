@@ -1,5 +1,7 @@
 //! Plays random nights on the deterministic core, and compares what happens with the verdict from before.
 
+mod healthy;
+mod incidents;
 mod world;
 
 use std::cell::Cell;
@@ -20,7 +22,7 @@ thread_local! {
     pub(super) static FORGETS_BACKLOG: Cell<bool> = const { Cell::new(false) };
 }
 
-const NIGHTS: u64 = 500;
+const NIGHTS: u64 = 300;
 const MINUTE: u64 = 60_000;
 /// The time of the verdict: 2036-02-13 23:50 UTC.
 const EVENING: u64 = 2_086_559_400_000;
@@ -29,6 +31,10 @@ const TOPICS: [&str; 2] = ["mail", "sms"];
 struct Random(u64);
 
 impl Random {
+    fn new(seed: u64) -> Random {
+        Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+    }
+
     fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % end
@@ -42,9 +48,17 @@ impl Random {
 /// The target of each topic, the number of its triggers, and the times of those that were dispatched, in due order.
 type Played = BTreeMap<&'static str, (u64, usize, Vec<Job>)>;
 
+/// Returns a world of one to four partitions, an hour before the verdict.
+fn afternoon(random: &mut Random) -> World {
+    World::new(EVENING - 60 * MINUTE, random.pick(&[1, 2, 4]))
+}
+
 fn configure(world: &mut World, topic: &str, version: u64, settings: &TopicSettings) {
-    let (namespace, settings) = (NAMESPACE.into(), Some(share_of(settings, 0, 1)));
-    world.ask(vec![Kind::SetTopic(SetTopic { namespace, topic: topic.into(), version, settings })]);
+    for partition in 0..world.partitions() {
+        let settings = Some(share_of(settings, partition as u32, world.partitions() as u32));
+        let command = SetTopic { namespace: NAMESPACE.into(), topic: topic.into(), version, settings };
+        world.ask(partition, vec![Kind::SetTopic(command)]);
+    }
 }
 
 fn schedule(world: &mut World, topic: &str, class: Class, dues: impl Iterator<Item = u64>, prefix: &str) -> usize {
@@ -54,9 +68,11 @@ fn schedule(world: &mut World, topic: &str, class: Class, dues: impl Iterator<It
         Kind::Schedule(Schedule { namespace, id, topic: topic.into(), when, priority, ..Schedule::default() })
     };
     let commands: Vec<_> = dues.enumerate().map(trigger).collect();
-    let count = commands.len();
-    world.ask(commands);
-    count
+    let partitions = world.partitions();
+    for partition in 0..partitions {
+        world.ask(partition, commands.iter().skip(partition).step_by(partitions).cloned().collect());
+    }
+    commands.len()
 }
 
 /// Schedules waves of triggers and some series, and returns the number of triggers that will run.
@@ -75,7 +91,7 @@ fn plan_work(world: &mut World, topic: &str, random: &mut Random) -> usize {
         let rule = Rule { cron: cron.into(), zone: "UTC".into(), ..Rule::default() };
         let template = Template { topic: topic.into(), priority: Class::Normal as u32, ..Template::default() };
         let settings = Settings { rule, overlap: overlap.into(), template, ..Settings::default() };
-        world.put_series(&format!("{topic}-{number}"), settings);
+        world.put_series(number % world.partitions(), &format!("{topic}-{number}"), settings);
         count += dates;
     }
     count
@@ -83,8 +99,8 @@ fn plan_work(world: &mut World, topic: &str, random: &mut Random) -> usize {
 
 /// Plays a night. Returns the verdict, the verdict without the backlog rule, and what happened.
 fn play(seed: u64) -> (GetVerdictResponse, GetVerdictResponse, Played) {
-    let (random, mut world) =
-        (&mut Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)), World::new(EVENING - 60 * MINUTE));
+    let random = &mut Random::new(seed);
+    let mut world = afternoon(random);
     let (topics, mut planned) = (&TOPICS[..random.pick(&[1, 1, 2])], Vec::new());
     let is_shared = random.below(2) == 0;
     for &topic in topics {
@@ -104,6 +120,10 @@ fn play(seed: u64) -> (GetVerdictResponse, GetVerdictResponse, Played) {
             (world.now + MINUTE, if workers == 0 && !is_shared { 0 } else { random.pick(&[0, 3, 80, 80]) });
         let early = schedule(&mut world, topic, Class::Normal, (0..count).map(|_| at), "early");
         world.play_until(at + 10 * MINUTE);
+        if workers > 0 && random.below(4) == 0 {
+            // A deployment changes the capacity after it was measured.
+            world.connect(&format!("{topic}-0"), served, random.pick(&[1, 8]));
+        }
         planned.push((topic, settings, early));
     }
     world.play_until(EVENING);

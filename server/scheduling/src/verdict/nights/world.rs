@@ -1,7 +1,7 @@
-//! One partition on a virtual clock: the real state machine, wheel, dispatcher and coordinator of shares, and workers
+//! Partitions on a virtual clock: the real state machines, wheels, dispatchers and coordinator of shares, and workers
 //! whose jobs take time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use domain::series::{self, Command as SeriesCommand, Kind as SeriesKind, Recurring, Settings, TIMER_TOPIC};
@@ -11,6 +11,7 @@ use leader::dues::{Dues, NextEntry};
 use leader::rows::Source;
 use node::leadership::activity::History;
 use node::leadership::dispatch::Standing;
+use node::leadership::targets::Targets;
 use node::partition::commands;
 use node::time::zones::Zones;
 use prost::Message;
@@ -31,6 +32,7 @@ use crate::verdict::load::{self, Evidence, Night};
 use crate::verdict::part::{self, Part, PartQuery};
 
 pub const NAMESPACE: &str = "shop";
+pub const DEFAULT_TARGET: Duration = Duration::from_secs(300);
 
 /// The times of one trigger.
 #[derive(Clone, Copy, Debug)]
@@ -45,17 +47,36 @@ pub struct World {
     /// The mean run time of each topic. A job takes up to a tenth more or less.
     pub run_ms: BTreeMap<String, u64>,
     pub jobs: BTreeMap<String, Vec<Job>>,
+    /// The topics whose jobs become dead letters.
+    pub broken: BTreeSet<&'static str>,
+    /// The deliveries that the alerts count as late.
+    pub missed: u64,
+    partitions: Vec<Partition>,
+    workers: Vec<Worker>,
+    coordinator: Coordinator,
+    history: History,
+    zones: Zones,
+    /// By end and sequence number, each with its partition and worker.
+    running: BTreeMap<(u64, u64), (usize, usize, Delivery)>,
+    sequence: u64,
+    /// The partition that is offered the free handlers first.
+    turn: usize,
+}
+
+struct Partition {
     machine: Machine<Domains>,
     store: MemoryStore,
     dues: Dues,
     driver: Driver,
-    coordinator: Coordinator,
-    history: History,
-    zones: Zones,
-    /// By end and sequence number.
-    running: BTreeMap<(u64, u64), (SessionId, Delivery)>,
-    names: BTreeMap<SessionId, String>,
-    sequence: u64,
+    targets: Targets,
+}
+
+/// A worker that takes only what it can start.
+struct Worker {
+    name: String,
+    free: u32,
+    /// By partition.
+    sessions: Vec<SessionId>,
 }
 
 fn clock(ms: u64) -> Now {
@@ -66,52 +87,39 @@ fn series_command(id: &str, kind: SeriesKind) -> bytes::Bytes {
     commands::encode(domain::Kind::Own(Own::of::<Recurring>(&SeriesCommand { series: id.into(), kind: Some(kind) })))
 }
 
-impl World {
-    pub fn new(now: u64) -> World {
+impl Partition {
+    fn new(partition: u32, now: u64) -> Partition {
         let term = Term { epoch: 1, term: 1, first_index: 1, watermark: Timestamp::MIN };
-        let mut world = World {
-            now,
-            run_ms: BTreeMap::new(),
-            jobs: BTreeMap::new(),
+        let mut new = Partition {
             machine: Machine::new(Domains),
             store: MemoryStore::default(),
             dues: Dues::default(),
-            driver: Driver::new(Config::default(), term, clock(now), Duration::from_millis(now)),
-            coordinator: Coordinator::new(1, 1),
-            history: History::new(Timestamp::from_millis(now)),
-            zones: Zones::bundled(),
-            running: BTreeMap::new(),
-            names: BTreeMap::new(),
-            sequence: 0,
+            driver: Driver::new(
+                Config { partition, ..Config::default() },
+                term,
+                clock(now),
+                Duration::from_millis(now),
+            ),
+            targets: Targets::default(),
         };
-        world.apply(Vec::new());
-        world.connect("timers", &[TIMER_TOPIC], 1_000);
-        world
-    }
-
-    pub fn connect(&mut self, name: &str, topics: &[&str], slots: u32) {
-        let hello = Hello {
-            executor: name.into(),
-            namespace: NAMESPACE.into(),
-            topics: topics.iter().map(|&topic| topic.into()).collect(),
-            in_flight_max: slots,
-            credit: slots,
-            bytes_max: 1 << 20,
-            ..Hello::default()
-        };
-        let welcome = self.driver.dispatcher.open(clock(self.now), hello, &Source(&self.store)).unwrap();
-        self.names.insert(welcome.session, name.into());
+        new.apply(now, Vec::new());
+        new
     }
 
     /// Applies one entry.
-    pub fn apply(&mut self, commands: Vec<Kind>) -> Vec<Reply> {
+    fn apply(&mut self, now: u64, commands: Vec<Kind>) -> Vec<Reply> {
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-        let entry = Entry { time: self.now, commands, level: FEATURE_LEVEL }.encode_to_vec().into();
+        let entry = Entry { time: now, commands, level: FEATURE_LEVEL }.encode_to_vec().into();
         let index = self.machine.applied() + 1;
         let mut applied = self.store.apply(&mut self.machine, index, entry).unwrap();
         let replies = std::mem::take(&mut applied.replies);
         let fed = self.dues.take_in(applied, |_, _| {});
-        self.driver.take_in(clock(self.now), fed, |id| read::topic(&self.store, id)).unwrap();
+        let topic = |id| {
+            let found = read::topic(&self.store, id);
+            found.iter().flatten().for_each(|topic| self.targets.set(topic, clock(now).time, DEFAULT_TARGET));
+            found
+        };
+        self.driver.take_in(clock(now), fed, topic).unwrap();
         while let splits @ [_, ..] = &self.dues.begin_splits()[..] {
             for split in splits {
                 self.dues.finish_split(*split, split.count(&self.store).unwrap());
@@ -120,21 +128,7 @@ impl World {
         replies
     }
 
-    /// Applies commands that must be accepted.
-    pub fn ask(&mut self, commands: Vec<Kind>) {
-        let replies = self.apply(commands);
-        assert!(!replies.iter().any(|reply| matches!(reply, Reply::Refused(_))), "{replies:?}");
-    }
-
-    pub fn put_series(&mut self, id: &str, settings: Settings) {
-        let calendar = Calendar::of(&settings.rule, &self.zones).unwrap();
-        let body = series_command(id, SeriesKind::Put(Box::new(plan::put(settings, 0, &calendar, self.now))));
-        self.ask(vec![Kind::Business(Business { namespace: NAMESPACE.into(), body })]);
-    }
-
-    /// Gathers the evidence as a node does.
-    pub fn night(&mut self) -> Night {
-        let (now, rows) = (self.now, &self.store);
+    fn evidence(&self, now: u64) -> Part {
         let standing = Standing {
             status: self.driver.dispatcher.status(clock(now)),
             polled: Vec::new(),
@@ -145,17 +139,82 @@ impl World {
             renewals: 0,
             wake: None,
         };
-        let (query, dues) = (PartQuery { namespace: "*".into() }, part::Dues::of(self.dues.wheel(), now));
-        let mut topics = query.read(rows, &read::topics(rows).unwrap(), &dues, &standing, now).unwrap();
-        // These executors take only what they can start. Real ones announce more, and return the rest.
-        for credit in topics.values_mut().flat_map(|topic| topic.executors.values_mut()) {
-            *credit *= crate::verdict::model::CREDIT_PER_HANDLER;
+        let query = PartQuery { namespace: "*".into() };
+        let dues = part::Dues::of(self.dues.wheel(), now);
+        let topics = query.read(&self.store, &read::topics(&self.store).unwrap(), &dues, &standing, now).unwrap();
+        Part { topics: topics.into_values().collect(), is_new: false }
+    }
+
+    fn next_entry(&self) -> Option<u64> {
+        match self.dues.next_entry() {
+            NextEntry::Owed => Some(0),
+            NextEntry::At(at) => Some(at.as_millis()),
+            NextEntry::Never => None,
         }
-        let parts = vec![Some(Part { topics: topics.into_values().collect(), is_new: false })];
-        let summaries = self.history.summaries(|_| true, Timestamp::from_millis(now)).into_iter();
+    }
+}
+
+impl World {
+    pub fn new(now: u64, partitions: u32) -> World {
+        let mut world = World {
+            now,
+            run_ms: BTreeMap::new(),
+            jobs: BTreeMap::new(),
+            broken: BTreeSet::new(),
+            missed: 0,
+            partitions: (0..partitions).map(|number| Partition::new(number, now)).collect(),
+            workers: Vec::new(),
+            coordinator: Coordinator::new(1, partitions),
+            history: History::new(Timestamp::from_millis(now)),
+            zones: Zones::bundled(),
+            running: BTreeMap::new(),
+            sequence: 0,
+            turn: 0,
+        };
+        world.connect("timers", &[TIMER_TOPIC], 1_000);
+        world
+    }
+
+    pub fn partitions(&self) -> usize {
+        self.partitions.len()
+    }
+
+    /// Starts a worker. It replaces an idle one of the same name.
+    pub fn connect(&mut self, name: &str, topics: &[&str], handlers: u32) {
+        let hello = Hello {
+            executor: name.into(),
+            namespace: NAMESPACE.into(),
+            topics: topics.iter().map(|&topic| topic.into()).collect(),
+            in_flight_max: handlers,
+            handlers,
+            bytes_max: usize::MAX,
+            ..Hello::default()
+        };
+        let open = |it: &mut Partition| it.driver.dispatcher.open(clock(self.now), hello.clone(), &Source(&it.store));
+        let sessions = self.partitions.iter_mut().map(open).map(|welcome| welcome.unwrap().session).collect();
+        self.workers.push(Worker { name: name.into(), free: handlers, sessions });
+    }
+
+    /// Applies commands that must be accepted.
+    pub fn ask(&mut self, partition: usize, commands: Vec<Kind>) {
+        let replies = self.partitions[partition].apply(self.now, commands);
+        assert!(!replies.iter().any(|reply| matches!(reply, Reply::Refused(_))), "{replies:?}");
+    }
+
+    pub fn put_series(&mut self, partition: usize, id: &str, settings: Settings) {
+        let calendar = Calendar::of(&settings.rule, &self.zones).unwrap();
+        let body = series_command(id, SeriesKind::Put(Box::new(plan::put(settings, 0, &calendar, self.now))));
+        self.ask(partition, vec![Kind::Business(Business { namespace: NAMESPACE.into(), body })]);
+    }
+
+    /// Gathers the evidence as a node does.
+    pub fn night(&self) -> Night {
+        let now = self.now;
+        let parts = self.partitions.iter().map(|partition| Some(partition.evidence(now))).collect();
+        let summaries = self.history.summaries(|_| true).into_iter();
         let recent = summaries.map(|it| ((it.namespace.clone(), it.topic.clone()), it.into_recent())).collect();
-        load::night(Evidence { now, parts, recent, is_partial: false }, Duration::from_secs(1), |namespace, series| {
-            coming::dates(rows, &self.zones, (namespace, series), (now, now + AHEAD_MS))
+        load::night(Evidence { now, parts, recent, is_partial: false }, DEFAULT_TARGET, |namespace, series| {
+            coming::dates(&self.partitions[0].store, &self.zones, (namespace, series), (now, now + AHEAD_MS))
         })
     }
 
@@ -163,60 +222,85 @@ impl World {
     pub fn play_until(&mut self, end: u64) {
         while self.now <= end {
             while self.step() {}
-            self.history.record(self.driver.dispatcher.take_activity());
+            let mut next = vec![self.coordinator.next_wake().map(Uptime::as_millis)];
+            next.push(self.running.keys().next().map(|(end, _)| *end));
+            for partition in &mut self.partitions {
+                self.history.record(partition.driver.dispatcher.take_activity());
+                next.extend([partition.next_entry(), partition.driver.dispatcher.next_wake().map(Uptime::as_millis)]);
+            }
             if self.now == end {
                 return;
             }
-            let wakes = [self.driver.dispatcher.next_wake(), self.coordinator.next_wake()];
-            let wake = wakes.into_iter().flatten().min().map(Uptime::as_millis);
-            let next = [self.next_entry(), wake, self.running.keys().next().map(|(end, _)| *end)];
             self.now = next.into_iter().flatten().fold(end, u64::min).max(self.now + 1);
-        }
-    }
-
-    fn next_entry(&self) -> Option<u64> {
-        match self.dues.next_entry() {
-            NextEntry::Owed => Some(self.now),
-            NextEntry::At(at) => Some(at.as_millis()),
-            NextEntry::Never => None,
         }
     }
 
     /// Does what is due now, and returns whether there may be more.
     fn step(&mut self) -> bool {
-        let (now, elapsed) = (clock(self.now), Duration::from_millis(self.now));
-        if self.next_entry().is_some_and(|at| at <= self.now) && self.machine.watermark() < now.time {
-            self.apply(Vec::new());
-        }
+        let now = clock(self.now);
         while let Some(first) = self.running.first_entry().filter(|first| first.key().0 <= self.now) {
-            let ((_, sequence), (session, delivery)) = first.remove_entry();
-            let result = Done::success(self.result_of(&delivery));
-            let (row, token, namespace) = (delivery.row, delivery.token, NAMESPACE.into());
-            let (generation, attempt) = (row.position.generation, row.attempt);
-            let lease = HeldLease { namespace, id: row.id, generation, token, attempt, progress: None };
-            let (dispatcher, name) = (&mut self.driver.dispatcher, self.names[&session].as_str().into());
-            dispatcher.report(now, Origin::Session(session), &name, vec![Outcome { sequence, lease, result }]);
-            dispatcher.credit(now, session, 1);
+            let ((_, sequence), (partition, worker, delivery)) = first.remove_entry();
+            let result = self.result_of(partition, &delivery);
+            let Delivery { row, token, .. } = delivery;
+            let lease = HeldLease {
+                namespace: NAMESPACE.into(),
+                id: row.id,
+                generation: row.position.generation,
+                token,
+                attempt: row.attempt,
+                progress: None,
+            };
+            let worker = &mut self.workers[worker];
+            worker.free += 1;
+            let origin = Origin::Session(worker.sessions[partition]);
+            let outcomes = vec![Outcome { sequence, lease, result }];
+            self.partitions[partition].driver.dispatcher.report(now, origin, &worker.name.as_str().into(), outcomes);
         }
-        self.driver.raise_floors(elapsed, FEATURE_LEVEL);
+        let mut has_more = false;
+        for number in self.turn..self.turn + self.partitions() {
+            has_more |= self.dispatch(number % self.partitions());
+        }
+        for assignment in self.coordinator.plan(now.up) {
+            has_more = true;
+            self.partitions[assignment.partition as usize].driver.dispatcher.assign_share(assignment);
+        }
+        has_more
+    }
+
+    /// Offers the free handlers to one partition, and returns whether it may have more to do.
+    fn dispatch(&mut self, number: usize) -> bool {
+        let now = clock(self.now);
+        let elapsed = Duration::from_millis(self.now);
+        let partition = &mut self.partitions[number];
+        if partition.next_entry().is_some_and(|at| at <= self.now) && partition.machine.watermark() < now.time {
+            partition.apply(self.now, Vec::new());
+        }
+        partition.driver.raise_floors(elapsed, FEATURE_LEVEL);
+        let dispatcher = &mut partition.driver.dispatcher;
+        for worker in &self.workers {
+            dispatcher.resize(worker.sessions[number], 0, u32::MAX);
+            if worker.free > 0 {
+                dispatcher.credit(now, worker.sessions[number], worker.free);
+            }
+        }
         let mut actions = Vec::new();
-        let has_more = self.driver.dispatcher.poll(now, &Source(&self.store), &mut actions).unwrap();
-        for report in self.driver.dispatcher.share_reports(false) {
+        let has_more = dispatcher.poll(now, &Source(&partition.store), &mut actions).unwrap() || !actions.is_empty();
+        for report in dispatcher.share_reports(false) {
             self.coordinator.receive(now.up, report);
         }
-        let assignments = self.coordinator.plan(now.up);
-        let has_more = has_more || !actions.is_empty() || !assignments.is_empty();
-        assignments.into_iter().for_each(|assignment| self.driver.dispatcher.assign_share(assignment));
         for action in actions {
+            let partition = &mut self.partitions[number];
             match action {
                 Action::Deliver { session, deliveries } => {
-                    deliveries.into_iter().for_each(|it| self.start(session, it))
+                    self.missed += partition.targets.count(&deliveries, now.time).1;
+                    self.turn = number + 1;
+                    deliveries.into_iter().for_each(|it| self.start(number, session, it));
                 }
                 Action::Propose { ticket, command } => {
                     let proposal = Proposal::of(ticket, &command);
-                    let reply = self.apply(vec![command]).remove(0);
-                    let decision = Decision::Applied { index: self.machine.applied(), time: now.time, reply };
-                    self.driver.decided(now, elapsed, proposal, decision);
+                    let reply = partition.apply(self.now, vec![command]).remove(0);
+                    let decision = Decision::Applied { index: partition.machine.applied(), time: now.time, reply };
+                    partition.driver.decided(now, elapsed, proposal, decision);
                 }
                 _ => {}
             }
@@ -224,20 +308,25 @@ impl World {
         has_more
     }
 
-    fn start(&mut self, session: SessionId, delivery: Delivery) {
+    fn start(&mut self, partition: usize, session: SessionId, delivery: Delivery) {
+        let worker = self.workers.iter().position(|worker| worker.sessions[partition] == session).unwrap();
+        self.workers[worker].free -= 1;
         self.sequence += 1;
         let mean_ms = self.run_ms.get(&*delivery.topic.name).copied().unwrap_or(0);
         let ended = self.now + mean_ms * (90 + self.sequence * 13 % 21) / 100;
-        let job = Job { due: delivery.row.position.due.as_millis(), dispatched: self.now, ended };
-        self.jobs.entry(delivery.topic.name.to_string()).or_default().push(job);
-        self.running.insert((ended, self.sequence), (session, delivery));
+        let due = delivery.row.position.due.as_millis() - delivery.row.blocked.as_millis();
+        self.jobs.entry(delivery.topic.name.to_string()).or_default().push(Job { due, dispatched: self.now, ended });
+        self.running.insert((ended, self.sequence), (partition, worker, delivery));
     }
 
-    /// Returns the command with which a leader completes the timer of a series. Other jobs have none.
-    fn result_of(&self, delivery: &Delivery) -> bytes::Bytes {
-        let Some(id) = series::series_of_timer(&delivery.row.id) else { return bytes::Bytes::new() };
-        let series = series::get(&self.store, NAMESPACE, id).unwrap().unwrap();
+    /// Returns the result of a job. A leader completes the timer of a series with a command.
+    fn result_of(&self, partition: usize, delivery: &Delivery) -> Done {
+        if self.broken.contains(&*delivery.topic.name) {
+            return Done::Fail { error: "rejected".into() };
+        }
+        let Some(id) = series::series_of_timer(&delivery.row.id) else { return Done::success(bytes::Bytes::new()) };
+        let series = series::get(&self.partitions[partition].store, NAMESPACE, id).unwrap().unwrap();
         let calendar = Calendar::of(&series.settings.rule, &self.zones).unwrap();
-        series_command(id, SeriesKind::Occur(Box::new(plan::occur(&series, &calendar, self.now))))
+        Done::success(series_command(id, SeriesKind::Occur(Box::new(plan::occur(&series, &calendar, self.now)))))
     }
 }
