@@ -17,7 +17,7 @@ declare -A NEEDED_BY=(
     [python]='^bosingak-conformance::|^bosingak-e2e::(workers |[a-z]+ (python::|checkout::|dashboards::committed))'
     [java]='^bosingak-conformance::|^bosingak-e2e::workers '
     [typescript]='^bosingak-conformance::'
-    [prometheus]='^bosingak-e2e::grafana (faults::|healthy::|tonight::|rules::promtool)'
+    [prometheus]='^bosingak-e2e::grafana (faults::|healthy::|tonight::|rules::promtool|rules::amtool)'
     [nginx]='^bosingak-e2e::gift proxy::'
     [browser]='in_a_browser$'
     [chaos]='^bosingak-chaos::short (every_fault|a_disk|a_crash|a_move|a_sick)'
@@ -154,6 +154,11 @@ test_java() {
 
 # ---- TypeScript ------------------------------------------------------------------------------------------------------
 
+# One test needs PostgreSQL. Node.js itself reports it as skipped.
+provide_typescript_tools() {
+    optional unpacked-postgresql "the recipe for node-postgres" databases || export BOSINGAK_DATABASES=skip
+}
+
 # run_typescript_tests [FILE]...
 run_typescript_tests() (
     cd clients/typescript || return
@@ -169,6 +174,7 @@ test_typescript() {
         [ -f "${files[0]}" ] || die "no file in clients/typescript/test matches $1"
     fi
     scripts/install-tools typescript
+    provide_typescript_tools
     setup
     build bosingakd bosingak
     stage "TypeScript tests" run_typescript_tests "${files[@]}"
@@ -210,6 +216,7 @@ test_slow() {
             failed+=("tests of scripts")
     fi
     if optional typescript "the TypeScript tests"; then
+        provide_typescript_tools
         stage "TypeScript tests" run_typescript_tests || failed+=("TypeScript tests")
     fi
     [ -z "$JAVA_TESTS" ] || wait_for_java_tests || failed+=("Java tests")

@@ -20,7 +20,8 @@ def examples(page: str) -> list[str]:
     return re.findall(r"```python\n(.*?)```", (REPOSITORY / page).read_text(encoding="utf-8"), re.DOTALL)
 
 
-EXAMPLES = examples("clients/python/README.md")
+# test_applications.py runs the files of the Django project.
+EXAMPLES = [one for one in examples("clients/python/README.md") if not one.startswith("# shop/")]
 
 
 class Readme(unittest.TestCase):

@@ -40,6 +40,7 @@ const examples = [...README.matchAll(/```ts\n(.*?)```/gs)].map(([, code], n) => 
 /** Each marked line must fail to compile. */
 const TYPES = `import { Client, topic, Worker } from 'bosingak';
 import { tracing } from 'bosingak/otel';
+import { makeDelivery, outputOf } from 'bosingak/testing';
 import { z } from 'zod';
 const client = new Client({ interceptors: [tracing()], apiKey: undefined });
 const mail = topic<{ to: string }, number>('mail');
@@ -71,6 +72,9 @@ export async function check(): Promise<number> {
   await client.transact([{ cancel: { id: 'a' } }, { schedule: { topic: mail, id: 'a', after: '1s', json: {} } }]);
   // @ts-expect-error
   await client.schedule(split, { after: '1s', json: ['a'] });
+  // @ts-expect-error
+  makeDelivery({ atempt: 2 });
+  outputOf(makeDelivery<{ to: string }, number>({ json: { to: 'kim' }, attempt: 2 }));
   await client.schedule(split, { after: '1s', json: 'a,b' });
   new Worker(client).handle(split, (delivery) => delivery.json().join());
   await client.scheduleMany<unknown>([{ topic: mail, json: { to: 'kim' } }, { topic: split, json: 'a' }]);

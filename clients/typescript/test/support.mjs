@@ -31,8 +31,8 @@ export function inState(client, id, state) {
 }
 
 /** Returns an empty folder, which is removed when the process exits. */
-export function folder() {
-  const path = mkdtempSync(join(tmpdir(), 'bosingak-test-'));
+export function folder(parent = tmpdir()) {
+  const path = mkdtempSync(join(parent, 'bosingak-test-'));
   process.on('exit', () => rmSync(path, { recursive: true, force: true, maxRetries: 3 }));
   return path;
 }

@@ -23,7 +23,7 @@ const OPTIONS = {
   name: check.matching(/^\P{Surrogate}{1,128}$/u, '1 to 128 characters'),
   /** How many handlers run at once: 1 to 1,000. The default is 16. */
   concurrency: check.whole(1, 1000),
-  /** The most jobs that the worker holds beyond `concurrency`: 0 to 1,000, the default. A crash uses their attempts. */
+  /** The most jobs that the worker holds beyond `concurrency`: 0 to 1,000, the default. */
   prefetch: check.whole(0, 1000),
   /** How long handlers may continue after a stop. The default is `1h`, and null is unlimited. */
   drainTimeout: (field: string, time: Duration | null) => (time === null ? Infinity : check.milliseconds(field, time)),
@@ -49,6 +49,11 @@ export class Worker {
     this.#settings = { name: `${hostname()}-${process.pid}`, concurrency: 16, prefetch: 1000, drainTimeoutMs, ...set };
   }
 
+  /** @internal */
+  get topics(): string[] {
+    return [...this.#handlers.keys()];
+  }
+
   /** Sets the handler of a topic, before the worker starts. A worker has up to 64 topics. */
   handle<Payload, Output>(topic: Topic<unknown, Output, Payload> | string, handler: Handler<Payload, Output>): this {
     const [name, schema] = [topicName('topic', topic), typeof topic === 'string' ? undefined : topic.schema];
@@ -72,7 +77,7 @@ export class Worker {
     if (this.#session) throw new Error('the worker was started before');
     if (this.#handlers.size === 0) throw new Error('the worker has no handler; add one with worker.handle');
     const handle = (lease: Lease) => isolated(() => this.#handle(lease));
-    const settings = { ...this.#settings, topics: [...this.#handlers.keys()], handle };
+    const settings = { ...this.#settings, topics: this.topics, handle };
     this.#session = isolated(() => new Session(this.#calls, settings));
   }
 

@@ -72,6 +72,7 @@ async fn the_python_client_passes_its_tests_from_a_wheel() {
     let mut tests = Command::new(python);
     tests.args(["-m", "unittest", "--verbose"]).args(modules).current_dir(dir.path()).env_clear();
     tests.env("PYTHONDONTWRITEBYTECODE", "1").env("PYTHONPATH", project.join("tests"));
+    tests.env(WHERE, &tools).env("BOSINGAKD", binary::directory().unwrap().join("bosingakd"));
     tests.env("BOSINGAK_ACCESS", "shop/operator.access");
     succeed(tests.env("NODE_PIDS", [&a, &b, &c].map(|node| node.id().unwrap().to_string()).join(" "))).await;
 }

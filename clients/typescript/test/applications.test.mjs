@@ -1,0 +1,97 @@
+/** `bosingak/testing`, and the manual's examples of a test and of a database transaction. */
+
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+
+import { Client, Retry, UnreadablePayload, Worker } from 'bosingak';
+import { makeDelivery, startNode } from 'bosingak/testing';
+
+import { postgresql } from './postgresql.mjs';
+import { recorder } from './support.mjs';
+
+const START = new Date('2031-01-01T00:00:00Z');
+const hour = (date) => date && Math.floor((date - START) / 3_600_000);
+
+function example(guide, language) {
+  const page = readFileSync(new URL(`../../../docs/guides/${guide}.md`, import.meta.url), 'utf8');
+  return page.split('```').find((block) => block.startsWith(`${language}\n`)).slice(language.length);
+}
+
+function runExample(guide, env) {
+  const options = { cwd: new URL('.', import.meta.url), env, stdio: ['ignore', process.stderr, process.stderr] };
+  return spawn(process.execPath, ['--input-type=module', '--eval', example(guide, 'js')], options);
+}
+
+test("the guide's tests pass", async () => {
+  const { BOSINGAKD, PATH } = process.env;
+  assert.deepEqual(await once(runExample('testing', { BOSINGAKD, PATH }), 'close'), [0, null]);
+});
+
+test('jobs run at their virtual times, and a stop restores the environment', async (t) => {
+  process.env.BOSINGAK_ACCESS = 'production.access';
+  const before = { ...process.env };
+  const node = await startNode({ start: START });
+  t.after(() => node.stop());
+  const client = new Client({ logger: recorder() });
+  const runs = [];
+  const worker = new Worker(client).handle('step', async ({ id, attempt, requestedDue }) => {
+    runs.push([id, hour(await node.now()), hour(requestedDue)]);
+    if (id !== 'first' || attempt > 1) return;
+    await client.schedule('step', { id: 'after-{first}', dependsOn: 'first' });
+    throw new Retry('busy', { after: '2h' });
+  });
+  await client.schedule('step', { id: 'first', after: '1h' });
+  await node.start(worker);
+  await node.advance(new Date('2031-01-02T00:00:00Z'));
+  assert.deepEqual(runs, [['first', 1, undefined], ['first', 3, undefined], ['after-{first}', 3, 1]]);
+  await node.stop();
+  assert.deepEqual({ ...process.env }, before);
+});
+
+test('a node that exits is an error', async () => {
+  await assert.rejects(startNode({ start: new Date('9500-01-01') }), /has exited/);
+});
+
+test('a made delivery behaves like a real one', () => {
+  const delivery = makeDelivery({ id: 'a', payload: '안녕', due: START });
+  delivery.checkLease();
+  assert.deepEqual([delivery.text(), delivery.due, delivery.signal.aborted], ['안녕', START, false]);
+  assert.throws(() => delivery.json(), UnreadablePayload);
+});
+
+const skip = process.env.BOSINGAK_DATABASES === 'skip';
+
+test('the recipe for node-postgres schedules exactly the committed rows', { skip }, async (t) => {
+  let worker;
+  // The hooks run in this order, so the worker ends before its servers.
+  t.after(() => worker?.kill('SIGKILL'));
+  const { db, variables } = await postgresql(t);
+  const node = await startNode();
+  t.after(() => node.stop());
+  const insert = 'INSERT INTO pending_job (topic, payload)';
+  await db.query(example('database-transactions', 'sql'));
+  await db.query(`${insert} VALUES ('no topic', '0'), ('mail', to_jsonb(repeat('x', 70000)))`);
+  await db.query(`${insert} SELECT 'mail', to_jsonb(n) FROM generate_series(0, 599) n`);
+  await db.query(`BEGIN; ${insert} VALUES ('mail', '-1'); ROLLBACK`);
+  // While this table refers to the rows, the handler fails between sending and deleting them.
+  await db.query('CREATE TABLE held (id uuid REFERENCES pending_job); INSERT INTO held SELECT id FROM pending_job');
+  const scheduled = async () => {
+    const numbers = [];
+    for await (const trigger of node.client.list({ topic: 'mail' })) numbers.push(trigger.json());
+    return numbers.sort((a, b) => a - b);
+  };
+
+  worker = runExample('database-transactions', { ...variables, BOSINGAK_ADDRESS: node.address });
+  await node.waitForWorker('send-pending');
+  await node.advance('2s');
+  assert.equal((await scheduled()).length, 498);
+  await db.query('DROP TABLE held');
+  await node.advance('10s');
+
+  assert.deepEqual(await scheduled(), Array.from({ length: 600 }, (_, n) => n));
+  const { rows } = await db.query('SELECT error FROM pending_job ORDER BY error');
+  assert.deepEqual(rows.map(({ error }) => error.split(':')[0]), ['json', 'topic']);
+});
