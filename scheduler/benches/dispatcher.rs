@@ -37,6 +37,8 @@ impl Source {
                 shard: shard_of(id.as_bytes()),
                 id,
                 attempt: 1,
+                max_attempts: 0,
+                expired_leases: 0,
                 snoozes: 0,
                 fired: FIRED,
                 skip_when_later: Default::default(),

@@ -26,22 +26,29 @@ impl Engine {
     /// otherwise.
     pub(super) fn admit(&mut self, now: Duration, actions: &mut Vec<Action>) {
         if self.draining {
-            self.works.unblock();
-            self.release_waiting();
+            self.release_unstarted(|_| true);
         }
         if self.interrupted {
             self.alone_starts_at = None;
-            let mut unreleased = self.works.take_waiting(|_| true);
-            unreleased.extend(self.works.take_alone(|_| true));
-            for Work { delivery, .. } in unreleased {
+            for Work { delivery, .. } in self.works.take_unstarted(|_| true) {
                 let report = interruption();
                 self.record_report(&delivery, &report);
                 self.partitions.entry(delivery.partition).or_default().report(delivery, report);
             }
             return;
         }
-        while let Some(work) = self.works.next_to_start(self.settings.concurrency, &self.stopping) {
+        for work in self.works.claimed() {
             self.start(now, work, actions);
+        }
+        self.works.drain_for_overdue_suspect(now);
+        // A partition without a leader must not keep handlers from the others.
+        let connected = self.partitions.values().filter(|partition| partition.link.up().is_some());
+        let occupied: usize = connected.map(|partition| partition.outbox.occupied_handlers()).sum();
+        let handlers = self.settings.concurrency.saturating_sub(occupied);
+        while let Some(work) = self.works.next_to_start(handlers, &self.stopping) {
+            if self.works.assign(work) {
+                self.start(now, work, actions);
+            }
         }
         if self.works.has_alone() || self.release_at().is_some_and(|at| at <= now) {
             self.release_waiting();
@@ -53,7 +60,9 @@ impl Engine {
             && (self.partitions.values().all(|p| p.outbox.is_empty()) || self.alone_starts_at <= Some(now))
         {
             self.alone_starts_at = None;
-            self.start(now, work, actions);
+            if self.works.assign(work) {
+                self.start(now, work, actions);
+            }
         }
     }
 
@@ -72,6 +81,10 @@ impl Engine {
         self.partitions.values_mut().for_each(|p| p.window.expire_loan(now, p.accepts_release));
         if self.draining || self.works.has_alone() {
             return self.prefetch.suspend();
+        }
+        for (number, partition) in self.partitions.iter_mut().filter(|(_, p)| p.accepts_release && p.takes_credit()) {
+            let suspects = self.works.suspects().filter(|partition| partition == number).count();
+            partition.window.set_suspects(suspects as u32, self.settings.max_in_flight);
         }
         let mut room = usize::MAX;
         if self.prefetch.is_throttled() {
@@ -94,14 +107,26 @@ impl Engine {
         }
     }
 
+    /// Releases the offers of a stream that has ended, and the work that would overtake them. They cannot be claimed
+    /// now, and a new leader would count them as started.
+    pub(super) fn release_offers(&mut self, partition: u32) {
+        let is_offer = |id| self.works.get(id).is_some_and(|work| work.delivery.offer && !work.is_running());
+        if self.works.of_partition(partition).into_iter().any(is_offer) {
+            self.release_unstarted(|delivery| delivery.partition == partition);
+        }
+    }
+
+    fn release_unstarted(&mut self, test: impl Fn(&Delivery) -> bool) {
+        let can_release = |work: &Work| self.partitions[&work.delivery.partition].accepts_release;
+        for work in self.works.take_unstarted(|work| can_release(work) && test(&work.delivery)) {
+            self.partitions.entry(work.delivery.partition).or_default().release(work.delivery);
+        }
+    }
+
     /// Releases all waiting work, not only the oldest: a later job of a shard must not start before an earlier one.
     fn release_waiting(&mut self) {
         let can_release = |work: &Work| self.partitions[&work.delivery.partition].accepts_release;
-        let mut released = self.works.take_waiting(can_release);
-        if self.draining {
-            released.extend(self.works.take_alone(can_release));
-        }
-        for work in released {
+        for work in self.works.take_waiting(can_release) {
             self.prefetch.throttle();
             self.partitions.entry(work.delivery.partition).or_default().release(work.delivery);
         }

@@ -29,6 +29,8 @@ pub(super) struct Lease {
     /// The server still counts the maximum run time from before the handler's start.
     start_unreported: bool,
     progress_unsent: bool,
+    /// The next extension claims the offer. The handler starts when that is granted.
+    is_claiming: bool,
     pending: Option<Extension>,
 }
 
@@ -44,6 +46,7 @@ enum Limit {
 struct Extension {
     requested: Duration,
     reports_start: bool,
+    claims: bool,
 }
 
 /// Returns the length of a delivery's lease.
@@ -74,6 +77,7 @@ impl Lease {
             started: None,
             start_unreported: false,
             progress_unsent: false,
+            is_claiming: false,
             pending: None,
         }
     }
@@ -98,6 +102,14 @@ impl Lease {
         self.needed_until().saturating_sub(self.margin)
     }
 
+    pub fn claim(&mut self) {
+        self.is_claiming = true;
+    }
+
+    pub fn is_claiming(&self) -> bool {
+        self.is_claiming
+    }
+
     /// Makes an extension due at once, or after the response to the pending one.
     pub fn progressed(&mut self) {
         self.progress_unsent = true;
@@ -105,17 +117,19 @@ impl Lease {
 
     /// Records a request for an extension, and returns its `not_started` flag.
     pub fn request_extension(&mut self, now: Duration) -> bool {
-        self.pending = Some(Extension { requested: now, reports_start: self.start_unreported });
+        self.pending =
+            Some(Extension { requested: now, reports_start: self.start_unreported, claims: self.is_claiming });
         self.progress_unsent = false;
-        self.started.is_none() || self.start_unreported
+        self.started.is_none() && !self.is_claiming || self.start_unreported
     }
 
     /// Records that the server has granted the pending extension.
     pub fn extended(&mut self) {
-        if let Some(Extension { requested, reports_start }) = self.pending.take() {
+        if let Some(Extension { requested, reports_start, claims }) = self.pending.take() {
             // The server counts from some time between the request and the response.
             self.renewed = self.renewed.max(requested);
             self.start_unreported &= !reports_start;
+            self.is_claiming &= !claims;
         }
     }
 
@@ -133,6 +147,7 @@ impl Lease {
     pub fn next_timer(&self) -> Duration {
         let extend_at = match self.started {
             _ if self.pending.is_some() => Duration::MAX,
+            _ if self.is_claiming => self.received,
             Some(started) if self.start_unreported || self.progress_unsent => started,
             _ if self.needed_until() > self.granted_until() => self.renewed.saturating_add(self.length / 2),
             _ => Duration::MAX,

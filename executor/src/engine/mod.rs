@@ -428,7 +428,7 @@ impl Engine {
 
     /// Returns the number of deliveries that have a handler slot or need one.
     fn load(&self) -> usize {
-        self.works.len() + self.stopping.len()
+        self.works.len() - self.works.suspects().len() + self.stopping.len()
     }
 
     fn is_idle(&self) -> bool {

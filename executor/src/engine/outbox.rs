@@ -25,6 +25,8 @@ pub(super) struct Outbox {
     backing_off: BTreeSet<(Duration, u64)>,
     /// The reports that are releases.
     releases: BTreeMap<Position, u64>,
+    /// The reports of offers that have run.
+    offers: BTreeSet<u64>,
 }
 
 /// The place of a delivery in its shard: topic, shard, due time and generation.
@@ -47,6 +49,8 @@ impl Outbox {
         self.by_key.insert((delivery.id.clone(), delivery.generation), self.next_sequence);
         if matches!(outcome, delivery_outcome::Outcome::Release(_)) {
             self.releases.insert(position(&delivery), self.next_sequence);
+        } else if delivery.offer {
+            self.offers.insert(self.next_sequence);
         }
         let report = Report { delivery, outcome, failures: 0, retry_at: None };
         self.reports.insert(self.next_sequence, report);
@@ -101,6 +105,7 @@ impl Outbox {
         let report = self.reports.remove(&sequence)?;
         self.by_key.remove(&(report.delivery.id.clone(), report.delivery.generation));
         self.unsent.remove(&sequence);
+        self.offers.remove(&sequence);
         if matches!(report.outcome, delivery_outcome::Outcome::Release(_)) {
             self.releases.remove(&position(&report.delivery));
         }
@@ -117,6 +122,11 @@ impl Outbox {
                 report.outcome = super::stopping::interruption();
             }
         }
+    }
+
+    /// Returns the number of reports that keep their handlers, because a crash might make their jobs dead letters.
+    pub fn occupied_handlers(&self) -> usize {
+        self.offers.len()
     }
 
     pub fn has_releases(&self) -> bool {

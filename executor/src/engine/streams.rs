@@ -95,6 +95,7 @@ impl Engine {
             partition.link.no_response(now);
         }
         partition.lost(now, hint, random);
+        self.release_offers(number);
     }
 
     /// Closes the stream of a partition, if it has one.
@@ -106,6 +107,7 @@ impl Engine {
             self.streams.remove(&stream);
             actions.push(Action::HangUp { stream });
             partition.lost(now, hint, random);
+            self.release_offers(number);
         }
     }
 
@@ -189,6 +191,8 @@ impl Engine {
             polled: None,
             credit: 0,
             instance,
+            accepts_offers: true,
+            handlers: self.settings.concurrency as u32,
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod backlog;
 mod control;
+mod offers;
 mod outputs;
 mod routes;
 mod stopping;

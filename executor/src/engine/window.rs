@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use proto::v1::Credit;
 
+use super::streams::HELD_MAX;
+
 /// A partition that leaves its credit unused for this long has no work, and the next one gets a turn.
 const TURN: Duration = Duration::from_millis(50);
 /// A loan that is unused after this time goes back to the pool.
@@ -17,6 +19,8 @@ pub(super) struct Window {
     size: u32,
     /// Deliveries that have not ended.
     held: u32,
+    /// The part of `held` that waits to run alone. It does not count against the share.
+    suspects: u32,
     /// Credit that the server has not used yet, including `unsent`.
     unused: u32,
     /// The changes that go out with the next flush.
@@ -58,6 +62,14 @@ impl Window {
         self.held = self.held.saturating_sub(1);
     }
 
+    /// Makes room for `max_in_flight` other deliveries beside those that wait to run alone.
+    pub fn set_suspects(&mut self, suspects: u32, max_in_flight: u32) {
+        self.suspects = suspects;
+        if suspects > 0 {
+            self.widen(max_in_flight.saturating_add(suspects).min(HELD_MAX as u32));
+        }
+    }
+
     pub fn size(&self) -> u32 {
         self.size
     }
@@ -72,7 +84,7 @@ impl Window {
 
     /// Returns the part of the share that has not been granted again. Ended work repays loans first.
     pub fn withheld(&self) -> u32 {
-        self.share.saturating_sub(self.held.saturating_add(self.unused))
+        self.share.saturating_add(self.suspects).saturating_sub(self.held.saturating_add(self.unused))
     }
 
     /// Returns whether the stream holds its whole share, and has no credit left.

@@ -1,6 +1,6 @@
 //! The deliveries that an executor holds: which wait for a handler, which run, and which starts next.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +10,10 @@ use super::lease::Lease;
 use super::partition::held_lease;
 use super::stopping::Stopping;
 use super::{Settings, WorkId};
+
+/// The executor drains when a suspect has waited this long for it to be idle, or when this many suspects wait.
+const SUSPECT_WAIT_MAX: Duration = Duration::from_secs(300);
+const SUSPECTS_MAX: usize = 1_000;
 
 /// The deliveries of all partitions that have no outcome yet.
 #[derive(Debug, Default)]
@@ -25,7 +29,11 @@ pub(super) struct Works {
     /// the server would send it straight back.
     blocked: Vec<WorkId>,
     running: usize,
-    /// The delivery that runs alone, or waits to do so. No other handler starts meanwhile.
+    /// The offers that have a handler, and wait for the response to their claims.
+    claiming: BTreeSet<WorkId>,
+    /// The offers that wait to run alone, with their partitions. Other work overtakes them.
+    suspects: BTreeMap<WorkId, u32>,
+    /// The delivery that runs alone, or for which the executor drains. No other handler starts meanwhile.
     alone: Option<WorkId>,
     timers: BTreeSet<(Duration, WorkId)>,
 }
@@ -52,19 +60,24 @@ impl Works {
         self.next += 1;
         let id = self.next;
         let lease = Lease::new(now, &delivery, settings, self.renews_to_max_run_time);
-        if delivery.run_alone {
+        if delivery.run_alone && delivery.offer {
+            self.suspects.insert(id, delivery.partition);
+        } else {
+            self.queue.push_back(id);
+        }
+        // A server before 0.5.0 makes no offers, so a crash during a long wait would use an attempt.
+        if delivery.run_alone && !delivery.offer {
             self.alone.get_or_insert(id);
         }
         let work = Work { timer: lease.next_timer(), lease, delivery, progress: None };
         self.timers.insert((work.timer, id));
         self.by_key.insert((work.delivery.id.clone(), work.delivery.generation), id);
-        self.queue.push_back(id);
         self.works.insert(id, work);
     }
 
     /// Returns the delivery that gets the next free handler, unless one has to run alone.
     pub fn next_to_start(&mut self, concurrency: usize, stopping: &Stopping) -> Option<WorkId> {
-        while self.alone.is_none() && self.running + stopping.len() < concurrency {
+        while self.alone.is_none() && self.running + self.claiming.len() + stopping.len() < concurrency {
             let id = self.queue.pop_front()?;
             match self.works.get(&id) {
                 Some(work) if work.delivery.run_alone => self.alone = Some(id),
@@ -81,23 +94,55 @@ impl Works {
         self.blocked.drain(..).rev().for_each(|id| self.queue.push_front(id));
     }
 
+    /// Gives a delivery a handler. Returns false if it cannot start yet, because it has to be claimed.
+    pub fn assign(&mut self, id: WorkId) -> bool {
+        if self.suspects.remove(&id).is_some() {
+            self.alone = Some(id);
+        }
+        let Some(work) = self.works.get_mut(&id).filter(|work| work.delivery.offer) else { return true };
+        work.lease.claim();
+        self.claiming.insert(id);
+        self.set_timer(id);
+        false
+    }
+
+    /// Returns the offers whose claims were granted.
+    pub fn claimed(&self) -> Vec<WorkId> {
+        self.claiming.iter().copied().filter(|id| !self.works[id].lease.is_claiming()).collect()
+    }
+
     /// Marks a delivery as running. Returns it, with the deadline of its handler.
     pub fn start(&mut self, now: Duration, id: WorkId) -> Option<(Arc<Delivery>, Duration)> {
         let work = self.works.get_mut(&id)?;
         let started = (work.delivery.clone(), work.lease.start(now));
+        self.claiming.remove(&id);
         self.running += 1;
         self.set_timer(id);
         Some(started)
     }
 
-    /// Returns whether a delivery runs alone or waits to do so.
+    /// Returns whether a delivery runs alone, or the executor drains for one.
     pub fn has_alone(&self) -> bool {
         self.alone.is_some()
     }
 
     /// Returns the delivery that waits to run alone, once all other handlers have ended.
     pub fn ready_to_run_alone(&self) -> Option<WorkId> {
-        self.alone.filter(|_| self.running == 0)
+        self.alone.or(self.suspects.keys().next().copied()).filter(|_| self.running == 0 && self.claiming.is_empty())
+    }
+
+    /// Returns the partition of each suspect.
+    pub fn suspects(&self) -> impl ExactSizeIterator<Item = u32> {
+        self.suspects.values().copied()
+    }
+
+    /// Stops other work from starting, if the first suspect must not wait any longer.
+    pub fn drain_for_overdue_suspect(&mut self, now: Duration) {
+        let Some(first) = self.suspects.keys().next() else { return };
+        let waited = now.saturating_sub(self.works[first].lease.received());
+        if waited >= SUSPECT_WAIT_MAX || self.suspects.len() >= SUSPECTS_MAX {
+            self.alone.get_or_insert(*first);
+        }
     }
 
     /// Returns the waiting work in order of arrival, except for a delivery that waits to run alone.
@@ -114,10 +159,11 @@ impl Works {
         taken
     }
 
-    /// Removes the delivery that waits to run alone, if `test` selects it.
-    pub fn take_alone(&mut self, test: impl Fn(&Work) -> bool) -> Option<Work> {
-        let id = self.alone.filter(|id| self.get(*id).is_some_and(|work| !work.is_running() && test(work)))?;
-        self.remove(id)
+    /// Like `take_waiting`, for all work that has not started.
+    pub fn take_unstarted(&mut self, test: impl Fn(&Work) -> bool) -> Vec<Work> {
+        let unstarted = self.works.iter().filter(|(_, work)| !work.is_running() && test(work));
+        let ids: BTreeSet<WorkId> = unstarted.map(|(id, _)| *id).collect();
+        ids.into_iter().filter_map(|id| self.remove(id)).collect()
     }
 
     pub fn remove(&mut self, id: WorkId) -> Option<Work> {
@@ -125,6 +171,8 @@ impl Works {
         self.timers.remove(&(work.timer, id));
         self.by_key.remove(&(work.delivery.id.clone(), work.delivery.generation));
         self.running -= usize::from(work.is_running());
+        self.claiming.remove(&id);
+        self.suspects.remove(&id);
         self.alone = self.alone.filter(|alone| *alone != id);
         Some(work)
     }

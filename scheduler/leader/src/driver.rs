@@ -126,20 +126,29 @@ impl Driver {
         }
     }
 
-    /// Extends the leases of an executor that has no stream. The leases may come from an earlier term.
+    /// Extends the leases of an executor that has no stream. The leases may come from an earlier term; if their
+    /// handlers have not started, they are adopted as offers.
     pub fn extend_by_call(
         &mut self,
         now: Now,
         executor: Arc<str>,
         namespace: Arc<str>,
         leases: Vec<HeldLease>,
+        not_started: bool,
         rows: &dyn Read,
     ) -> Result<Extended, StoreError> {
         let mut answer = self.dispatcher.extend(now, leases);
         if !answer.lost.is_empty() {
             // A session without topics can adopt leases, but receives no deliveries.
-            let (held, topics) = (answer.lost.clone(), Vec::new());
-            let hello = Hello { executor, namespace, topics, in_flight_max: 1, held, poll: true, ..Hello::default() };
+            let hello = Hello {
+                executor,
+                namespace,
+                in_flight_max: 1,
+                held: answer.lost.clone(),
+                poll: true,
+                accepts_offers: not_started,
+                ..Hello::default()
+            };
             let welcome = self.dispatcher.open(now, hello, &Source(rows))?;
             self.dispatcher.close(welcome.session);
             answer.lost.retain(|lease| !welcome.adopted.contains(lease));
@@ -161,7 +170,7 @@ impl Driver {
             // The earlier leader may have reused the slot of released work, because a release is not logged.
             let started = outcomes.iter().filter(|outcome| !matches!(outcome.result, Done::Release { .. }));
             let leases = started.map(|outcome| outcome.lease.clone()).collect();
-            self.extend_by_call(now, executor.clone(), outcomes[0].lease.namespace.clone(), leases, rows)?;
+            self.extend_by_call(now, executor.clone(), outcomes[0].lease.namespace.clone(), leases, false, rows)?;
         }
         Ok(())
     }

@@ -81,6 +81,8 @@ pub fn rows_to_deliver(
             id: id.into(),
             shard: shard_of(if trigger.shard_key.is_empty() { id } else { trigger.shard_key }.as_bytes()),
             attempt: progress.map_or(0, |progress| progress.attempt) + 1,
+            max_attempts: trigger.retry.map_or(0, |policy| policy.max_attempts),
+            expired_leases: progress.map_or(0, |progress| progress.expired_leases),
             snoozes: progress.map_or(0, |progress| progress.snoozes),
             fired: progress.map_or(Fired { time: Timestamp::MIN, index: 0 }, trigger_state::first_fired),
             skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),

@@ -70,7 +70,7 @@ struct OnlyLinks {
     links: Option<Box<TriggerLinks>>,
 }
 
-/// The content of a history row. As in a trigger's row, the id precedes it. Both fields exist since feature level 4.
+/// The content of a history row. As in a trigger's row, the id precedes it. Since feature level 4.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct History {
     /// The output of a completed trigger. It may be sealed.
@@ -79,17 +79,15 @@ pub struct History {
     /// The cause, if a dependency has cancelled the trigger.
     #[prost(string, tag = "2")]
     pub error: String,
+    /// The id of its parent, or empty. Since feature level 5.
+    #[prost(string, tag = "3")]
+    pub parent: String,
 }
 
 impl Trigger {
     /// Returns the name of the campaign that counts it.
     pub fn campaign(&self) -> Option<&str> {
         if self.in_campaign { campaign::named_by(&self.labels) } else { None }
-    }
-
-    /// Returns whether so many leases have expired that the work may be crashing its executor.
-    pub fn runs_alone(&self) -> bool {
-        self.progress.as_ref().is_some_and(Progress::runs_alone)
     }
 
     /// Returns the due time of its request, if that is earlier than `due`, the due time of its first attempt.
@@ -150,13 +148,6 @@ pub struct Progress {
     /// The executor reported that no delivery up to that attempt had an effect. Since feature level 4.
     #[prost(bool, tag = "13")]
     pub no_effect: bool,
-}
-
-impl Progress {
-    /// See [`Trigger::runs_alone`].
-    pub fn runs_alone(&self) -> bool {
-        self.expired_leases >= 2
-    }
 }
 
 /// Encodes a trigger's row: the format byte, the id with its length, and the trigger.

@@ -3,6 +3,7 @@
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
 
+use crate::command::RetryPolicy;
 use crate::store::StoreError;
 
 use super::{Progress, campaign, corrupt, trigger_id};
@@ -11,6 +12,7 @@ use super::{Progress, campaign, corrupt, trigger_id};
 #[derive(Debug, Default)]
 pub(crate) struct TriggerRef<'a> {
     pub shard_key: &'a str,
+    pub retry: Option<RetryPolicy>,
     pub skip_when_later_ms: u64,
     pub progress: Option<Box<Progress>>,
     pub has_links: bool,
@@ -19,13 +21,14 @@ pub(crate) struct TriggerRef<'a> {
 }
 
 impl<'a> TriggerRef<'a> {
-    /// Returns `None` if the row is damaged. It does not check the retry policy, the local time and the links.
+    /// Returns `None` if the row is damaged. It does not check the local time and the links.
     pub fn parse(mut rest: &'a [u8]) -> Option<Self> {
         let mut trigger = TriggerRef::default();
         while !rest.is_empty() {
             match field(&mut rest)? {
                 (1, Value::Bytes(bytes)) => trigger.shard_key = std::str::from_utf8(bytes).ok()?,
                 (3, Value::Bytes(label)) => check_label(label)?,
+                (4, Value::Bytes(bytes)) => trigger.retry = Some(RetryPolicy::decode(bytes).ok()?),
                 (5, Value::Number(number)) => trigger.skip_when_later_ms = number,
                 (10, Value::Bytes(bytes)) => trigger.progress = Some(Box::new(Progress::decode(bytes).ok()?)),
                 (11, Value::Bytes(bytes)) => _ = std::str::from_utf8(bytes).ok()?,
@@ -34,7 +37,7 @@ impl<'a> TriggerRef<'a> {
                     trigger.has_concurrency_key = std::iter::from_fn(|| field(&mut links)).any(|(tag, _)| tag == 9);
                 }
                 (14, Value::Number(number)) => trigger.blocked_ms = number,
-                (2 | 4 | 6, Value::Bytes(_)) | (7..=9 | 12, Value::Number(_)) | (15.., _) => {}
+                (2 | 6, Value::Bytes(_)) | (7..=9 | 12, Value::Number(_)) | (15.., _) => {}
                 _ => return None,
             }
         }
@@ -96,7 +99,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::command::{Label, LocalTime, RetryPolicy};
+    use crate::command::{Label, LocalTime};
     use crate::record::Trigger;
 
     /// Sets every field, so that a new field of `Trigger` must be added here.
@@ -139,6 +142,7 @@ mod tests {
             let row = trigger.encode_to_vec();
             let found = TriggerRef::parse(&row).unwrap();
             check(&found, &trigger);
+            assert_eq!(found.retry, trigger.retry);
             assert_eq!(found.progress.as_deref(), trigger.progress.as_ref());
         }
     }

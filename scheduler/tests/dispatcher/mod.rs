@@ -7,6 +7,7 @@ mod cases;
 mod floors;
 mod late;
 mod leases;
+mod offers;
 mod random;
 mod readiness;
 mod results;

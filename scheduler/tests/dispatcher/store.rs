@@ -296,6 +296,8 @@ impl RowSource for Store {
                 id: live.id.clone(),
                 shard: live.shard,
                 attempt: live.attempt + 1,
+                max_attempts: 0,
+                expired_leases: 0,
                 snoozes: 0,
                 fired: self.fired(lane, position),
                 skip_when_later: live.skip_when_later,

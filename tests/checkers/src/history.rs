@@ -323,7 +323,8 @@ pub enum ReturnReason {
     Released,
     /// The handler postponed it.
     Snoozed,
-    /// It had not arrived when the executor sent a hello. Only a recorder on the server's side sees such a delivery.
+    /// It had not arrived when the executor sent a hello, or it was an offer that never started. Only a recorder on the
+    /// server's side sees such a delivery.
     Unlisted,
 }
 

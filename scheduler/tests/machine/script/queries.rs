@@ -36,7 +36,8 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
             let content = view.content.unwrap();
             let key = content.idempotency_key("ns", &view.id, view.generation);
             let no_effect = content.progress.as_ref().is_some_and(|progress| progress.no_effect);
-            format!("key={key} alone={} no-effect={no_effect}", content.runs_alone())
+            let expired = content.progress.as_ref().map_or(0, |progress| progress.expired_leases);
+            format!("key={key} expired={expired} no-effect={no_effect}")
         }
         "max-run" => machine.topics().find(NAMESPACE, &words.id()).unwrap().settings.max_run_ms.to_string(),
         "dead" => {

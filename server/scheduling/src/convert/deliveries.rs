@@ -27,11 +27,13 @@ pub fn deliveries(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1::Delivery
 fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
     // The row has been decoded before. If that fails now, the delivery has no content.
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
+    let inherited = delivery.is_inherited(record.progress.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
-    let Delivery { topic, row, token: fencing, lease, first, .. } = delivery;
+    let Delivery { topic, row, token: fencing, lease, first, is_offer, .. } = delivery;
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
+    let requested_due = record.requested_due(due).map(moment);
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
-    let (run_alone, max_run_ms) = (record.runs_alone(), topic.settings.max_run_ms);
+    let max_run_ms = topic.settings.max_run_ms;
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
     let (counts, dependencies) = match record.links {
         Some(links) => (links.final_counts.map(child_counts), links.dependencies.into_iter().map(dependency).collect()),
@@ -46,6 +48,7 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
         payload: record.payload,
         labels: record.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         due: Some(moment(due)),
+        requested_due,
         fired: Some(moment(row.fired.time)),
         generation: row.position.generation.number(),
         attempt: row.attempt,
@@ -55,10 +58,12 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
         first,
         traceparent: record.traceparent,
         idempotency_key,
-        run_alone,
+        run_alone: row.runs_alone(&topic),
+        offer: is_offer,
         max_run_time: (max_run_ms > 0).then(|| delay(Delay::from_millis(max_run_ms))),
         created: Some(moment(Timestamp::from_millis(record.created))),
         no_earlier_effect,
+        inherited,
         child_counts: counts,
         dependencies,
     }

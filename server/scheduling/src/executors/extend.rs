@@ -63,7 +63,12 @@ impl ExecutorHandler {
             let name = PollerName { namespace: lease.namespace.clone(), executor: message.executor.as_str().into() };
             self.report_presence_here(&name, lease);
             if !call.is_forwarded() {
-                self.report_presence_elsewhere(&name, &convert::lease(lease.clone()), of_partition.keys().copied());
+                self.report_presence_elsewhere(
+                    &name,
+                    &convert::lease(lease.clone()),
+                    message.not_started,
+                    of_partition.keys().copied(),
+                );
             }
         }
         // One partition that does not respond must not make the whole call time out.
@@ -104,11 +109,12 @@ impl ExecutorHandler {
     /// Reports a worker to the other nodes that lead a partition outside `reached`, in the background.
     ///
     /// The report is a forwarded renewal of a lease that the worker holds. Every release accepts that call, and a node
-    /// that does not lead the lease's partition changes nothing.
+    /// that does not lead the lease's partition changes nothing. It repeats `not_started`, so that it claims no offer.
     fn report_presence_elsewhere(
         &self,
         name: &PollerName,
         lease: &v1::HeldLease,
+        not_started: bool,
         reached: impl IntoIterator<Item = u32>,
     ) {
         let (call, reached) = (Call::within(PRESENCE_WITHIN), BTreeSet::from_iter(reached));
@@ -121,7 +127,7 @@ impl ExecutorHandler {
                 executor: name.executor.to_string(),
                 namespace: name.namespace.to_string(),
                 leases: vec![lease.clone()],
-                not_started: false,
+                not_started,
             });
             tokio::spawn(tokio::time::timeout(PRESENCE_WITHIN, async move {
                 drop(ExecutorServiceClient::new(channel).extend_leases(request).await);

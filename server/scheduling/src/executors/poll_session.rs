@@ -24,6 +24,7 @@ pub(super) struct Poller {
     pub topics: Vec<Arc<str>>,
     pub poll_id: u64,
     pub lost_polls: Vec<u64>,
+    pub accepts_offers: bool,
     /// A forwarded poll uses only the dispatchers of this node.
     pub is_forwarded: bool,
     pub failures: Failures,
@@ -60,6 +61,8 @@ impl Poller {
                     credit: 0,
                     instance: self.poll_id,
                     lost_polls: self.lost_polls.clone(),
+                    accepts_offers: self.accepts_offers,
+                    handlers: 0,
                 };
                 tokio::spawn(Local::begin(number, handle, hello))
             }
@@ -99,8 +102,10 @@ impl Poller {
             max_in_flight: in_flight_max,
             direct: true,
             polled: Some(polled),
+            accepts_offers: self.accepts_offers,
             credit: 0,
             instance: self.poll_id,
+            handlers: 0,
         }
     }
 }

@@ -158,6 +158,7 @@ impl ExecutorHandler {
             adopted: welcome.adopted.into_iter().map(convert::lease).collect(),
             server_time: Some(wire::moment(self.node.clock().wall())),
             accepts_release: true,
+            seller_name: Some(self.node.config().seller_name.clone()),
             epoch: self.epoch(),
         }));
         let (answers, stream) = mpsc::channel(ANSWERS_AHEAD);
@@ -239,6 +240,8 @@ pub fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
         credit: hello.credit,
         instance: hello.instance,
         lost_polls,
+        accepts_offers: hello.accepts_offers,
+        handlers: hello.handlers.min(IN_FLIGHT_MAX),
     })
 }
 

@@ -19,7 +19,7 @@ use scheduler::planted::{self, Bug};
 use scheduler::read;
 use scheduler::reply::{Effect, Reply};
 use scheduler::time::{Now, Timestamp, Uptime};
-use scheduler::upgrade::LEVEL_0_3;
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_5};
 
 use crate::delivery_rate::DeliveryRates;
 use crate::events::{MS, Micros};
@@ -289,6 +289,8 @@ impl World {
                 if not_started {
                     desk.driver.dispatcher.not_started(now, &leases);
                     self.coverage.extended_before_start += leases.len() as u64;
+                } else {
+                    desk.driver.dispatcher.claim(now, &leases);
                 }
                 let extended = desk.driver.dispatcher.extend(now, leases);
                 self.coverage.extended += extended.extended.len() as u64;
@@ -340,6 +342,7 @@ impl World {
         let held = |desk: &Desk| desk.driver.dispatcher.status(now).held;
         let held_before = held(desk);
         let executor: Arc<str> = hello.executor.as_str().into();
+        let hello = v1::Hello { accepts_offers: self.nodes[number].build >= LEVEL_0_5, ..hello };
         let opened = desk.driver.dispatcher.open(now, wire::hello(hello), &Source(&self.nodes[number].store));
         let welcome = match opened {
             Ok(welcome) => welcome,

@@ -28,6 +28,7 @@ struct Handover {
     stream: u64,
     sent: Micros,
     runs_alone: bool,
+    is_offer: bool,
     has_arrived: bool,
     has_started: bool,
     has_effect: bool,
@@ -87,6 +88,7 @@ impl World {
             stream,
             sent: self.now(),
             runs_alone: delivery.run_alone,
+            is_offer: delivery.offer,
             has_arrived: false,
             has_started: false,
             has_effect: false,
@@ -134,7 +136,10 @@ impl World {
                 let executor = self.workers[handover.worker].name();
                 unstarted.push(Unstarted { executor, trigger: handover.trigger.clone(), token });
             }
-            let unlisted = (handover.is_unlisted || !handover.has_arrived).then_some(ReturnReason::Unlisted);
+            // An offer whose handler has started was claimed, so it must use its attempt.
+            let may_be_unclaimed = handover.is_offer && !handover.has_started;
+            let unlisted =
+                (handover.is_unlisted || !handover.has_arrived || may_be_unclaimed).then_some(ReturnReason::Unlisted);
             if let Some(reason) = handover.returned.or(unlisted) {
                 let Handover { trigger, generation, .. } = handover;
                 self.record(Recorded::Returned(Returned { trigger, generation, token, reason }));

@@ -53,11 +53,12 @@ fn token_of(token: Option<v1::FencingToken>) -> Token {
 #[must_use]
 pub fn delivery(delivery: Delivery) -> v1::Delivery {
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
+    let inherited = delivery.is_inherited(record.progress.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
-    let Delivery { topic, row, token: fencing, lease, first, .. } = delivery;
+    let Delivery { topic, row, token: fencing, lease, first, is_offer, .. } = delivery;
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
+    let requested_due = record.requested_due(due).map(moment);
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
-    let run_alone = record.runs_alone();
     let (child_counts, dependencies) = (links::child_counts(&record), links::dependencies(&record));
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
     let max_run_ms = topic.settings.max_run_ms;
@@ -70,6 +71,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         payload: record.payload,
         labels: record.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         due: Some(moment(due)),
+        requested_due,
         fired: Some(moment(row.fired.time)),
         generation: row.position.generation.number(),
         attempt: row.attempt,
@@ -79,10 +81,12 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         first,
         traceparent: record.traceparent,
         idempotency_key,
-        run_alone,
+        run_alone: row.runs_alone(&topic),
+        offer: is_offer,
         max_run_time: (max_run_ms > 0).then(|| length(Delay::from_millis(max_run_ms))),
         created: Some(moment(Timestamp::from_millis(record.created))),
         no_earlier_effect,
+        inherited,
         child_counts,
         dependencies,
     }
@@ -118,6 +122,7 @@ pub fn hello(hello: v1::Hello) -> Hello {
         bytes_max: usize::MAX,
         credit: hello.credit,
         instance: hello.instance,
+        accepts_offers: hello.accepts_offers,
         ..Hello::default()
     }
 }

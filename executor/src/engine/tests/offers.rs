@@ -1,0 +1,65 @@
+//! Offers: last attempts, and suspects that wait to run alone.
+
+use super::*;
+
+impl Script {
+    fn offer(&mut self, id: &str, generation: u64, run_alone: bool) -> HeldLease {
+        let token = self.deliver_with(1, id, generation, |delivery| {
+            delivery.offer = true;
+            delivery.run_alone = run_alone;
+            delivery.lease = Some(prost_types::Duration { seconds: 3_600, nanos: 0 });
+        });
+        HeldLease { id: id.into(), generation, token: Some(token), ..HeldLease::default() }
+    }
+
+    fn grant_claim(&mut self, lease: HeldLease) {
+        self.message(1, work_response::Message::Extended(ExtendResults { extended: vec![lease], lost: Vec::new() }));
+    }
+}
+
+#[test]
+fn an_offer_has_its_handler_from_its_claim_to_the_result_of_its_report() {
+    let mut script = Script::connected_to_current(Settings { concurrency: 1, ..Settings::default() });
+    let first = script.offer("x", 1, false);
+    script.offer("y", 2, false);
+    assert_eq!(script.logged(), ["send 1 extend x"]);
+    script.grant_claim(first);
+    script.finish(script.last_work, Outcome::Success);
+    assert_eq!(script.logged(), ["start x attempt 1", "send 1 outcomes 1:x success token 1", "send 1 credit 1"]);
+    script.result(1, 1, OutcomeVerdict::Accepted);
+    assert_eq!(script.logged()[1..], ["send 1 extend y"]);
+}
+
+#[test]
+fn other_work_overtakes_a_suspect_for_five_minutes() {
+    let mut script = Script::connected_to_current(Settings::default());
+    let export = script.offer("export", 1, false);
+    script.grant_claim(export);
+    let export = script.last_work;
+    script.logged();
+    let suspect = script.offer("suspect", 2, true);
+    script.advance(299 * S);
+    script.deliver(1, "early", 3, 1);
+    assert_eq!(script.logged(), ["send 1 credit 1", "start early attempt 1"]);
+    script.advance(S);
+    script.deliver(1, "late", 4, 1);
+    assert_eq!(script.logged(), ["send 1 outcomes 1:late release token 4"]);
+    script.finish(script.last_work, Outcome::Success);
+    script.finish(export, Outcome::Success);
+    (1..=3).for_each(|sequence| script.result(1, sequence, OutcomeVerdict::Accepted));
+    assert_eq!(script.logged().last().unwrap(), "send 1 extend suspect");
+    script.grant_claim(suspect);
+    assert_eq!(script.logged(), ["start suspect attempt 1"]);
+}
+
+#[test]
+fn the_end_of_a_stream_releases_its_offers() {
+    let mut script = Script::connected_to_current(Settings::default());
+    script.offer("claiming", 1, false);
+    script.offer("suspect", 2, true);
+    script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
+    let adopted = script.engine.hello(0).held;
+    let welcome = Welcome { adopted, accepts_release: true, ..Welcome::default() };
+    script.message(2, work_response::Message::Welcome(welcome));
+    assert!(script.logged().contains(&"send 2 outcomes 1:claiming release token 1, 2:suspect release token 2".into()));
+}
