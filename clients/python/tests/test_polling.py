@@ -97,6 +97,44 @@ class Polls(unittest.TestCase):
                 self.assertIn(logged, "".join(logs.output))
 
 
+class Offers(unittest.TestCase):
+    def test_one_has_its_place_from_its_claim_until_it_is_reported(self):
+        node = Node([delivery(id, offer=True) for id in ("quick-1", "quick-2")])
+        node.takes_reports.clear()
+        with mock.patch("bosingak._queue._WAIT_MAX_S", 3600), node, Jobs(node.client(), concurrency=1) as jobs:
+            until(lambda: jobs.started)
+            await_renewals(node)
+            claimed = {lease["id"] for one in node.extensions if "notStarted" not in one for lease in one["leases"]}
+            node.takes_reports.set()
+            self.assertEqual(claimed, {"quick-1"})
+            until(lambda: jobs.started == ["quick-1", "quick-2"])
+
+    def test_one_whose_claim_fails_does_not_start(self):
+        with Node([delivery("lost", offer=True)], [delivery("quick")]) as node:
+            node.lost.add("lost")
+            with Jobs(node.client(), concurrency=1) as jobs:
+                until(lambda: node.outcomes)
+        self.assertEqual(jobs.started, ["quick"])
+
+    def test_a_server_without_offers_still_gets_poll_ids(self):
+        with Node() as node:
+            node.rejected = {"acceptsOffers"}
+            with Jobs(node.client()):
+                self.assertIn("pollId", until(lambda: node.polls)[0])
+
+    @mock.patch("bosingak._suspects._WAIT_MAX_S", 0)
+    def test_the_worker_drains_for_a_suspect_that_has_waited_too_long(self):
+        suspect = delivery("suspect", offer=True, runAlone=True)
+        with Node([delivery("other"), suspect], [delivery("quick")]) as node, Jobs(node.client()) as jobs:
+            await_renewals(node)
+            jobs.finish.set()
+            until(lambda: jobs.started == ["other", "suspect", "quick"])
+
+    def test_a_slow_suspect_leaves_the_next_one_to_other_workers(self):
+        with Node([delivery(id, offer=True, runAlone=True) for id in "ab"]) as node, Jobs(node.client()):
+            self.assertEqual(until(node.kinds), {"b": "release"})
+
+
 class RunAlone(unittest.TestCase):
     def test_it_waits_for_other_jobs_and_its_run_time_does_not_count(self):
         suspects = [delivery(id, runAlone=True) for id in ("quick-1", "quick-2")]
@@ -123,7 +161,7 @@ class RunAlone(unittest.TestCase):
                 until(lambda: "quick" in node.outcomes)
         self.assertEqual(jobs.started, ["other", "quick"])
 
-    @mock.patch("bosingak._worker._ISOLATION_S", 0.2)
+    @mock.patch("bosingak._suspects._HANG_S", 0.2)
     def test_jobs_that_hang_do_not_block_the_worker(self):
         responses = [delivery("other"), delivery("alone", runAlone=True)], [delivery("quick")]
         with Node(*responses) as node, Jobs(node.client()):
@@ -156,7 +194,7 @@ class Redeliveries(unittest.TestCase):
                 jobs.worker.stop()
                 self.assertEqual((until(node.kinds), jobs.started), ({"a": kind}, ["a"]))
 
-    @mock.patch("bosingak._worker._ISOLATION_S", 0)
+    @mock.patch("bosingak._suspects._HANG_S", 0)
     def test_one_that_runs_alone_also_waits_for_a_handler_that_has_run_for_long(self):
         with Node([delivery("a")], [delivery("a", runAlone=True)]) as node, Jobs(node.client()) as jobs:
             until(lambda: any(one.get("notStarted") for one in node.extensions))

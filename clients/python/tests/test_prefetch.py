@@ -5,7 +5,7 @@ import threading
 import unittest
 from unittest import mock
 
-from bosingak import Client, Delivery, InvalidError, RetryPolicy, Schedule, Worker
+from bosingak import Client, Delivery, InvalidError, Schedule, Worker
 from bosingak._prefetch import Prefetch
 from fake import Node, delivery, outcomes
 from support import PATIENCE, until
@@ -128,7 +128,8 @@ class Waiting(unittest.TestCase):
         def release_during_the_poll():
             until(lambda: "a" in jobs.started)
             node.takes_reports.clear()
-            jobs.worker._queue.release()
+            with jobs.worker._leases.changed:
+                jobs.worker._queue._release()
             jobs.finish.set()
             return [delivery("c")]
 
@@ -162,12 +163,11 @@ class Waiting(unittest.TestCase):
         self.assertEqual((jobs.started, set(node.outcomes)), (["a", "quick"], {"a", "quick"}))
 
     @patient
-    def test_a_job_that_runs_alone_has_none_behind_it(self):
-        jobs_of_poll = [delivery("a"), delivery("b"), delivery("alone", runAlone=True)]
+    def test_a_job_that_runs_alone_waits_for_the_queue(self):
+        jobs_of_poll = [delivery("a"), delivery("alone", runAlone=True), delivery("b")]
         with Node(jobs_of_poll) as node, Jobs(node.client(), concurrency=1) as jobs:
-            self.assertEqual(until(node.kinds), {"b": "release"})
             jobs.finish.set()
-            until(lambda: jobs.started == ["a", "alone"])
+            until(lambda: jobs.started == ["a", "b", "alone"])
 
     @patient
     def test_the_wait_does_not_count_towards_the_maximum_run_time(self):
@@ -194,8 +194,8 @@ class Waiting(unittest.TestCase):
 class Workers(unittest.TestCase):
     @fast
     def test_another_worker_gets_released_jobs_in_their_first_attempt(self):
-        client, once = Client(), RetryPolicy(max_attempts=1)
-        client.schedule_many(Schedule("turns-slow", after=0, retry=once) for _ in range(300))
+        client = Client()
+        client.schedule_many(Schedule("turns-slow", after=0) for _ in range(300))
         ran, finish = [], threading.Event()
 
         def turn_slow(job):

@@ -130,6 +130,11 @@ export function isTransient(error: unknown): boolean {
   return error instanceof UnavailableError || (error instanceof BosingakError && error.status >= 500);
 }
 
+/** Returns whether a node has rejected the request permanently. The responses of a proxy have no reason. */
+export function isRejection(error: unknown): boolean {
+  return error instanceof BosingakError && error.reason !== '' && !isTransient(error);
+}
+
 /** Returns the error for an argument that is rejected before a request is sent. */
 export function invalid(field: string, expected: string): InvalidError {
   return new InvalidError(`${field}: ${expected}`, { reason: 'INVALID_FIELD', errors: [{ field, expected }] });

@@ -100,7 +100,7 @@ test('a new delivery waits for the earlier handler until that is abandoned, and 
   assert.match(log[0], /abandoning the handler of a/);
 });
 
-test('one job runs alone at a time, and a job that has run for five minutes no longer delays it', async (t) => {
+test('one job runs alone at a time, and a job that has run for ten minutes no longer delays it', async (t) => {
   const [skip, { handler, started }] = [clock(t), holding(t)];
   const { node } = await working(t, handler);
   node.give('hangs');
@@ -110,15 +110,56 @@ test('one job runs alone at a time, and a job that has run for five minutes no l
   node.give('next');
   await node.rounds('extend');
   assert.equal(started.length, 1);
-  skip(300_000);
+  skip(600_000);
   await until(() => started[1]);
   // The wait must not count towards the maximum run time, so exactly one renewal restarts that.
   started[1].progress(1);
   const renewals = () => node.bodies('extend').filter(({ leases }) => leases.some(({ progress }) => progress));
   await until(() => renewals().length >= 2);
   assert.deepEqual([renewals()[0].notStarted, renewals()[1].notStarted, started.length], [true, false, 2]);
-  skip(300_000);
+  skip(600_000);
   await until(() => started[2]);
+});
+
+test('the worker drains for an offered suspect after five minutes', async (t) => {
+  const skip = clock(t);
+  const { handler, started, release } = holding(t);
+  const { node } = await working(t, handler);
+  node.give('suspect', { runAlone: true, offer: true });
+  node.give('export');
+  await until(() => started[0]);
+  // The time passes during a poll, so that no other one is in flight.
+  node.on.poll = () => {
+    delete node.on.poll;
+    skip(300_000);
+    node.give('late');
+    return { deliveries: [] };
+  };
+  await until(() => !node.on.poll);
+  await node.rounds('extend');
+  release();
+  await node.outcome('late');
+  assert.deepEqual(started.map(({ id }) => id), ['export', 'suspect', 'late']);
+});
+
+test('an offer starts only after its claim, and keeps its place until it is reported', async (t) => {
+  const started = [];
+  const reports = holding(t);
+  const { node } = await working(t, ({ id }) => void started.push(id), { concurrency: 1 });
+  node.on.complete = reports.handler;
+  node.lost.add('lost');
+  for (const id of ['lost', 'first', 'second']) node.give(id, { offer: true });
+  await until(() => reports.started[0]);
+  await node.rounds('extend');
+  assert.deepEqual(started, ['first']);
+});
+
+test('a server before 0.5.0 is polled without offers', async (t) => {
+  const { node } = await working(t, () => {});
+  const rejection = problem(400, 'INVALID_FIELD', { errors: [{ field: 'acceptsOffers', expected: 'no such field' }] });
+  node.on.poll = (body) => ('acceptsOffers' in body ? rejection : undefined);
+  node.give('a');
+  await node.outcome('a');
 });
 
 test('a long outage keeps the first and the last lost polls, for a minute', async (t) => {

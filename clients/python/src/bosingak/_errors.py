@@ -127,6 +127,11 @@ def is_transient(error: Exception) -> bool:
     return isinstance(error, UnavailableError) or (isinstance(error, BosingakError) and error.status >= 500)
 
 
+def is_rejection(error: Exception) -> bool:
+    """Returns whether a node has rejected the request permanently. The responses of a proxy have no reason."""
+    return isinstance(error, BosingakError) and bool(error.reason) and not is_transient(error)
+
+
 def invalid(field: str, expected: str) -> InvalidError:
     """Returns the error for an invalid argument that is detected before a request is sent."""
     problem = {"reason": "INVALID_FIELD", "errors": [{"field": field, "expected": expected}]}

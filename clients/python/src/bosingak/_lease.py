@@ -25,6 +25,9 @@ class Lease:
         self.since = renewed
         # The job waits for a free handler, for its turn to run alone, or for an earlier handler of its trigger.
         self.is_waiting = True
+        # A crash uses no attempt of an offer until the worker has claimed it, which it does with the next renewal.
+        self.is_offer = False
+        self.is_claiming = False
         # The job has started late, and the server still counts the wait towards its maximum run time.
         self.needs_restart = False
         # The end of the topic's maximum run time.
@@ -75,6 +78,10 @@ class Lease:
         # The handler may end meanwhile, which clears the callback.
         if on_lost := self.on_lost:
             on_lost()
+
+    def is_overdue(self) -> bool:
+        """Returns whether no node has renewed the lease in time."""
+        return time.monotonic() > self.renewed + self.length
 
     def check_deadline(self) -> None:
         if self.deadline is not None and time.monotonic() >= self.deadline:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import TypeVar
 
 from . import _outcomes
-from ._errors import BosingakError, InvalidError, is_transient, of_problem
+from ._errors import BosingakError, InvalidError, is_rejection, is_transient, of_problem
 from ._lease import Lease, key_of
 from ._log import log
 from ._models import Json
@@ -46,6 +46,7 @@ class Leases:
     def __init__(self, transport: Transport, executor: str, is_stopping: Callable[[], bool]) -> None:
         self._transport, self._executor, self._is_stopping = transport, executor, is_stopping
         self._closed = threading.Event()
+        self._has_claims = threading.Event()
         # Guards the fields below, and signals their changes.
         self.changed = threading.Condition()
         self._held: set[Lease] = set()
@@ -57,9 +58,10 @@ class Leases:
         # The reason why all handlers are interrupted, and when those that still run are abandoned.
         self._interruption, self._abandon_at = "", math.inf
 
-    def start(self) -> None:
-        spawn(self._keep_renewing, "renew")
-        spawn(self._keep_reporting, "report")
+    def start(self, advance: Callable[[], None]) -> None:
+        """Starts renewals and reports. They call `advance` after each response, which may allow jobs to start."""
+        spawn(lambda: self._keep_renewing(advance), "renew")
+        spawn(lambda: self._keep_reporting(advance), "report")
 
     def close(self) -> None:
         """Ends renewals and reports, and logs the jobs that remain unreported."""
@@ -82,6 +84,12 @@ class Leases:
         """The number of held leases that have no outcome yet."""
         return len(self._held) - len(self._outcomes)
 
+    def __iter__(self) -> Iterator[Lease]:
+        return iter(self._held)
+
+    def __contains__(self, lease: Lease) -> bool:
+        return lease in self._held
+
     def holds_any(self, leases: Collection[Lease]) -> bool:
         return not self._held.isdisjoint(leases)
 
@@ -94,6 +102,10 @@ class Leases:
         """Renews the lease of a waiting job from now on."""
         with self.changed:
             self._held.add(lease)
+
+    def claim(self, offer: Lease) -> None:
+        offer.is_claiming = True
+        self._has_claims.set()
 
     def begin(self, lease: Lease, max_run_time: float | None) -> None:
         """Marks the job of a held lease as started."""
@@ -162,6 +174,8 @@ class Leases:
             return
         for lease in extended:
             lease.renewed = now
+            if not not_started:
+                lease.is_claiming = False
             if not_started and now >= lease.since:
                 lease.needs_restart = False
         for lease in lost:
@@ -177,16 +191,19 @@ class Leases:
             if self._interruption and not lease.is_waiting:
                 lease.lose(self._interruption, is_interrupted=True)
 
-    def _keep_renewing(self) -> None:
-        while not self._closed.wait(_RENEW_EVERY_S):
+    def _keep_renewing(self, advance: Callable[[], None]) -> None:
+        while not self._closed.is_set():
             self._check_handlers()
             with self.changed:
                 before = time.monotonic() - _RENEW_AGE_S
-                due = [one for one in self._held if one.renewed <= before]
+                due = [one for one in self._held if one.renewed <= before or one.is_claiming]
                 leases = {one for one in due if one.is_interrupted or not one.lost.is_set()}
-                waiting = {one for one in leases if one.is_waiting or one.needs_restart}
+                waiting = {one for one in leases if (one.is_waiting and not one.is_claiming) or one.needs_restart}
             self.renew(list(leases - waiting), not_started=False)
+            advance()
             self.renew(list(waiting), not_started=True)
+            self._has_claims.wait(_RENEW_EVERY_S)
+            self._has_claims.clear()
 
     def _check_handlers(self) -> None:
         with self.changed:
@@ -201,7 +218,7 @@ class Leases:
                         self.finish(lease, outcome)
                         self._abandoned.add(lease)
 
-    def _keep_reporting(self) -> None:
+    def _keep_reporting(self, advance: Callable[[], None]) -> None:
         reported = time.monotonic()
         while True:
             with self.changed:
@@ -231,6 +248,7 @@ class Leases:
                     self._held -= self._outcomes.keys()
                     self._outcomes.clear()
                 self.changed.notify_all()
+            advance()
             if again == batch:
                 time.sleep(PAUSE_S)
 
@@ -268,7 +286,7 @@ class Leases:
             reason = failure.reason if isinstance(failure, BosingakError) and _outcomes.output(outcome) else None
             if reason == "UPGRADE_UNFINISHED":
                 _postpone(lease)
-            if is_transient(failure):
+            if not is_rejection(failure):
                 again[lease] = outcome
             elif reason == "NOT_CONFIGURED" or (reason is not None and isinstance(failure, InvalidError)):
                 log.error("the output of %s was rejected, which makes it a dead letter: %s", lease.id, failure)

@@ -5,7 +5,7 @@ import json
 import secrets
 import time
 
-from ._errors import BosingakError, InvalidError, UnavailableError
+from ._errors import BosingakError, InvalidError, UnavailableError, is_rejection
 from ._log import log
 from ._models import Json
 from ._outcomes import RELEASE
@@ -16,7 +16,7 @@ from ._work import Delivery
 _WAIT_S = 1.0
 # The protocol sets both limits.
 _LOST_POLLS_MAX, _LOST_POLL_S = 16, 60.0
-# A server that rejected poll ids is tried again after this time, because it may have been upgraded.
+# A field that a server has rejected is tried again after this time, because it may have been upgraded.
 _PROBE_EVERY_S = 60.0
 _STALE_PAUSE_S = 0.5
 _SEARCH_EVERY_S = 5.0
@@ -25,11 +25,12 @@ _SEARCH_EVERY_S = 5.0
 class Poller:
     """The polls of one worker. Only one thread uses it."""
 
-    def __init__(self, transport: Transport, executor: str, topics: list[str]) -> None:
+    def __init__(self, transport: Transport, executor: str, topics: list[str], handlers: int) -> None:
         self._transport, self._executor, self._topics = transport, executor, topics
+        self._handlers = handlers
         # The id of each poll whose response never arrived, and the time of the failure.
         self._lost: list[tuple[int, float]] = []
-        self._send_ids_from = 0.0
+        self._omitted_until: dict[str, float] = {}
         # The highest cluster epoch so far, the epoch of the last work from each node, and the logged rejections.
         self._epoch = 0
         self._node_epochs: dict[int, int] = {}
@@ -38,8 +39,15 @@ class Poller:
 
     def poll(self, count: int) -> list[Delivery]:
         """Returns up to `count` deliveries, or none after a short wait."""
-        node, answer = self._request(count)
-        deliveries = [Delivery._read(one) for one in answer["deliveries"]]
+        # Not `random`: applications seed it, and then all their workers would use the same ids.
+        poll_id = 1 + secrets.randbits(63)
+        try:
+            node, answer = self._request(count, poll_id)
+            deliveries = [Delivery._read(one) for one in answer["deliveries"]]
+        except Exception as error:
+            if error.outcome_unknown if isinstance(error, UnavailableError) else not is_rejection(error):
+                self._remember_lost(poll_id)
+            raise
         if not deliveries:
             self._search(node)
             return []
@@ -50,25 +58,21 @@ class Poller:
         self._epoch = epoch
         return deliveries
 
-    def _request(self, count: int) -> tuple[int, Json]:
+    def _request(self, count: int, poll_id: int) -> tuple[int, Json]:
         body = {"executor": self._executor, "topics": self._topics, "max": count, "wait": f"{_WAIT_S}s"}
-        if time.monotonic() >= self._send_ids_from:
-            # Not `random`: applications seed it, and then all their workers would use the same ids.
-            poll_id = 1 + secrets.randbits(63)
-            self._lost = [(id, failed) for id, failed in self._lost if time.monotonic() < failed + _LOST_POLL_S]
-            lost = [str(id) for id, _ in self._lost]
+        now = time.monotonic()
+        self._lost = [(id, failed) for id, failed in self._lost if now < failed + _LOST_POLL_S]
+        # A server rejects the fields of later releases: these are from 0.3.0 and 0.5.0.
+        newer = {"pollId": str(poll_id), "lostPollIds": [str(id) for id, _ in self._lost], "acceptsOffers": True}
+        newer["handlers"] = self._handlers
+        while True:
+            newer = {name: value for name, value in newer.items() if now >= self._omitted_until.get(name, 0)}
             try:
-                return self._send({**body, "pollId": str(poll_id), "lostPollIds": lost})
+                return self._send(body | newer)
             except InvalidError as error:
-                # Servers before 0.3.0 reject fields that they do not know.
-                if not error.fields.keys() & {"pollId", "lostPollIds"}:
+                if not (unknown := error.fields.keys() & newer.keys()):
                     raise
-                self._send_ids_from = time.monotonic() + _PROBE_EVERY_S
-            except BosingakError as error:
-                if error.outcome_unknown if isinstance(error, UnavailableError) else error.status >= 500:
-                    self._remember_lost(poll_id)
-                raise
-        return self._send(body)
+                self._omitted_until |= dict.fromkeys(unknown, now + _PROBE_EVERY_S)
 
     def _send(self, body: Json) -> tuple[int, Json]:
         # A poll is not idempotent.

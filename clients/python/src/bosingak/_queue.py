@@ -9,6 +9,7 @@ from ._leases import PAUSE_S, Leases
 from ._models import Json
 from ._outcomes import RELEASE
 from ._prefetch import Prefetch
+from ._suspects import Suspects
 from ._work import Delivery
 
 # Jobs are released when one of them has waited this long, so that other workers can take them.
@@ -22,8 +23,9 @@ _POLL_MAX = 1000
 class Queue:
     """Passes jobs to `start` in the order of their arrival, and releases those that cannot start soon.
 
-    Every unfinished lease outside the queue takes one of the `concurrency` places. The worker holds at most `prefetch`
-    further leases. Half of them may wait here, which leaves room for those whose reports are in flight.
+    Every unfinished lease outside the queue and the suspects takes one of the `concurrency` places. An offer has its
+    place from its claim until it is reported. The worker holds at most `prefetch` further leases. Half of them may wait
+    here, which leaves room for those whose reports are in flight.
     """
 
     def __init__(
@@ -39,6 +41,10 @@ class Queue:
         # The lock of the leases also guards the fields below.
         self._prefetch = Prefetch(concurrency, (prefetch + 1) // 2)
         self._waiting: collections.deque[Delivery] = collections.deque()
+        self._suspects = Suspects(leases)
+        # The offers that have a place, before and after their handlers run.
+        self._claiming: list[Delivery] = []
+        self._reporting: list[Lease] = []
         # The jobs that were released since the start of the last poll, and the time of the last release.
         self._released: list[Lease] = []
         self._released_at = 0.0
@@ -57,20 +63,31 @@ class Queue:
             for delivery in deliveries:
                 delivery._lease.since = now
                 self._leases.hold(delivery._lease)
-            self._waiting.extend(deliveries)
+                if delivery.run_alone:
+                    self._suspects.add(delivery)
+                else:
+                    self._waiting.append(delivery)
             if asked:
                 self._prefetch.polled(asked, deliveries)
                 # These jobs would overtake those that were released during their poll.
                 if self._released:
-                    self.release()
-            starting = self._take(now)
+                    self._release()
+            self._reporting = [lease for lease in self._reporting if lease in self._leases and not lease.is_overdue()]
+            if self._is_stopping():
+                self._suspects.release()
+            if suspect := self._suspects.take(now):
+                self._waiting.appendleft(suspect)
+            starting = self._take_claimed() + self._take(now)
         self._start_all(starting)
 
     def finish(self, delivery: Delivery, outcome: Json) -> None:
         """Queues the outcome of a handler to be reported, and gives its place to the next job."""
         with self._leases.changed:
             now = time.monotonic()
-            self._prefetch.handler_ended(now - delivery._lease.since)
+            if delivery._lease.is_offer:
+                self._reporting.append(delivery._lease)
+            else:
+                self._prefetch.handler_ended(now - delivery._lease.since)
             self._leases.finish(delivery._lease, outcome)
             starting = self._take(now)
         self._start_all(starting)
@@ -79,20 +96,19 @@ class Queue:
         """Starts or releases what it can. Call it regularly, because handlers that hang cause no other call."""
         self.add([])
 
-    def release(self) -> None:
+    def _release(self) -> None:
         """Releases all waiting jobs, except those of an older server, which would count that as an attempt."""
-        with self._leases.changed:
-            waiting, self._waiting = self._waiting, collections.deque()
-            for delivery in waiting:
-                if delivery._lease.lost.is_set():
-                    self._leases.forget(delivery._lease)
-                elif delivery._can_release:
-                    self._leases.finish(delivery._lease, RELEASE)
-                    self._released.append(delivery._lease)
-                    self._released_at = time.monotonic()
-                else:
-                    self._waiting.append(delivery)
-            self._prefetch.throttle()
+        waiting, self._waiting = self._waiting, collections.deque()
+        for delivery in waiting:
+            if delivery._lease.lost.is_set():
+                self._leases.forget(delivery._lease)
+            elif delivery._can_release:
+                self._leases.finish(delivery._lease, RELEASE)
+                self._released.append(delivery._lease)
+                self._released_at = time.monotonic()
+            else:
+                self._waiting.append(delivery)
+        self._prefetch.throttle()
 
     def _room(self) -> int:
         # Each poll has a fixed cost, so it should not replace only a few jobs.
@@ -100,20 +116,46 @@ class Queue:
             return 0
         if self._leases.holds_any(self._released) and time.monotonic() < self._released_at + _RELEASE_WAIT_S:
             return 0
+        if self._suspects.running or self._suspects.need_drain(time.monotonic()):
+            return 0
         wanted = self._concurrency + self._prefetch.count - self._leases.unfinished
-        return max(min(wanted, self._held_max - self._leases.held, _POLL_MAX), 0)
+        room = min(wanted, self._held_max - self._leases.held) + len(self._suspects)
+        return max(min(room, _POLL_MAX), 0)
 
     def _take(self, now: float) -> list[Delivery]:
         """Returns the next jobs that have a place, and marks them as started."""
         if self._waiting and (self._is_stopping() or now >= self._waiting[0]._lease.since + _WAIT_MAX_S):
-            self.release()
+            self._release()
         starting = []
-        while self._waiting and self._leases.unfinished - len(self._waiting) < self._concurrency:
+        places = self._concurrency + len(self._suspects) - len(self._reporting)
+        while self._waiting and self._leases.unfinished - len(self._waiting) < places:
+            if self._suspects.running not in (None, self._waiting[0]._lease):
+                break
             delivery = self._waiting.popleft()
             if delivery._lease.lost.is_set():
                 self._leases.forget(delivery._lease)
+            elif delivery._lease.is_offer:
+                self._leases.claim(delivery._lease)
+                self._claiming.append(delivery)
             else:
                 self._leases.begin(delivery._lease, delivery.max_run_time)
+                starting.append(delivery)
+        return starting
+
+    def _take_claimed(self) -> list[Delivery]:
+        """Returns the offers whose claims were granted, and marks them as started."""
+        claiming, self._claiming = self._claiming, []
+        starting = []
+        for delivery in claiming:
+            lease = delivery._lease
+            if lease.lost.is_set():
+                self._leases.forget(lease)
+            elif self._is_stopping() or lease.is_overdue():
+                self._leases.finish(lease, RELEASE)
+            elif lease.is_claiming:
+                self._claiming.append(delivery)
+            else:
+                self._leases.begin(lease, delivery.max_run_time)
                 starting.append(delivery)
         return starting
 

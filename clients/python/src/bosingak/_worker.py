@@ -15,7 +15,7 @@ from typing import Self, TypeVar
 from . import _signals
 from ._async_client import AsyncClient
 from ._client import Client
-from ._errors import BosingakError, invalid, is_transient
+from ._errors import invalid, is_rejection, is_transient
 from ._handlers import check_handler, intercept
 from ._lease import Lease
 from ._leases import PAUSE_S, Leases
@@ -34,8 +34,6 @@ Handler = TypeVar("Handler", bound=Callable[[Delivery], object])
 _CONCURRENCY_MAX = _PREFETCH_MAX = 1000
 # The worker stops with an error when it has this many more abandoned handlers than its concurrency.
 _ABANDONED_EXTRA_MAX = 100
-# A job that has run for this long may hang, so it no longer delays other jobs for the sake of `run_alone`.
-_ISOLATION_S = 300.0
 # The time in which a handler must end after the drain timeout, and after an exit that cannot wait for that.
 _DRAIN_GRACE_S, _EXIT_GRACE_S = 3.0, 0.5
 # The worker then waits this long for the cluster to take its reports.
@@ -55,13 +53,13 @@ class Worker:
     handlers hang.
 
     Args:
-        client: Its key needs the role `executor`.
+        client: Its key needs the role `executor` or `application`.
         name: Shown in receipts. By default the host name and the process id.
         concurrency: How many handlers run at once: 1 to 1,000.
         drain_timeout: How long running handlers may continue after a stop. Then they are interrupted, and their jobs
             go to other workers without using an attempt. None is unlimited.
         prefetch: The most jobs, 0 to 1,000, that the worker holds beyond `concurrency`: those that wait for a fast
-            handler, and those that are being reported. A crash uses an attempt of each.
+            handler, and those that are being reported. A crash uses an attempt of each, but never the last one.
     """
 
     def __init__(
@@ -211,7 +209,7 @@ class Worker:
         if not self._handlers:
             raise RuntimeError('the worker has no handler; add one with @worker.handler("TOPIC")')
         name = self._name or f"{socket.gethostname()}-{os.getpid()}"
-        self._poller = Poller(self._transport, name, list(self._handlers))
+        self._poller = Poller(self._transport, name, list(self._handlers), self._concurrency)
         self._leases = Leases(self._transport, name, self._is_stopping)
         self._queue = Queue(self._leases, self._concurrency, self._prefetch, self._start_handler, self._is_stopping)
         self._runner = Runner(loop, self._interrupt)
@@ -221,7 +219,7 @@ class Worker:
         _running[self] = os.getpid()
         polls = None
         try:
-            self._leases.start()
+            self._leases.start(self._queue.advance)
             # During an outage a poll takes the client's whole timeout, which must not delay the drain.
             polls = spawn(self._poll, "poll")
         except Exception as error:
@@ -246,6 +244,7 @@ class Worker:
         self.stop()
 
     def _take_work(self) -> None:
+        has_connected = False
         is_reached = True
         while not self._is_stopping():
             if (abandoned := self._leases.abandoned) >= self._concurrency + _ABANDONED_EXTRA_MAX:
@@ -255,8 +254,9 @@ class Worker:
                 continue
             try:
                 deliveries = self._poller.poll(room)
-            except BosingakError as error:
-                if not is_transient(error):
+            except Exception as error:
+                # Settings that have worked are not wrong. A proxy without a node behind it may send its own page.
+                if is_rejection(error) or not (has_connected or is_transient(error)):
                     raise
                 if is_reached:
                     log.warning("a poll failed; the worker keeps trying: %s", error)
@@ -265,55 +265,32 @@ class Worker:
                 continue
             if not is_reached:
                 log.info("the worker has reached the cluster again")
-            is_reached = True
+            is_reached = has_connected = True
             if time.monotonic() < self._give_up_at:
                 self._admit(deliveries, room)
 
     def _admit(self, deliveries: list[Delivery], asked: int) -> None:
         superseding = self._leases.supersede([delivery._lease for delivery in deliveries])
-        alone, ordinary = None, []
+        self._queue.add([delivery for delivery in deliveries if delivery._lease not in superseding], asked=asked)
         for delivery in deliveries:
-            if delivery.run_alone and alone is None:
-                alone = delivery
-            elif delivery.run_alone:
-                # Another worker can run it sooner, and a crash of the first job must not cost this one an attempt.
-                self._leases.finish(delivery._lease, RELEASE)
-            elif delivery._lease not in superseding:
-                ordinary.append(delivery)
-        self._queue.add(ordinary, asked=asked)
-        for delivery in deliveries:
-            if delivery._lease in superseding and not delivery.run_alone:
+            if delivery._lease in superseding:
                 self._run_later(delivery)
-        if alone:
-            self._queue.release()
-            self._run_alone(alone)
 
     def _run_later(self, delivery: Delivery) -> None:
         """Runs the job after the earlier handler of its trigger has ended or was abandoned. Polls continue."""
         self._leases.hold(delivery._lease)
         with self._releasing_on_error(delivery._lease):
-            spawn(lambda: self._start_after(delivery, lambda _: False), "wait")
+            spawn(lambda: self._queue_after_earlier(delivery), "wait")
 
-    def _run_alone(self, delivery: Delivery) -> None:
-        """Runs the job after all others are reported, and returns when it has ended. No poll is made meanwhile."""
-        lease = delivery._lease
-
-        def is_recent(one: Lease) -> bool:
-            return time.monotonic() < one.since + _ISOLATION_S
-
-        self._leases.hold(lease)
-        self._start_after(delivery, is_recent)
-        self._wait_unless_stopping(lambda held: lease not in held or not is_recent(lease))
-
-    def _start_after(self, delivery: Delivery, is_awaited: Callable[[Lease], bool]) -> None:
-        """Queues a job when the awaited jobs, and the other jobs of its trigger, are reported."""
+    def _queue_after_earlier(self, delivery: Delivery) -> None:
+        """Queues a job when the other jobs of its trigger are reported."""
         lease = delivery._lease
 
         def can_start(held: Collection[Lease]) -> bool:
-            others = (one for one in held if one is not lease)
-            return lease.lost.is_set() or not any(one.id == lease.id or is_awaited(one) for one in others)
+            return lease.lost.is_set() or not any(one.id == lease.id and one is not lease for one in held)
 
-        self._wait_unless_stopping(can_start)
+        while not self._is_stopping() and not self._leases.wait_for(can_start):
+            pass
         # Renew now, so that the job gets the whole lease and the whole maximum run time.
         self._leases.renew([lease], not_started=True)
         if lease.lost.is_set():
@@ -323,10 +300,6 @@ class Worker:
             self._leases.finish(lease, RELEASE)
         else:
             self._queue.add([delivery])
-
-    def _wait_unless_stopping(self, condition: Callable[[Collection[Lease]], bool]) -> None:
-        while not self._is_stopping() and not self._leases.wait_for(condition):
-            pass
 
     def _start_handler(self, delivery: Delivery) -> None:
         with self._releasing_on_error(delivery._lease):

@@ -5,6 +5,7 @@ import { performance } from '../time.js';
 import { Lease, type Polled } from './lease.js';
 import { outcomeOf } from './outcomes.js';
 import { Prefetch } from './prefetch.js';
+import { Suspects } from './suspects.js';
 
 /** Jobs are released when one of them has waited this long, so that other workers can take them. */
 const WAIT_MAX_MS = 250;
@@ -12,11 +13,11 @@ const WAIT_MAX_MS = 250;
 const RELEASE_WAIT_MS = 1000;
 /** The protocol's limit for one poll. */
 const POLL_MAX = 1000;
-/** A job that has run for this long may hang, so it no longer delays other jobs for the sake of `runAlone`. */
-const ISOLATION_MS = 300_000;
-const isRecent = (lease: Lease) => performance.now() < lease.since + ISOLATION_MS;
 /** The time in which a handler must end after its signal. */
 export const GRACE_MS = 10_000;
+
+/** Handlers that block the event loop add up, and together they could outlast their leases. */
+const hasBlocked = (began: number, lease: Lease) => performance.now() > began + lease.lengthMs / 4;
 
 /**
  * Starts up to `concurrency` jobs, in the order of their arrival. The worker holds at most `prefetch` further leases.
@@ -31,18 +32,21 @@ export class Jobs {
   isStopping = false;
   /** The jobs that wait for a free place. */
   readonly #queue: Lease[] = [];
-  /** The jobs that wait for an earlier handler of their trigger, or for their turn to run alone. */
+  /** The jobs that wait for an earlier handler of their trigger. */
   readonly #deferred = new Set<Lease>();
   readonly #prefetch = new Prefetch();
-  #alone: Lease | undefined;
+  readonly #suspects = new Suspects((lease) => this.#release(lease));
+  /** An offer has its place from its claim until it is reported. These have one before and after their handlers run. */
+  readonly #claiming = new Set<Lease>();
+  readonly #reporting = new Set<Lease>();
   /** The jobs that were released since the start of the last poll, and the time of the last release. */
   #released: Lease[] = [];
   #releasedAt = 0;
 
-  /** It adds its leases to `leases.held`, and calls `changed` when one of them has an outcome. */
+  /** It adds its leases to `leases.held`, and calls `changed` when one of them has a claim or an outcome. */
   constructor(
     readonly settings: { concurrency: number; prefetch: number; handle: (lease: Lease) => Promise<void> },
-    readonly leases: { held: Set<Lease> },
+    readonly leases: { held: Set<Lease>; claims: Lease[] },
     readonly log: Logger,
     readonly changed: () => void,
   ) {}
@@ -50,27 +54,26 @@ export class Jobs {
   /** Returns the number of jobs that a poll should ask for now, or 0. */
   room(): number {
     const [{ held }, { concurrency, prefetch }] = [this.leases, this.settings];
-    if (this.#alone && held.has(this.#alone) && (!this.#alone.hasStarted || isRecent(this.#alone))) return 0;
+    if (this.#suspects.running || this.#suspects.needDrain(performance.now())) return 0;
     // Each poll has a fixed cost, so it should not replace only a few jobs.
     if (this.#queue.length > this.#prefetch.count / 2) return 0;
     if (performance.now() < this.#releasedAt + RELEASE_WAIT_MS && this.#released.some((one) => held.has(one))) return 0;
     this.#released = [];
-    const wanted = concurrency + this.#prefetch.count - this.running.size - this.#deferred.size - this.#queue.length;
-    return Math.max(Math.min(wanted, concurrency + prefetch - held.size, POLL_MAX), 0);
+    const unfinished = this.running.size + this.#claiming.size + this.#deferred.size + this.#queue.length;
+    const heldMax = concurrency + prefetch + this.#suspects.waiting.length;
+    return Math.max(Math.min(concurrency + this.#prefetch.count - unfinished, heldMax - held.size, POLL_MAX), 0);
   }
 
   /** Takes the deliveries of a poll that has asked for `asked`. */
   admit(deliveries: readonly Polled[], asked: number): void {
-    const [ids, alone] = [new Set(deliveries.map(({ id }) => id)), deliveries.find(({ runAlone }) => runAlone)];
+    const ids = new Set(deliveries.map(({ id }) => id));
     // V8 links a collection's outgrown tables, so a long-lived one keeps ended jobs alive until a full collection.
     [this.leases.held, this.running] = [new Set(this.leases.held), new Map(this.running)];
     for (const lease of this.leases.held) if (ids.has(lease.name.id)) lease.lose('the trigger was delivered again');
     for (const polled of deliveries) {
       const lease = new Lease(polled);
       this.leases.held.add(lease);
-      if (polled === alone) this.#deferred.add((this.#alone = lease));
-      // Another worker can run it sooner, and a crash of the first job must not cost this one an attempt.
-      else if (polled.runAlone) this.#release(lease);
+      if (polled.runAlone) this.#suspects.add(lease);
       else this.#queue.push(lease);
     }
     const chars = deliveries.reduce((sum, it) => sum + (it.payload + JSON.stringify(it.dependencies)).length, 0);
@@ -78,27 +81,43 @@ export class Jobs {
     // These jobs would overtake those that were released during their poll.
     if (this.#released.length > 0) this.#releaseQueue();
     this.advance();
-    if (alone) this.#releaseQueue();
   }
 
   /** Starts or releases what it can. */
   advance(): void {
     const began = performance.now();
+    for (const lease of this.#reporting) {
+      if (!this.leases.held.has(lease) || lease.isOverdue) this.#reporting.delete(lease);
+    }
+    for (const lease of this.#claiming) {
+      const isUnwanted = lease.loss || this.isStopping || lease.isOverdue || hasBlocked(began, lease);
+      if (lease.isClaiming && !isUnwanted) continue;
+      this.#claiming.delete(lease);
+      if (isUnwanted) this.#release(lease);
+      else this.#start(lease);
+    }
+    if (this.isStopping) this.#suspects.releaseAll();
+    const suspect = this.#suspects.take(performance.now(), this.leases.held);
+    if (suspect) this.#queue.unshift(suspect);
+    this.#advanceQueue();
+  }
+
+  #advanceQueue(): void {
+    const began = performance.now();
     if (began >= (this.#queue[0]?.since ?? Infinity) + WAIT_MAX_MS) this.#releaseQueue();
     for (const lease of this.#deferred) {
-      const awaitsAll = lease === this.#alone && [...this.leases.held].some((it) => it !== lease && isRecent(it));
-      if (!lease.loss && !this.isStopping && (awaitsAll || this.running.has(lease.name.id))) continue;
+      if (!lease.loss && !this.isStopping && this.running.has(lease.name.id)) continue;
       this.#deferred.delete(lease);
       this.#queue.unshift(lease);
     }
     if (this.isStopping) this.#releaseQueue();
-    while (this.#queue.length > 0 && this.running.size < this.settings.concurrency && !this.isStopping) {
+    while (this.#queue[0] && this.#hasPlace(this.#queue[0]) && !this.isStopping) {
       const lease = this.#queue.shift() as Lease;
       if (lease.loss) this.#release(lease);
       else if (this.running.has(lease.name.id)) this.#deferred.add(lease);
+      else if (lease.polled.offer) this.#claim(lease);
       else this.#start(lease);
-      // Handlers that block the event loop add up, and together they could outlast their leases.
-      if (performance.now() > began + lease.lengthMs / 4) this.#releaseQueue();
+      if (hasBlocked(began, lease)) this.#releaseQueue();
     }
   }
 
@@ -114,6 +133,18 @@ export class Jobs {
     }
   }
 
+  #hasPlace(lease: Lease): boolean {
+    const taken = this.running.size + this.#claiming.size + this.#reporting.size;
+    return taken < this.settings.concurrency && (this.#suspects.running ?? lease) === lease;
+  }
+
+  #claim(offer: Lease): void {
+    offer.isClaiming = true;
+    this.#claiming.add(offer);
+    this.leases.claims.push(offer);
+    this.changed();
+  }
+
   #start(lease: Lease): void {
     this.running.set(lease.name.id, lease);
     lease.start();
@@ -122,11 +153,12 @@ export class Jobs {
   }
 
   #finish(lease: Lease, thrown?: { error: unknown }): void {
-    this.#prefetch.handlerEnded(performance.now() - lease.since, this.settings.concurrency);
+    if (lease.polled.offer) this.#reporting.add(lease);
+    else this.#prefetch.handlerEnded(performance.now() - lease.since, this.settings.concurrency);
     this.running.delete(lease.name.id);
     lease.outcome = outcomeOf(lease, thrown, this.log);
     this.changed();
-    this.advance();
+    this.#advanceQueue();
   }
 
   #releaseQueue(): void {

@@ -19,6 +19,8 @@ export interface Polled extends LeaseName, Record<'topic' | 'payload' | 'due' | 
   dependencies?: object[];
   partition: number;
   runAlone: boolean;
+  /** A crash uses no attempt of an offer until the worker has claimed it. */
+  offer?: boolean;
 }
 
 /** The right to work on one delivery, from its arrival until its outcome is reported. */
@@ -31,6 +33,8 @@ export class Lease {
   renewed = this.since;
   /** The job waits or has started late, so the next renewal must restart the maximum run time on the server. */
   needsRestart = true;
+  /** The next renewal claims the offer. */
+  isClaiming = false;
   /** Set once the handler should stop. With `isInterrupted`, the worker is stopping and still holds the lease. */
   loss: { reason: string; at: number; isInterrupted: boolean } | undefined;
   outcome: Outcome | undefined;
@@ -51,10 +55,15 @@ export class Lease {
     return this.#controller.signal;
   }
 
+  /** Whether no node has renewed it in time. */
+  get isOverdue(): boolean {
+    return performance.now() > this.renewed + this.lengthMs;
+  }
+
   start(): void {
     const now = performance.now();
     this.#deadline = now + (parseFloat(this.polled.maxRunTime ?? '') * 1000 || Infinity);
-    this.needsRestart = this.#deadline < Infinity && now > this.since + LATE_MS;
+    this.needsRestart = this.#deadline < Infinity && (this.polled.runAlone || now > this.since + LATE_MS);
     this.hasStarted = true;
     this.since = now;
   }
@@ -71,7 +80,7 @@ export class Lease {
   /** Returns whether the handler may continue. At the maximum run time, it signals the handler. */
   check(): boolean {
     if (performance.now() >= this.#deadline) this.lose('');
-    return !this.loss && performance.now() <= this.renewed + this.lengthMs;
+    return !this.loss && !this.isOverdue;
   }
 
   lostError(): LeaseLost {

@@ -1,7 +1,7 @@
 /** The leases that a worker holds: their renewal, and the reports of their outcomes. */
 
 import type { Calls } from '../calls.js';
-import { BosingakError, ConfigurationError, InvalidError, isTransient, ofProblem, type Problem } from '../errors.js';
+import { type BosingakError, InvalidError, isRejection, ofProblem, type Problem } from '../errors.js';
 import { performance } from '../time.js';
 import type { Lease, LeaseName } from './lease.js';
 
@@ -17,6 +17,8 @@ const ON_TIME = ['OUTCOME_VERDICT_ACCEPTED', 'OUTCOME_VERDICT_ALREADY_DECIDED'];
 export class Leases {
   /** All leases, until their outcomes are reported. */
   held = new Set<Lease>();
+  /** The offers whose claims have not been sent. */
+  readonly claims: Lease[] = [];
   /** Failed reports wait for the next renewal, so that a partition without a leader delays no others. */
   readonly #postponed = new Set<Lease>();
 
@@ -29,10 +31,16 @@ export class Leases {
     const due = [...this.held].filter(({ renewed, loss }) => renewed <= before && (!loss || loss.isInterrupted));
     const calls = [];
     for (const notStarted of [false, true]) {
-      const leases = due.filter(({ needsRestart }) => needsRestart === notStarted);
+      const leases = due.filter(({ needsRestart, isClaiming }) => (needsRestart && !isClaiming) === notStarted);
       while (leases.length > 0) calls.push(this.#extend(leases.splice(0, RENEWALS_MAX), notStarted));
     }
     await Promise.allSettled(calls);
+  }
+
+  /** Sends the new claims, or returns undefined if there are none. The renewals repeat those that fail. */
+  claim(): Promise<void> | undefined {
+    if (this.claims.length === 0) return undefined;
+    return this.#extend(this.claims.splice(0, RENEWALS_MAX), false).catch(() => {});
   }
 
   /** Reports the oldest outcomes, as many as fit into one call. Returns undefined if there are none. */
@@ -50,6 +58,7 @@ export class Leases {
     const answer = await this.#post<Record<'extended' | 'lost', LeaseName[]>>('extend', body, RENEW_TIMEOUT_MS);
     for (const lease of answer.extended.flatMap((name) => byKey.get(keyOf(name)) ?? [])) {
       lease.renewed = now;
+      if (!notStarted) lease.isClaiming = false;
       if (lease.hasStarted && now >= lease.since) lease.needsRestart = false;
     }
     for (const name of answer.lost) byKey.get(keyOf(name))?.lose('the trigger was aborted, or the attempt has expired');
@@ -89,7 +98,7 @@ export class Leases {
       // A success is never reported without its output.
       this.calls.log.error(`the output of ${name.id} was rejected, which makes it a dead letter: ${error.message}`);
       lease.outcome = { fail: { error: `the output was rejected: ${error.message}` } };
-    } else if (isTransient(error) || error instanceof ConfigurationError) {
+    } else if (!isRejection(error)) {
       // A proxy may answer with a page of its own while its nodes are down.
       this.#postponed.add(lease);
     } else if (this.held.delete(lease)) {

@@ -4,7 +4,7 @@ import { randomInt } from 'node:crypto';
 
 import type { Calls } from '../calls.js';
 import { seconds } from '../checks.js';
-import { type BosingakError, ConfigurationError, isTransient, UnavailableError } from '../errors.js';
+import { type BosingakError, ConfigurationError, isRejection, isTransient, UnavailableError } from '../errors.js';
 import { backoff, pause, performance } from '../time.js';
 import { Lease, type Polled } from './lease.js';
 
@@ -15,8 +15,10 @@ const LOST_POLLS_MAX = 16;
 const LOST_POLL_MS = 60_000;
 const SEARCH_EVERY_MS = 5000;
 const LOG_EVERY_MS = 60_000;
+/** Servers before 0.5.0 reject `acceptsOffers` and `handlers`. They are tried again after this time, because of upgrades. */
+const PROBE_EVERY_MS = 60_000;
 
-type Subscription = { executor: string; topics: string[] };
+type Subscription = { executor: string; topics: string[]; handlers: number };
 
 export class Poller {
   /** The polls whose responses never arrived. */
@@ -25,6 +27,7 @@ export class Poller {
   #failures = 0;
   #logFrom = 0;
   #wasAnswered = false;
+  #acceptOffersFrom = 0;
   /** The highest cluster epoch so far, and the epoch of the last work from each node since then. */
   #epoch = 0n;
   #nodeEpochs = new Map<URL, bigint>();
@@ -36,7 +39,10 @@ export class Poller {
   async poll(max: number): Promise<Polled[]> {
     const [{ transport, log }, pollId] = [this.calls, String(randomInt(1, 2 ** 48))];
     this.#lost = this.#lost.filter(({ failed }) => performance.now() < failed + LOST_POLL_MS);
-    const body = { ...this.worker, max, wait: seconds(WAIT_MS), pollId, lostPollIds: this.#lost.map(({ id }) => id) };
+    const lostPollIds = this.#lost.map(({ id }) => id);
+    const acceptsOffers = performance.now() >= this.#acceptOffersFrom || undefined;
+    const handlers = acceptsOffers && this.worker.handlers;
+    const body = { ...this.worker, max, wait: seconds(WAIT_MS), pollId, lostPollIds, acceptsOffers, handlers };
     // Each poll tries every node only once, so that an outage is logged at once and delays no stop.
     const limits = { timeoutMs: transport.timeoutMs, waitMs: WAIT_MS, isOnce: true, isOneRound: true };
     const request = { method: 'POST', path: 'work/poll', body, signal: this.closed, ...limits };
@@ -53,8 +59,12 @@ export class Poller {
   }
 
   async #failed(id: string, error: BosingakError): Promise<void> {
+    if (isRejection(error) && ('acceptsOffers' in error.fields || 'handlers' in error.fields)) {
+      this.#acceptOffersFrom = performance.now() + PROBE_EVERY_MS;
+      return;
+    }
     // A proxy may answer with a page of its own while its nodes are down.
-    if (!isTransient(error) && !(error instanceof ConfigurationError && this.#wasAnswered)) throw error;
+    if (isRejection(error) || !(this.#wasAnswered || isTransient(error))) throw error;
     const now = performance.now();
     if (!(error instanceof UnavailableError) || error.outcomeUnknown) this.#lost.push({ id, failed: now });
     // The first polls of an outage are the most likely ones to have reached a node, so they stay.
@@ -63,7 +73,7 @@ export class Poller {
       this.#logFrom = now + LOG_EVERY_MS;
       this.calls.log.warn(`polls ${this.#failures ? 'still ' : ''}fail, and the worker keeps trying: ${error.message}`);
     }
-    await pause(Math.max(backoff(this.#failures++), Math.min(error.retryAfterMs, WAIT_MS)), this.closed);
+    await pause(Math.max(backoff(this.#failures++), Math.min(error.retryAfterMs || 0, WAIT_MS)), this.closed);
   }
 
   /** Returns the deliveries, unless they come from a cluster that a restore has replaced. Then it releases them. */

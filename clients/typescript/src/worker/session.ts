@@ -33,7 +33,8 @@ export class Session {
   constructor(readonly calls: Calls, readonly settings: Settings) {
     const { signal } = this.#closed;
     this.#leases = new Leases(calls, settings.name, signal);
-    this.#poller = new Poller(calls, { executor: settings.name, topics: settings.topics }, signal);
+    const subscription = { executor: settings.name, topics: settings.topics, handlers: settings.concurrency };
+    this.#poller = new Poller(calls, subscription, signal);
     this.#jobs = new Jobs(settings, this.#leases, calls.log, () => this.#changed());
     this.ended = new Promise((resolve) => (signal.onabort = () => resolve(this.#error)));
     this.#changed();
@@ -58,6 +59,7 @@ export class Session {
   #step(): void {
     this.#jobs.advance();
     this.#isStepDue = false;
+    this.#launch('claim', () => this.#leases.claim());
     this.#launch('report', () => this.#leases.report());
     if (!this.#jobs.isStopping) return this.#launch('poll', () => this.#poll());
     const [{ held }, now] = [this.#leases, performance.now()];

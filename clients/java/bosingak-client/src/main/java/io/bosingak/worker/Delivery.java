@@ -48,7 +48,56 @@ public final class Delivery {
             @Nullable Duration maxRunTime,
             @Nullable ChildCounts childCounts,
             List<Trigger.Dependency> dependencies,
-            boolean first) {
+            boolean first,
+            @Nullable Instant requestedDue) {
+        /** Creates a record with the components of release 0.4.0. */
+        public Fields(
+                String namespace,
+                String id,
+                String topic,
+                long generation,
+                int attempt,
+                int partition,
+                FencingToken token,
+                Instant due,
+                Instant fired,
+                @Nullable Instant created,
+                byte[] payload,
+                Map<String, String> labels,
+                String shardKey,
+                String traceparent,
+                String idempotencyKey,
+                boolean runAlone,
+                Duration lease,
+                @Nullable Duration maxRunTime,
+                @Nullable ChildCounts childCounts,
+                List<Trigger.Dependency> dependencies,
+                boolean first) {
+            this(
+                    namespace,
+                    id,
+                    topic,
+                    generation,
+                    attempt,
+                    partition,
+                    token,
+                    due,
+                    fired,
+                    created,
+                    payload,
+                    labels,
+                    shardKey,
+                    traceparent,
+                    idempotencyKey,
+                    runAlone,
+                    lease,
+                    maxRunTime,
+                    childCounts,
+                    dependencies,
+                    first,
+                    null);
+        }
+
         /** Creates a record with the components of release 0.3.0. */
         public Fields(
                 String namespace,
@@ -113,7 +162,7 @@ public final class Delivery {
      * @hidden
      */
     public static Delivery of(Fields fields, Bosingak client) {
-        return new Delivery(new Lease(fields, new Slots(1, 0)), client);
+        return new Delivery(new Lease(new Wire.Polled(fields, false), new Slots(1, 0)), client);
     }
 
     /** Returns the trigger's namespace. */
@@ -169,6 +218,16 @@ public final class Delivery {
         isInInbox = true;
     }
 
+    /**
+     * Makes the trigger a dead letter if the worker's stop interrupts this attempt from now on.
+     *
+     * @hidden
+     */
+    public void failIfStopped() {
+        lease.check();
+        lease.failsIfStopped = true;
+    }
+
     /** Returns the token that orders the deliveries of the trigger. */
     public FencingToken token() {
         return fields.token();
@@ -177,6 +236,14 @@ public final class Delivery {
     /** Returns the trigger's due time. */
     public Instant due() {
         return fields.due();
+    }
+
+    /**
+     * Returns the due time of the request if that was in the past or links have delayed the trigger, and otherwise null.
+     * Servers before 0.5.0 never send it.
+     */
+    public @Nullable Instant requestedDue() {
+        return fields.requestedDue();
     }
 
     /** Returns the time at which the trigger fired. */
@@ -217,7 +284,7 @@ public final class Delivery {
                 : fields.idempotencyKey();
     }
 
-    /** Returns whether two or more of its leases have expired, so that it runs while no other job runs. */
+    /** Returns whether it may have crashed a worker, so that it runs while no other job runs. */
     public boolean runAlone() {
         return fields.runAlone();
     }
@@ -232,7 +299,7 @@ public final class Delivery {
         return new String(fields.payload(), UTF_8);
     }
 
-    /** Converts the payload. If it is unreadable, throws a {@link GiveUpException} that names the type. */
+    /** Converts the payload. If it is unreadable, throws an {@link UnreadablePayloadException} that names the type. */
     @SuppressWarnings("unchecked")
     public <T> T payload(Class<T> type) {
         return (T) payload((Type) type);
@@ -243,7 +310,7 @@ public final class Delivery {
         try {
             return client.decode(fields.payload(), type);
         } catch (PayloadException e) {
-            throw new GiveUpException(e.getMessage(), e);
+            throw new UnreadablePayloadException(e.getMessage(), e);
         }
     }
 

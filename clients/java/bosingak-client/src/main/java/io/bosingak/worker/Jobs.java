@@ -19,8 +19,6 @@ final class Jobs {
     record Route(Handler handler, HandlerOptions options) {}
 
     private static final Logger LOG = LoggerFactory.getLogger(Worker.class);
-    // A job that has run for this long may hang, so it no longer delays other jobs for the sake of isolation.
-    private static final long ISOLATION_NANOS = TimeUnit.MINUTES.toNanos(5);
 
     private final Bosingak client;
     private final Map<String, Route> routes;
@@ -30,7 +28,7 @@ final class Jobs {
     private final HandlerThreads threads;
     // The jobs whose virtual threads have ended. This kind of queue has no lock, and the slots limit its length.
     private final BlockingQueue<Map.Entry<Lease, Outcome>> ended = new LinkedTransferQueue<>();
-    private volatile @Nullable Lease alone;
+    private final Suspects suspects;
 
     Jobs(
             Bosingak client,
@@ -45,74 +43,45 @@ final class Jobs {
         this.threads = threads;
         this.stopping = stopping;
         this.failWorker = failWorker;
+        suspects = new Suspects(leases);
     }
 
-    /** Returns whether a job runs alone or waits to, so that no poll may start. */
+    /** Returns whether a job runs alone or the worker drains for one, so that no poll may start. */
     boolean isIsolating() {
-        return alone != null;
+        synchronized (leases) {
+            return suspects.isIsolating(System.nanoTime());
+        }
     }
 
     void close() {
         threads.close();
     }
 
-    /** Starts the jobs of one poll. If one must run alone, returns only when it has ended. */
-    void admit(Slots pool, List<Lease> delivered) throws InterruptedException {
-        Lease mine = null;
+    /** Queues the jobs of one poll. */
+    void admit(List<Lease> delivered) {
         synchronized (leases) {
             boolean isolating = isIsolating();
             for (Lease lease : delivered) {
                 leases.hold(lease);
-                if (!lease.job.runAlone()) {
-                    enqueue(lease, isolating);
-                } else if (isIsolating()) {
-                    // Another worker can run it sooner, and a crash of the first job must not cost this one an attempt.
-                    leases.finish(lease, Outcome.RELEASE);
+                if (lease.job.runAlone()) {
+                    suspects.add(lease);
                 } else {
-                    lease.waiting = true;
-                    alone = mine = lease;
+                    enqueue(lease, isolating);
                 }
             }
         }
-        try {
-            fill(pool);
-            if (mine != null) {
-                runAlone(mine);
+    }
+
+    void advanceSuspects() {
+        synchronized (leases) {
+            if (stopping.getAsBoolean()) {
+                suspects.releaseAll();
             }
-        } finally {
-            if (mine != null) {
-                alone = null;
-            }
+            suspects.advance(System.nanoTime());
         }
-    }
-
-    private void runAlone(Lease lease) throws InterruptedException {
-        awaitUnlessStopping(() -> lease.revoked || leases.count(other -> other != lease && isRecent(other)) == 0);
-        // Renew now, so that the job gets the whole lease and the whole maximum run time.
-        leases.renew(List.of(lease), true);
-        if (lease.revoked) {
-            leases.forget(List.of(lease));
-            return;
-        }
-        lease.since = System.nanoTime();
-        enqueue(lease, false);
-        fill(lease.pool);
-        awaitUnlessStopping(() -> leases.count(other -> other == lease && isRecent(other)) == 0);
-    }
-
-    private void awaitUnlessStopping(BooleanSupplier condition) throws InterruptedException {
-        boolean holds = false;
-        while (!holds && !stopping.getAsBoolean()) {
-            holds = leases.awaitBriefly(condition);
-        }
-    }
-
-    private static boolean isRecent(Lease lease) {
-        return System.nanoTime() - lease.since < ISOLATION_NANOS;
     }
 
     private void enqueue(Lease lease, boolean unwanted) {
-        lease.waiting = false;
         // An older server cannot take work back without using an attempt, so its work runs even during a stop.
         if ((unwanted || stopping.getAsBoolean()) && lease.canRelease()) {
             leases.finish(lease, Outcome.RELEASE);
@@ -121,10 +90,9 @@ final class Jobs {
         }
     }
 
-    /** Releases the jobs that must not wait for a slot any longer, and fills the slots of abandoned handlers. */
+    /** Releases the jobs that must not wait for a slot any longer. */
     void checkWaiting(Slots pool) {
         leases.release(pool.withdraw(this::isUnwanted));
-        fill(pool);
     }
 
     private boolean isUnwanted(Lease lease) {
@@ -132,7 +100,7 @@ final class Jobs {
     }
 
     /** Gets threads for the jobs that have a free slot. The caller holds no lock, because those threads need it. */
-    private void fill(Slots pool) {
+    void fill(Slots pool) {
         if (threads.isVirtual()) {
             for (Lease lease = pool.take(); lease != null; lease = pool.take()) {
                 startVirtual(lease);
@@ -174,7 +142,7 @@ final class Jobs {
      */
     private void startVirtual(Lease lease) {
         try {
-            if (leases.claim(lease)) {
+            if (canStart(lease)) {
                 threads.startVirtual(() -> handle(lease, (same, outcome) -> ended.add(Map.entry(same, outcome))));
             } else {
                 threads.execute(() -> {
@@ -204,28 +172,35 @@ final class Jobs {
         }
     }
 
-    /** Frees the job's slot, and queues its outcome. */
+    /** Queues the job's outcome, and frees its slot. An offer that has run keeps the slot until it is reported. */
     private void finish(Lease lease, Outcome outcome) {
         if (outcome.equals(Outcome.RELEASE)) {
             lease.pool.free(lease);
-        } else {
+        } else if (!lease.isOffer) {
             lease.pool.end(lease, System.nanoTime() - lease.since);
         }
         leases.finish(lease, outcome);
     }
 
+    private boolean canStart(Lease lease) {
+        return lease.mayStart && !lease.waiting && leases.reserve(lease);
+    }
+
     /**
      * Waits while an earlier handler runs for the same trigger. That one has lost its lease, so it will soon end or be
-     * abandoned. Returns false if the job should not wait any longer.
+     * abandoned. Then it claims an offer. Returns false if the job should not wait any longer.
      */
     private boolean awaitTurn(Lease lease) {
-        if (!leases.claim(lease)) {
+        if (!canStart(lease)) {
             lease.waiting = true;
             try {
-                while (!leases.awaitBriefly(() -> leases.claim(lease))) {
+                while (!leases.awaitBriefly(() -> leases.reserve(lease))) {
                     if (isUnwanted(lease)) {
                         return false;
                     }
+                }
+                if (lease.isOffer) {
+                    return claim(lease);
                 }
                 // Renew now, so that the job gets the whole maximum run time.
                 leases.renew(List.of(lease), true);
@@ -233,6 +208,16 @@ final class Jobs {
                 return false;
             } finally {
                 lease.waiting = false;
+            }
+        }
+        return true;
+    }
+
+    private boolean claim(Lease offer) throws InterruptedException {
+        leases.claim(offer);
+        while (!offer.awaitClaim()) {
+            if (isUnwanted(offer) || offer.isOverdue()) {
+                return false;
             }
         }
         return true;

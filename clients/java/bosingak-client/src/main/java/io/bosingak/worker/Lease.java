@@ -22,15 +22,23 @@ final class Lease {
     private static final byte[] EMPTY = {};
 
     final Slots pool;
+    /** A crash uses no attempt of an offer until the worker has claimed it. */
+    final boolean isOffer;
 
     volatile Delivery.Fields job;
     volatile long renewed = System.nanoTime();
     /** The start of the handler. Until then, the arrival of the delivery. */
     volatile long since = renewed;
-    /** The job waits for its turn to run alone, or for an earlier handler of its trigger. */
+    /** The job waits for its turn to run alone, for its claim, or for an earlier handler of its trigger. */
     volatile boolean waiting;
+    /** The offer has its slot, so renewals claim it. */
+    volatile boolean wantsClaim;
+    /** The job is no offer, or its claim was granted. */
+    volatile boolean mayStart;
     /** The server no longer knows the lease, so renewals are useless. */
     volatile boolean revoked;
+    /** The handler has begun work that must not start again after a stop. */
+    volatile boolean failsIfStopped;
     /** The output that the handler has set. */
     volatile byte[] output = EMPTY;
     /** The newest progress that the handler has reported. */
@@ -50,8 +58,10 @@ final class Lease {
     private boolean lostToExit;
     private @Nullable String lostWaitingFor;
 
-    Lease(Delivery.Fields job, Slots pool) {
-        this.job = job;
+    Lease(Wire.Polled polled, Slots pool) {
+        job = polled.job();
+        isOffer = polled.isOffer();
+        mayStart = !isOffer;
         this.pool = pool;
     }
 
@@ -123,7 +133,30 @@ final class Lease {
 
     /** Returns whether the job's own work has yet to begin, so that the server should not count its run time. */
     boolean isNotStarted() {
-        return waiting || dependency != null;
+        return mayStart ? waiting || dependency != null : !wantsClaim;
+    }
+
+    /** Records a renewal that did not declare the job as not started. */
+    void grantClaim() {
+        if (wantsClaim && !mayStart) {
+            synchronized (this) {
+                mayStart = true;
+                notifyAll();
+            }
+        }
+    }
+
+    /** Returns whether the job may start, after a short wait if it may not. */
+    synchronized boolean awaitClaim() throws InterruptedException {
+        if (!mayStart) {
+            wait(Leases.PAUSE_MS);
+        }
+        return mayStart;
+    }
+
+    /** Returns whether no node has renewed the lease in time. */
+    boolean isOverdue() {
+        return System.nanoTime() - renewed > job.lease().toNanos();
     }
 
     /** The job's own work has not begun, so even an earlier loss is not its fault. */
@@ -210,7 +243,7 @@ final class Lease {
         }
         String text = lost(lossReason).getMessage();
         if (lostToStop) {
-            return Outcome.interrupted(text);
+            return failsIfStopped ? Outcome.fail(text) : Outcome.interrupted(text);
         }
         return lostWaitingFor == null || revoked
                 ? Outcome.retry(text, null)
@@ -219,7 +252,7 @@ final class Lease {
 
     synchronized void check() {
         checkLimit();
-        if (lossReason != null || System.nanoTime() - renewed > job.lease().toNanos()) {
+        if (lossReason != null || isOverdue()) {
             throw lost(lossReason == null ? "it has expired" : lossReason);
         }
     }

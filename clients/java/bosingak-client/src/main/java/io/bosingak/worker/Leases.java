@@ -14,7 +14,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import java.util.function.Predicate;
@@ -61,7 +61,9 @@ final class Leases {
     // The outcomes that are in no report yet.
     private final Map<Lease, Outcome> outcomes = new LinkedHashMap<>();
     private final Set<Lease> abandoned = new HashSet<>();
-    private final CountDownLatch closed = new CountDownLatch(1);
+    // A permit starts the next renewal at once.
+    private final Semaphore claims = new Semaphore(0);
+    private volatile boolean closed;
     private long lastReport = System.nanoTime();
     // The start of the first of the latest reports, if none of them has had an effect.
     private @Nullable Long stuckSince;
@@ -75,7 +77,8 @@ final class Leases {
     /** Ends renewals and reports, and logs the jobs that remain unreported. */
     synchronized void close() {
         dropUnreported(List.copyOf(held));
-        closed.countDown();
+        closed = true;
+        claims.release();
         notifyAll();
     }
 
@@ -113,8 +116,17 @@ final class Leases {
         }
     }
 
+    boolean holds(Lease lease) {
+        return held.contains(lease);
+    }
+
+    void claim(Lease offer) {
+        offer.wantsClaim = true;
+        claims.release();
+    }
+
     /** Reserves the trigger for the lease's handler. Returns false while another handler runs for that trigger. */
-    synchronized boolean claim(Lease lease) {
+    synchronized boolean reserve(Lease lease) {
         return handling.computeIfAbsent(lease.job.id(), id -> lease) == lease;
     }
 
@@ -145,6 +157,9 @@ final class Leases {
         for (Lease lease : leases) {
             if (held.remove(lease)) {
                 lease.pool.addHeld(-1);
+                if (lease.isOffer) {
+                    lease.pool.free(lease);
+                }
             }
         }
         notifyAll();
@@ -167,6 +182,10 @@ final class Leases {
     synchronized void checkHandlers() {
         for (Lease lease : held) {
             lease.checkLimit();
+            if (lease.finished && lease.isOverdue()) {
+                // The offers of a partition without a leader must not keep their slots.
+                lease.pool.free(lease);
+            }
             if (lease.waiting || lease.finished) {
                 continue;
             }
@@ -212,12 +231,16 @@ final class Leases {
     }
 
     void keepRenewing() throws InterruptedException {
-        while (!closed.await(RENEW_EVERY_MS, TimeUnit.MILLISECONDS)) {
+        while (!closed) {
             long now = System.nanoTime();
             held.stream()
-                    .filter(lease -> !lease.revoked && now - lease.renewed >= RENEW_AGE_MIN_NANOS)
+                    .filter(lease -> !lease.revoked)
+                    .filter(one -> now - one.renewed >= RENEW_AGE_MIN_NANOS || (one.wantsClaim && !one.mayStart))
                     .collect(Collectors.partitioningBy(Lease::isNotStarted))
                     .forEach(this::renewAll);
+            if (claims.tryAcquire(RENEW_EVERY_MS, TimeUnit.MILLISECONDS)) {
+                claims.drainPermits();
+            }
         }
     }
 
@@ -263,6 +286,9 @@ final class Leases {
         for (Lease lease : leases) {
             if (extended.contains(lease.key())) {
                 lease.renewed = now;
+                if (!notStarted) {
+                    lease.grantClaim();
+                }
             } else if (lost.contains(lease.key())) {
                 lease.revoked = true;
                 lease.checkLimit();
@@ -271,8 +297,8 @@ final class Leases {
         }
     }
 
-    /** Sends one report after another, each as soon as {@code least} outcomes wait. */
-    void keepReporting(int least) throws InterruptedException {
+    /** Sends a report whenever {@code least} outcomes wait, and calls {@code advance} after each. */
+    void keepReporting(int least, Runnable advance) throws InterruptedException {
         for (Map<Lease, Outcome> batch = awaitBatch(least); !batch.isEmpty(); batch = awaitBatch(least)) {
             long start = System.nanoTime();
             Map<Lease, Outcome> again = batch;
@@ -281,6 +307,7 @@ final class Leases {
             } finally {
                 afterReport(batch, again, start);
             }
+            advance.run();
             if (again.equals(batch)) {
                 Thread.sleep(PAUSE_MS);
             }
@@ -289,7 +316,7 @@ final class Leases {
 
     /** Takes the outcomes of the next report. Returns none after the close. */
     private synchronized Map<Lease, Outcome> awaitBatch(int least) throws InterruptedException {
-        while (outcomes.size() < least && closed.getCount() > 0) {
+        while (outcomes.size() < least && !closed) {
             wait();
         }
         Map<Lease, Outcome> batch = new LinkedHashMap<>();
@@ -306,7 +333,7 @@ final class Leases {
     }
 
     private synchronized void afterReport(Map<Lease, Outcome> batch, Map<Lease, Outcome> again, long start) {
-        if (closed.getCount() == 0) {
+        if (closed) {
             return;
         }
         // Outcomes that must be sent again go last, so that a partition without a leader delays no others.

@@ -1,6 +1,8 @@
 package io.bosingak.worker;
 
 import io.bosingak.error.BosingakException;
+import io.bosingak.error.ConfigurationException;
+import io.bosingak.error.Problem;
 import io.bosingak.error.UnavailableException;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
@@ -34,7 +36,7 @@ final class Poller {
     private final List<LostPoll> lost = new ArrayList<>();
     private final Map<Integer, Long> nodeEpochs = new HashMap<>();
     private final Set<String> logged = new HashSet<>();
-    private long sendIdsFrom = System.nanoTime();
+    private final Map<String, Long> fieldsRejectedAt = new HashMap<>();
     private long searchFrom = System.nanoTime();
 
     /** All pollers of a worker share {@code epoch}, the highest cluster epoch so far. */
@@ -46,10 +48,10 @@ final class Poller {
 
     /** Returns up to {@code count} jobs, or none after {@code wait}. */
     List<Lease> poll(Slots pool, int count, Duration wait) throws InterruptedException {
-        Transport.Response response = request(count, wait);
+        Transport.Response response = request(count, pool.concurrency(), wait);
         int node = response.node();
-        List<Lease> leases = ((List<?>) response.body().getOrDefault("deliveries", List.of()))
-                .stream().map(job -> new Lease((Delivery.Fields) job, pool)).toList();
+        List<Lease> leases = ((List<?>) response.body().get("deliveries"))
+                .stream().map(job -> new Lease((Wire.Polled) job, pool)).toList();
         if (leases.isEmpty()) {
             search(node);
             return leases;
@@ -66,28 +68,35 @@ final class Poller {
         return leases;
     }
 
-    private Transport.Response request(int count, Duration wait) {
+    private Transport.Response request(int count, int handlers, Duration wait) {
+        String id = Long.toString(RANDOM.nextLong(1, Long.MAX_VALUE));
+        lost.removeIf(poll -> System.nanoTime() - poll.failed() >= MINUTE_NANOS);
+        List<String> lostIds = lost.stream().map(LostPoll::id).toList();
+        // A server rejects the fields of later releases: these are from 0.3.0 and 0.5.0. It may be upgraded later.
+        Map<String, Object> newer =
+                Json.object("pollId", id, "lostPollIds", lostIds, "acceptsOffers", true, "handlers", handlers);
+        fieldsRejectedAt.values().removeIf(rejected -> System.nanoTime() - rejected >= MINUTE_NANOS);
+        newer.keySet().removeAll(fieldsRejectedAt.keySet());
         Map<String, Object> body = Json.object("topics", topics, "max", count, "wait", wait);
-        if (System.nanoTime() - sendIdsFrom >= 0) {
-            String id = Long.toString(RANDOM.nextLong(1, Long.MAX_VALUE));
-            lost.removeIf(poll -> System.nanoTime() - poll.failed() >= MINUTE_NANOS);
-            Map<String, Object> identified = Json.object(
-                    "pollId", id, "lostPollIds", lost.stream().map(LostPoll::id).toList());
-            identified.putAll(body);
-            try {
-                return calls.poll(identified, wait);
-            } catch (BosingakException e) {
-                if (e instanceof UnavailableException unavailable ? unavailable.outcomeUnknown() : e.isTransient()) {
-                    rememberLost(id);
-                }
-                // Servers before 0.3.0 reject fields that they do not know. They may be upgraded later.
-                if (!e.fields().containsKey("pollId") && !e.fields().containsKey("lostPollIds")) {
-                    throw e;
-                }
-                sendIdsFrom = System.nanoTime() + MINUTE_NANOS;
+        body.putAll(newer);
+        try {
+            Transport.Response response = calls.poll(body, wait);
+            if (response.body().get("deliveries") == null) {
+                String address = calls.transport().address(response.node());
+                throw new ConfigurationException(Problem.of(200, "", address + " is not a node"));
             }
+            return response;
+        } catch (BosingakException e) {
+            newer.keySet().retainAll(e.fields().keySet());
+            if (!newer.isEmpty()) {
+                newer.keySet().forEach(field -> fieldsRejectedAt.put(field, System.nanoTime()));
+                return request(count, handlers, wait);
+            }
+            if (e instanceof UnavailableException outage ? outage.outcomeUnknown() : !WorkCalls.isRejection(e)) {
+                rememberLost(id);
+            }
+            throw e;
         }
-        return calls.poll(body, wait);
     }
 
     private void rememberLost(String id) {

@@ -1,7 +1,6 @@
 package io.bosingak.worker;
 
 import io.bosingak.error.BosingakException;
-import io.bosingak.error.ConfigurationException;
 import io.bosingak.error.InvalidException;
 import io.bosingak.error.Problem;
 import io.bosingak.json.Json;
@@ -46,7 +45,7 @@ final class Reporter {
             return afterRejection(batch, e);
         } catch (RuntimeException e) {
             // The work came through the same address, so a response that is not a node's means an outage.
-            if (e instanceof ConfigurationException || (e instanceof BosingakException error && error.isTransient())) {
+            if (!WorkCalls.isRejection(e)) {
                 return batch;
             }
             LOG.error("{} outcomes were rejected; their work will be delivered again", batch.size(), e);
@@ -85,7 +84,7 @@ final class Reporter {
             return remaining;
         }
         again.replaceAll((lease, outcome) -> outcome.without(rejected));
-        if (!again.equals(batch)) {
+        if (!again.equals(batch) || (batch.size() == 1 && !WorkCalls.isRejection(error))) {
             return again;
         } else if (batch.size() == 1) {
             logRejection(batch.keySet().iterator().next(), error);

@@ -21,13 +21,16 @@ import tools.jackson.core.JsonToken;
  * most of the time of a fast job. Missing and unknown fields are treated as in {@link Records}.
  */
 final class Wire {
+    /** A delivery, and whether it must be claimed before it starts. */
+    record Polled(Delivery.Fields job, boolean isOffer) {}
+
     private static final int MESSAGE_CHARS_MAX = 200;
 
     private Wire() {}
 
     /** Reads the list at the parser's current token. */
-    static List<Delivery.Fields> readDeliveries(JsonParser in) {
-        List<Delivery.Fields> jobs = new ArrayList<>();
+    static List<Polled> readDeliveries(JsonParser in) {
+        List<Polled> jobs = new ArrayList<>();
         if (in.isExpectedStartArrayToken()) {
             while (in.nextToken() == JsonToken.START_OBJECT) {
                 jobs.add(readDelivery(in));
@@ -39,7 +42,7 @@ final class Wire {
         return jobs;
     }
 
-    private static Delivery.Fields readDelivery(JsonParser in) {
+    private static Polled readDelivery(JsonParser in) {
         String namespace = "";
         String id = "";
         String topic = "";
@@ -48,6 +51,7 @@ final class Wire {
         int partition = 0;
         FencingToken token = null;
         Instant due = null;
+        Instant requestedDue = null;
         Instant fired = null;
         Instant created = null;
         byte[] payload = {};
@@ -61,6 +65,7 @@ final class Wire {
         ChildCounts childCounts = null;
         List<Trigger.Dependency> dependencies = List.of();
         boolean first = false;
+        boolean isOffer = false;
         for (String name = in.nextName(); name != null; name = in.nextName()) {
             JsonToken value = in.nextToken();
             if (value == JsonToken.VALUE_NULL) {
@@ -75,6 +80,7 @@ final class Wire {
                 case "partition" -> partition = in.getIntValue();
                 case "token" -> token = readToken(in);
                 case "due" -> due = Records.instant(in.getString());
+                case "requestedDue" -> requestedDue = Records.instant(in.getString());
                 case "fired" -> fired = Records.instant(in.getString());
                 case "created" -> created = Records.instant(in.getString());
                 case "payload" -> payload = in.getBinaryValue();
@@ -87,11 +93,12 @@ final class Wire {
                 case "maxRunTime" -> maxRunTime = Records.duration(in.getString());
                 case "childCounts" -> childCounts = Records.read(ChildCounts.class, Json.read(in));
                 case "dependencies" -> dependencies = readDependencies(in);
+                case "offer" -> isOffer = value == JsonToken.VALUE_TRUE;
                 case "first" -> first = value == JsonToken.VALUE_TRUE;
                 default -> in.skipChildren();
             }
         }
-        return new Delivery.Fields(
+        Delivery.Fields job = new Delivery.Fields(
                 namespace,
                 id,
                 topic,
@@ -112,7 +119,9 @@ final class Wire {
                 maxRunTime,
                 childCounts,
                 dependencies,
-                first);
+                first,
+                requestedDue);
+        return new Polled(job, isOffer);
     }
 
     private static List<Trigger.Dependency> readDependencies(JsonParser in) {

@@ -1,5 +1,6 @@
 package io.bosingak.worker;
 
+import io.bosingak.error.BosingakException;
 import io.bosingak.internal.Request;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
@@ -8,7 +9,7 @@ import java.util.Map;
 
 /** The calls of one worker. */
 record WorkCalls(Transport transport, String namespace, String executor) {
-    /** The response's {@code deliveries} are a list of {@link Delivery.Fields}. */
+    /** The response's {@code deliveries} are a list of {@link Wire.Polled}. */
     Transport.Response poll(Map<String, Object> body, Duration wait) {
         Request request = new Request("POST", path("poll"), json(body), null, null, false, wait);
         return transport.send(request, Map.of("deliveries", Wire::readDeliveries));
@@ -18,6 +19,11 @@ record WorkCalls(Transport transport, String namespace, String executor) {
         return transport
                 .send(Request.of("POST", path(verb), json(body), null), timeout, false)
                 .body();
+    }
+
+    /** Returns whether a node has rejected a call permanently. The responses of a proxy have no reason. */
+    static boolean isRejection(RuntimeException e) {
+        return e instanceof BosingakException error && !error.reason().isEmpty() && !error.isTransient();
     }
 
     private String path(String verb) {

@@ -2,7 +2,6 @@ package io.bosingak.worker;
 
 import io.bosingak.Bosingak;
 import io.bosingak.error.BosingakException;
-import io.bosingak.error.ConfigurationException;
 import io.bosingak.error.InvalidException;
 import io.bosingak.internal.Checks;
 import java.net.InetAddress;
@@ -140,8 +139,8 @@ public final class Worker implements AutoCloseable {
             throw new IllegalStateException("the worker was started or stopped before");
         }
         spawn("renew", true, leases::keepRenewing);
-        spawn("report", true, () -> leases.keepReporting(1));
-        spawn("report", true, () -> leases.keepReporting(Leases.BACKLOG));
+        spawn("report", true, () -> leases.keepReporting(1, this::advance));
+        spawn("report", true, () -> leases.keepReporting(Leases.BACKLOG, this::advance));
         List<Thread> pollers = pools.stream()
                 .map(pool -> spawn("poll", true, () -> takeWork(pool)))
                 .toList();
@@ -250,7 +249,7 @@ public final class Worker implements AutoCloseable {
         } catch (BosingakException e) {
             reachable = false;
             // Settings that have worked are not wrong. A proxy without a node behind it may answer with its own page.
-            if (!e.isTransient() && !(hasReached && e instanceof ConfigurationException)) {
+            if (WorkCalls.isRejection(e) || !(hasReached || e.isTransient())) {
                 throw e;
             }
             if (outage.getAndSet(e) == null) {
@@ -269,9 +268,16 @@ public final class Worker implements AutoCloseable {
             pool.slots.reset();
         }
         if (ended.getCount() > 0) {
-            jobs.admit(pool.slots, delivered);
+            jobs.admit(delivered);
+            advance();
         }
         leases.signal();
+    }
+
+    /** Starts the jobs that can start now. */
+    private void advance() {
+        jobs.advanceSuspects();
+        pools.forEach(pool -> jobs.fill(pool.slots));
     }
 
     /** Enforces the time limits until the pollers have ended and all outcomes are reported or given up. */
@@ -283,6 +289,7 @@ public final class Worker implements AutoCloseable {
         while (pollers.stream().anyMatch(Thread::isAlive) || leases.size() > 0) {
             jobs.collectFor(isStopping() ? 10 : Leases.PAUSE_MS);
             pools.forEach(pool -> jobs.checkWaiting(pool.slots));
+            advance();
             leases.checkHandlers();
             Long stopped = stoppedAt.get();
             if (stopped != null && hasPassed(EXIT_CHECK_EVERY, exitsCheckedAt)) {
@@ -435,7 +442,8 @@ public final class Worker implements AutoCloseable {
         /**
          * Sets how many jobs a poll may take in advance: 0 to 10,000, and 1,000 by default. The worker prefetches only
          * for handlers that take less than 100 ms. Unless this is 0, it also polls while outcomes wait for their
-         * report, until it holds three times the jobs that it can run and prefetch. A crash uses an attempt of each.
+         * report, until it holds three times the jobs that it can run and prefetch. A crash uses an attempt of each,
+         * but never the last one.
          */
         public Builder prefetch(int jobs) {
             prefetch = Checks.range("prefetch", jobs, 0, 10_000);

@@ -69,12 +69,15 @@ class RecordsTest {
             Map.entry(Sale.Seats.class, "blocks etag seats"),
             Map.entry(Scheduled.class, "localTime namespace"),
             Map.entry(Series.Template.class, "payloadJson payloadText"),
-            Map.entry(Trigger.class, "dropped expiredLeases outputJson outputText payloadJson payloadText snoozes"),
+            Map.entry(
+                    Trigger.class,
+                    "dropped expiredLeases firstGeneration formerParent outputJson outputText"
+                            + " payloadJson payloadText snoozes"),
             Map.entry(Trigger.Dependency.class, "outputJson outputText"),
             Map.entry(Voucher.class, "forfeitedWon refundedWon"),
             Map.entry(Voucher.Owned.class, "number startsAt"),
             Map.entry(Voucher.Result.class, "receipt"),
-            Map.entry(Delivery.Fields.class, "noEarlierEffect payloadJson payloadText shard"));
+            Map.entry(Delivery.Fields.class, "inherited noEarlierEffect offer payloadJson payloadText shard"));
 
     @Test
     void timestampsAndDurationsAreReadAsTheJdkReadsThem() {

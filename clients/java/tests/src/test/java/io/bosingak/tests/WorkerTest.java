@@ -203,8 +203,8 @@ class WorkerTest {
     }
 
     @Test
-    void anUnreadablePayloadIsADeadLetterAndAnErrorIsRetried() {
-        job("event", "a").payload("{").send();
+    void anUnreadablePayloadAndAnErrorFollowTheRetryPolicy() {
+        job("event", "a").maxAttempts(2).payload("{").send();
         job("error", "b").maxAttempts(2).send();
         start(worker -> worker.handler("event", delivery -> delivery.payload(OrderEvent.class))
                 .handler("error", delivery -> {
@@ -213,7 +213,7 @@ class WorkerTest {
         assertContains(deadLetter("a"), OrderEvent.class.getName());
         assertContains(deadLetter("b"), "StackOverflowError: broken");
         assertEquals(
-                List.of(1, 2),
+                List.of(2, 2),
                 List.of(client.get("a").failures(), client.get("b").failures()));
     }
 
@@ -383,7 +383,7 @@ class WorkerTest {
     @Test
     void anOlderServerGetsNoPollIdsAndARetryForASnooze() throws Exception {
         try (Proxy proxy = new Proxy(call -> {
-            String field = Stream.of("pollId", "snooze")
+            String field = Stream.of("pollId", "acceptsOffers", "snooze")
                     .filter(call.body()::contains)
                     .findFirst()
                     .orElse(null);

@@ -26,13 +26,15 @@ class WireTest {
              "payload": "+/8=", "payloadText": "other", "labels": {"id": "a", "b": ""}, "shardKey": "s",
              "traceparent": "p", "idempotencyKey": "k", "runAlone": true, "lease": "30s", "maxRunTime": "1.5s",
              "childCounts": {"closed": true, "total": 3, "completed": 2, "failed": 1},
+             "requestedDue": "2029-01-01T00:00:00Z",
              "dependencies": [{"id": "a", "state": "TRIGGER_STATE_COMPLETED", "output": "Qg==", "outputText": "B"},
                               {"id": "b", "state": "TRIGGER_STATE_COMPLETED", "outputOmitted": true}]}""";
     private static final String NULLS = "{\"payload\": \"\", \"labels\": null, \"created\": null, \"id\": null}";
 
     private static List<?> read(String response) {
-        return (List<?>) Json.parse(response.getBytes(UTF_8), Map.of("deliveries", Wire::readDeliveries))
-                .get("deliveries");
+        Map<String, Object> body = Json.parse(response.getBytes(UTF_8), Map.of("deliveries", Wire::readDeliveries));
+        List<?> deliveries = (List<?>) body.get("deliveries");
+        return deliveries.stream().map(one -> ((Wire.Polled) one).job()).toList();
     }
 
     /** A record compares its arrays by identity. */
