@@ -3,6 +3,7 @@ package io.bosingak.internal;
 import io.bosingak.worker.GiveUpException;
 import io.bosingak.worker.RetryException;
 import io.bosingak.worker.SnoozeException;
+import io.bosingak.worker.UnreadablePayloadException;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.IdentityHashMap;
@@ -49,6 +50,7 @@ public final class Throwables {
             List<Throwable> chain = chain(members.get(i), seen);
             chain.stream()
                     .filter(link -> SIGNALS.stream().anyMatch(type -> type.isInstance(link)))
+                    .filter(link -> !(link instanceof UnreadablePayloadException))
                     .findFirst()
                     .ifPresentOrElse(
                             found::add, () -> chain.forEach(link -> members.addAll(List.of(link.getSuppressed()))));

@@ -239,7 +239,7 @@ public final class Delivery {
     }
 
     /**
-     * Returns the due time of the request if that was in the past or links have delayed the trigger, and otherwise null.
+     * Returns the due time of the request if that was in the past or links have delayed the trigger, and else null.
      * Servers before 0.5.0 never send it.
      */
     public @Nullable Instant requestedDue() {

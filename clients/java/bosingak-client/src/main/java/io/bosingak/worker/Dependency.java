@@ -31,8 +31,8 @@ public final class Dependency {
     }
 
     /**
-     * Converts the output to {@code byte[]}, to {@code String}, or with the client's codec. If it is omitted or
-     * unreadable, throws a {@link GiveUpException}, because every attempt gets the same output.
+     * Converts the output to {@code byte[]}, to {@code String}, or with the client's codec. If it is omitted, throws a
+     * {@link GiveUpException}. If it is unreadable, throws an {@link UnreadablePayloadException}.
      */
     @SuppressWarnings("unchecked")
     public <T> T as(Class<T> type) {
@@ -44,7 +44,8 @@ public final class Dependency {
         try {
             return client.decode(result.output(), type);
         } catch (PayloadException e) {
-            throw new GiveUpException("the dependency " + id() + " is " + state() + ", but " + e.getMessage(), e);
+            String message = "the dependency " + id() + " is " + state() + ", but " + e.getMessage();
+            throw outputOmitted() ? new GiveUpException(message, e) : new UnreadablePayloadException(message, e);
         }
     }
 }

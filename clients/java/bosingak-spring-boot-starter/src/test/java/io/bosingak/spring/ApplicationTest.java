@@ -33,6 +33,7 @@ import io.opentelemetry.sdk.trace.data.SpanData;
 import io.opentelemetry.sdk.trace.export.SimpleSpanProcessor;
 import java.io.IOException;
 import java.time.Clock;
+import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
 import java.util.ArrayDeque;
@@ -239,12 +240,16 @@ class ApplicationTest {
     }
 
     @Test
-    void anUnreadablePayloadIsADeadLetterThatNamesTheType() {
-        bosingak.schedule("remind", "broken").after(ZERO).payload("{").send();
-        time.advance(ZERO);
+    void anUnreadablePayloadIsRetriedAndItsErrorNamesTheType() {
+        bosingak.schedule("remind", "broken")
+                .after(ZERO)
+                .payload("{")
+                .maxAttempts(2)
+                .send();
+        time.advance(Duration.ofSeconds(1));
         Trigger trigger = bosingak.get("broken");
         assertThat(trigger.state()).isEqualTo(DEAD_LETTERED);
-        assertThat(trigger.receipt().attempt()).isEqualTo(1);
+        assertThat(trigger.receipt().attempt()).isEqualTo(2);
         assertThat(trigger.lastError()).contains(Reminder.class.getName());
     }
 
