@@ -36,7 +36,9 @@ final class Inbox implements Deduplicator, AutoCloseable {
             String name = ClassUtils.getQualifiedMethodName(method, type);
             TransactionSettings defaults = TransactionSettings.defaults(beans, name);
             if (declared == null) {
-                IsolationWatcher.watch(beans, name);
+                IsolationWatcher.install(beans);
+                RequiredIsolation isolation = new RequiredIsolation(database, defaults);
+                return (delivery, handler) -> isolation.run(handler, required -> attempt(delivery, required));
             }
             return (delivery, handler) -> attempt(delivery, defaults).around(handler);
         }

@@ -5,42 +5,28 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import java.lang.reflect.Method;
-import java.util.List;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import org.jspecify.annotations.Nullable;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
 import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.interceptor.TransactionAttributeSource;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
-import org.springframework.util.ClassUtils;
 
 /**
- * Warns when a handler without a transaction of its own calls a method that declares an isolation. That method joins
- * the inbox's transaction, and Spring drops its isolation silently. Only the call itself can show this.
+ * Reports each call of a method that declares an isolation to {@link RequiredIsolation}. If that method joins the
+ * inbox's transaction, Spring drops its isolation silently. Only the call itself can show this.
  */
 final class IsolationWatcher implements TransactionAttributeSource {
-    private static final Logger LOG = LoggerFactory.getLogger(Inbox.class);
-
     private final TransactionAttributeSource source;
-    private final Set<String> handlers = ConcurrentHashMap.newKeySet();
-    private final Set<List<Object>> warned = ConcurrentHashMap.newKeySet();
 
     private IsolationWatcher(TransactionAttributeSource source) {
         this.source = source;
     }
 
-    /** Watches the calls in the transactions that have the name of this handler. */
-    static void watch(BeanFactory beans, String handler) {
+    static void install(BeanFactory beans) {
         for (TransactionAspectSupport aspect : beans.getBeanProvider(TransactionAspectSupport.class)) {
-            TransactionAttributeSource source = aspect.getTransactionAttributeSource();
+            TransactionAttributeSource source = sourceOf(aspect);
             if (source != null) {
-                IsolationWatcher watcher = source instanceof IsolationWatcher old ? old : new IsolationWatcher(source);
-                watcher.handlers.add(handler);
-                aspect.setTransactionAttributeSource(watcher);
+                aspect.setTransactionAttributeSource(new IsolationWatcher(source));
             }
         }
     }
@@ -60,14 +46,7 @@ final class IsolationWatcher implements TransactionAttributeSource {
     public @Nullable TransactionAttribute getTransactionAttribute(Method method, @Nullable Class<?> type) {
         TransactionAttribute attribute = source.getTransactionAttribute(method, type);
         if (attribute != null && attribute.getIsolationLevel() != ISOLATION_DEFAULT && joins(attribute)) {
-            String handler = TransactionSynchronizationManager.getCurrentTransactionName();
-            if (handler != null && handlers.contains(handler) && warned.add(List.of(handler, method))) {
-                LOG.warn(
-                        "The isolation of {} does not apply if it joins the inbox's transaction of {}, so updates"
-                                + " can be lost. Declare the same isolation with @Transactional on that handler",
-                        ClassUtils.getQualifiedMethodName(method, type),
-                        handler);
-            }
+            RequiredIsolation.require(attribute.getIsolationLevel(), method);
         }
         return attribute;
     }

@@ -95,6 +95,12 @@ record TransactionSettings(
         return settings;
     }
 
+    TransactionSettings withIsolation(int level) {
+        DefaultTransactionDefinition changed = new DefaultTransactionDefinition(definition);
+        changed.setIsolationLevel(level);
+        return new TransactionSettings(manager, changed, rules);
+    }
+
     TransactionStatus begin() {
         return manager.getTransaction(definition);
     }

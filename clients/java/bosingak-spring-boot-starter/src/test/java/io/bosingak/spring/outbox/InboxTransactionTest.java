@@ -69,7 +69,7 @@ class InboxTransactionTest {
             checkAttributes(deployment, wallets);
             checkConflicts(deployment, server);
             checkRollbackRules(deployment);
-            checkCallsAndCallbacks(deployment, output);
+            checkCallsAndCallbacks(deployment, wallets);
             checkOuterAdvice(deployment);
         }
     }
@@ -145,12 +145,10 @@ class InboxTransactionTest {
         }
     }
 
-    private static void checkCallsAndCallbacks(Deployment deployment, CapturedOutput output) {
+    private static void checkCallsAndCallbacks(Deployment deployment, Wallets wallets) {
         assertThat(run(deployment, "facade", 1).state()).isEqualTo(State.COMPLETED);
-        assertThat(output.getOut().lines().filter(line -> line.contains("isolation of")))
-                .singleElement()
-                .asString()
-                .contains("WARN", "Handlers.facade", "Qualified.work");
+        assertThat(wallets.transactions.get("facade")).startsWith("serializable");
+        assertThat(balance(deployment, "facade")).isEqualTo(1000);
 
         assertThat(run(deployment, "callback", 1).lastError()).contains("has ended the handler's transaction");
         assertThat(run(deployment, "failing-callback", 2).state()).isEqualTo(State.DEAD_LETTERED);
@@ -296,9 +294,14 @@ class InboxTransactionTest {
         }
 
         @TriggerHandler(topic = "facade", deduplicate = true)
-        void facade() {
-            service.work();
-            service.work();
+        void facade(Delivery delivery) {
+            wallets.add(delivery);
+            try {
+                service.work();
+                wallets.describeTransaction(delivery);
+            } catch (RuntimeException e) {
+                wallets.transactions.put("facade", "a handler that hides the error must not commit");
+            }
         }
 
         @TriggerHandler(topic = "failing-callback", deduplicate = true)
