@@ -141,7 +141,7 @@ public final class Bosingak {
 
     /** Sends a command to its namespace, and throws its error. Concurrent schedules share batch calls. */
     public Command.Result send(Command command) {
-        String name = command.closesChildren() ? "close_children" : Json.text(command.operation());
+        String name = Json.text(command.kind());
         return context.observe(new CallInterceptor.Call(name, null, command.id()), () -> sendNow(command));
     }
 

@@ -17,12 +17,20 @@ import org.jspecify.annotations.Nullable;
  *     that is not sent
  */
 public record Command(Operation operation, String namespace, String id, String requestId, String body) {
-    /** The kinds of command. Their names are stable. */
+    /** The stored operations. Their names are stable. */
     public enum Operation {
         SCHEDULE,
         /** A change of when a trigger fires: a new due time, or a {@linkplain Command#closesChildren() close}. */
         RESCHEDULE,
         CANCEL
+    }
+
+    /** The calls that a command can make. Unlike {@link Operation}, it distinguishes a close. */
+    public enum Kind {
+        SCHEDULE,
+        RESCHEDULE,
+        CANCEL,
+        CLOSE_CHILDREN
     }
 
     /**
@@ -62,9 +70,14 @@ public record Command(Operation operation, String namespace, String id, String r
         return operation == Operation.RESCHEDULE && Closes.isMarked(body);
     }
 
+    /** Returns the call that this command makes. */
+    public Kind kind() {
+        return closesChildren() ? Kind.CLOSE_CHILDREN : Kind.valueOf(operation.name());
+    }
+
     /** Omits the body, whose payload may be confidential. */
     @Override
     public String toString() {
-        return Closes.callName(this) + " " + namespace + "/" + id;
+        return kind() + " " + namespace + "/" + id;
     }
 }

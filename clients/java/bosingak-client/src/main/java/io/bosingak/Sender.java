@@ -37,7 +37,7 @@ final class Sender {
     // Nodes that have no batch calls are asked again after this time, because they may have been upgraded.
     private static final long PROBE_EVERY_NANOS = TimeUnit.MINUTES.toNanos(1);
 
-    private record Group(int round, String namespace, String call) {}
+    private record Group(int round, String namespace, Command.Kind kind) {}
 
     /** A command on its way, with the result of its last attempt. */
     static final class Item {
@@ -115,7 +115,7 @@ final class Sender {
         String path = command.operation() == Command.Operation.SCHEDULE
                 ? "triggers"
                 : "triggers/" + Checks.segment("id", command.id()) + "/"
-                        + (command.closesChildren() ? "close-children" : Json.text(command.operation()));
+                        + Json.text(command.kind()).replace('_', '-');
         try {
             Request request = Request.of(
                     "POST", Request.path(command.namespace(), path), Closes.httpBody(command), command.requestId());
@@ -138,17 +138,17 @@ final class Sender {
         Map<String, Group> latest = new HashMap<>();
         commands.stream()
                 .filter(command -> command.closesChildren() || Links.areIn(command.body()))
-                .forEach(command -> latest.put(tag(command), new Group(0, "", Closes.callName(command))));
+                .forEach(command -> latest.put(tag(command), new Group(0, "", command.kind())));
         for (Item item : items) {
             Command command = item.command;
-            String call = Closes.callName(command);
+            Command.Kind kind = command.kind();
             Group before = latest.isEmpty() ? null : latest.get(tag(command));
-            int first = before == null ? 0 : before.round() + (before.call().equals(call) ? 0 : 1);
+            int first = before == null ? 0 : before.round() + (before.kind() == kind ? 0 : 1);
             int round = rounds.merge(
                     command.namespace() + "/" + command.id(),
                     Math.max(first, 1),
                     (last, min) -> Math.max(last + 1, min));
-            Group group = new Group(round, command.namespace(), call);
+            Group group = new Group(round, command.namespace(), kind);
             groups.computeIfAbsent(group, absent -> new ArrayList<>()).add(item);
             if (before != null) {
                 latest.put(tag(command), group);

@@ -10,13 +10,10 @@ import org.jspecify.annotations.Nullable;
 /**
  * Converts between a command that closes a parent and its HTTP call.
  *
- * <p>The released enum {@link Command.Operation} cannot grow, so a close is a RESCHEDULE with a marker in its body. It
- * has no due time, so the cluster rejects it if a client of release 0.3.0 sends it as a reschedule.
+ * <p>Applications store the five components of a command, and the released enum {@link Command.Operation} cannot grow.
+ * So the stored body of a close has the field {@code closeChildren}. Other code uses {@link Command#kind()}.
  */
 public final class Closes {
-    /** The name of a close in the outbox and in logs. */
-    public static final String NAME = "CLOSE_CHILDREN";
-
     private static final String MARKER = "closeChildren";
 
     private Closes() {}
@@ -38,11 +35,6 @@ public final class Closes {
             // The cluster rejects such a body in any call.
             return false;
         }
-    }
-
-    /** Returns the name of any command's call: {@link #NAME}, or else that of its operation. */
-    public static String callName(Command command) {
-        return command.closesChildren() ? NAME : String.valueOf(command.operation());
     }
 
     /** Returns the body of any command's HTTP call, which has no marker. */

@@ -1,25 +1,20 @@
 package io.bosingak.internal;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.bosingak.json.Json;
 import java.util.Collection;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
-/**
- * The links of a schedule, with the checks that the server would make too late for a stored command.
- *
- * <p>A command's body begins with its links, so its first characters show whether its order matters.
- */
+/** The links of a schedule, with the checks that the server would make too late for a stored command. */
 public final class Links {
-    /** The number of characters that {@link #areIn} and {@link #isOnlyParentIn} read. */
-    public static final int PREFIX_CHARS = 16;
-
-    private static final List<String> PREFIXES =
-            List.of("{\"dependsOn\":", "{\"concurrency\":", "{\"children\":", "{\"parent\":");
+    private static final List<String> FIELDS = List.of("dependsOn", "concurrency", "children", "parent");
     private static final int DEPENDENCIES_MAX = 32;
     private static final int LIMIT_MAX = 100;
 
@@ -36,12 +31,14 @@ public final class Links {
 
     /** Returns whether the body of a schedule has any link. */
     public static boolean areIn(String body) {
-        return !body.startsWith("{\"id\"") && PREFIXES.stream().anyMatch(body::startsWith);
-    }
-
-    /** Returns whether the body of a schedule has a parent and no other link. */
-    public static boolean isOnlyParentIn(String body) {
-        return body.startsWith("{\"parent\":");
+        try {
+            // The search spares most bodies the parser.
+            return FIELDS.stream().anyMatch(body::contains)
+                    && FIELDS.stream().anyMatch(Json.parse(body.getBytes(UTF_8))::containsKey);
+        } catch (IllegalArgumentException e) {
+            // The cluster rejects such a body.
+            return false;
+        }
     }
 
     /** Returns the text that the body of each child of this parent contains. */
@@ -81,9 +78,7 @@ public final class Links {
 
     /** Returns a generated id with the tag of the links. */
     public String tagged(String random) {
-        String other = key != null
-                ? key
-                : parent != null ? parent : dependsOn.stream().findFirst().orElse(null);
+        String other = first();
         if (other == null) {
             return random;
         }
@@ -91,7 +86,7 @@ public final class Links {
         String id = "{" + tag + "}-" + random;
         Checks.require(
                 id.length() <= 128 && Tags.of(id).equals(tag),
-                key != null ? "concurrency.key" : parent != null ? "parent" : "dependsOn",
+                !dependsOn.isEmpty() ? "dependsOn" : parent != null ? "parent" : "concurrency.key",
                 "an id of your own, or a tag of at most 89 characters without \"}\" for a generated one",
                 tag);
         return id;
@@ -118,6 +113,7 @@ public final class Links {
         if (key != null) {
             checkTag("concurrency.key", key, id);
         }
+        // A relay of release 0.4.0 recognizes links only in this order, at the start of the body.
         return Json.object(
                 "dependsOn", dependsOn.isEmpty() ? null : dependsOn,
                 "concurrency", key == null ? null : Json.object("key", key, "limit", limit, "strict", isStrict),
@@ -126,17 +122,25 @@ public final class Links {
                 "ignoreFailedDependencies", ignoresFailures && !dependsOn.isEmpty() ? true : null);
     }
 
+    private @Nullable String first() {
+        return dependsOn.stream().findFirst().orElse(parent != null ? parent : key);
+    }
+
     private static String name(String field, String name) {
         return Checks.unreserved(field, Checks.id(field, name));
     }
 
-    private static void checkOther(String field, String other, String id) {
+    private void checkOther(String field, String other, String id) {
         Checks.require(!other.equals(id), field, "another trigger than this one", other);
         checkTag(field, other, id);
     }
 
-    private static void checkTag(String field, String other, String id) {
-        String tag = Tags.of(other);
+    /** All advice names the tag of the first link, so that following it does not break another link. */
+    private void checkTag(String field, String other, String id) {
+        String tag = Tags.of(Objects.requireNonNull(first()));
+        if (!tag.equals(Tags.of(other))) {
+            Checks.require(false, field, "the tag of the other links, as in name-{" + tag + "}", other);
+        }
         if (!tag.equals(Tags.of(id))) {
             Checks.require(false, field, "the tag of the id " + id + ", or an id such as job-{" + tag + "}", other);
         }

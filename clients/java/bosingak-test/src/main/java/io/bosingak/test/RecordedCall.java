@@ -5,7 +5,6 @@ import io.bosingak.Command;
 import io.bosingak.Command.Operation;
 import io.bosingak.RescheduleBuilder;
 import io.bosingak.internal.Checks;
-import io.bosingak.internal.Closes;
 import io.bosingak.json.Json;
 import io.bosingak.json.Records;
 import io.bosingak.model.ClockChange;
@@ -111,7 +110,7 @@ public final class RecordedCall {
 
     @Override
     public String toString() {
-        String name = closesChildren ? Closes.NAME : operation.name();
+        String name = closesChildren ? Command.Kind.CLOSE_CHILDREN.name() : operation.name();
         return name + " " + id() + (topic() == null ? "" : " in " + topic()) + (due == null ? "" : " at " + due);
     }
 

@@ -1,6 +1,6 @@
 package io.bosingak.spring.outbox;
 
-import io.bosingak.spring.outbox.OutboxTable.Key;
+import io.bosingak.Command;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -12,41 +12,35 @@ import java.util.Set;
  * The rows of a page that are not sent yet, and the rules for their order.
  *
  * <p>Each row follows the earlier rows of its trigger, and a row with links follows all earlier rows of its tag. It
- * shares their round only if it cannot pass them there, or if they are all mere children, which have no order.
+ * shares their round only if it cannot pass them there, or if none of them needs an order. A row that stays holds
+ * back only the rows that {@link Holds} names.
  */
 final class OpenRows {
-    // Bounds the memory. The rows of a round also fit into one batch call.
-    private static final int ROUND_BYTES_MAX = 1_000_000;
-
     /** The rows of one tag that precede the current one. */
     private static final class Earlier {
         boolean haveLinks;
         // Within a batch, the cluster keeps the order of a tag, unless a schedule finds its own trigger running.
         boolean areCreations = true;
-        boolean areChildren = true;
+        boolean areUnordered = true;
 
-        boolean admit(Key key) {
-            return key.hasLinks()
-                    ? key.isSchedule() && (areCreations || (areChildren && key.isMereChild()))
+        boolean admit(RowSummary row) {
+            return row.hasLinks()
+                    ? row.is(Command.Kind.SCHEDULE) && (areCreations || (areUnordered && row.isUnordered()))
                     : !haveLinks;
         }
 
-        void add(Key key, boolean isInRound, boolean isIdle) {
-            haveLinks |= key.hasLinks();
-            areCreations &= isInRound && key.isSchedule() && (!key.replaces() || isIdle);
-            areChildren &= isInRound && key.isMereChild();
+        void add(RowSummary row, boolean isInRound, boolean isIdle) {
+            haveLinks |= row.hasLinks();
+            areCreations &= isInRound && row.is(Command.Kind.SCHEDULE) && (!row.replaces() || isIdle);
+            areUnordered &= isInRound && row.isUnordered();
         }
     }
 
-    private final List<Key> open;
-    private final Set<String> heldTags;
-    private final Set<String> heldTriggers = new HashSet<>();
-    private final Set<Key> idle = new HashSet<>();
+    private final List<RowSummary> open;
+    private final Set<RowSummary> idle = new HashSet<>();
 
-    /** {@code heldTags} have waiting rows before the page. */
-    OpenRows(List<Key> page, Set<String> heldTags) {
+    OpenRows(List<RowSummary> page) {
         open = new ArrayList<>(page);
-        this.heldTags = new HashSet<>(heldTags);
     }
 
     boolean isEmpty() {
@@ -54,56 +48,57 @@ final class OpenRows {
     }
 
     /** Returns the rows that could share a round with later ones if their triggers were known to be idle. */
-    List<Key> uncertain() {
+    List<RowSummary> uncertain() {
         Set<String> triggers = new HashSet<>();
         return open.stream()
-                .filter(key -> triggers.add(key.trigger()) && key.isSchedule() && key.hasLinks() && key.replaces())
+                .filter(row -> triggers.add(row.trigger())
+                        && row.is(Command.Kind.SCHEDULE)
+                        && row.hasLinks()
+                        && row.replaces())
                 .toList();
     }
 
-    /** Records that the triggers of these rows are absent or have ended. */
-    void setIdle(Set<Key> rows) {
-        idle.addAll(rows);
+    /** Records that the trigger of this row is absent or has ended. */
+    void setIdle(RowSummary row) {
+        idle.add(row);
+    }
+
+    boolean isIdle(RowSummary row) {
+        return idle.contains(row);
     }
 
     /** Removes and returns the rows that can be sent at the same time. */
-    List<Key> takeRound() {
-        List<Key> round = new ArrayList<>();
+    List<RowSummary> takeRound() {
+        List<RowSummary> round = new ArrayList<>();
         Set<String> triggers = new HashSet<>();
         Map<String, Earlier> tags = new HashMap<>();
         long bytes = 0;
-        for (Key key : open) {
-            Earlier earlier = tags.get(key.tag());
-            boolean isInRound = triggers.add(key.trigger()) && (earlier == null || earlier.admit(key));
+        for (RowSummary row : open) {
+            Earlier earlier = tags.get(row.tag());
+            boolean isInRound = triggers.add(row.trigger()) && (earlier == null || earlier.admit(row));
             if (isInRound) {
-                bytes += key.bytes();
-                if (bytes > ROUND_BYTES_MAX && !round.isEmpty()) {
+                bytes += row.bytes();
+                if (bytes > OutboxTable.READ_BYTES_MAX && !round.isEmpty()) {
                     break;
                 }
-                round.add(key);
+                round.add(row);
             }
-            tags.computeIfAbsent(key.tag(), tag -> new Earlier()).add(key, isInRound, idle.contains(key));
+            tags.computeIfAbsent(row.tag(), tag -> new Earlier()).add(row, isInRound, idle.contains(row));
         }
         open.removeAll(new HashSet<>(round));
         return round;
     }
 
-    /** Leaves out the rows that must follow these, or the rows before the page. Returns whether there were any. */
-    boolean holdBehind(List<Key> staying) {
-        staying.forEach(this::hold);
+    /** Leaves out the rows that must wait, and adds them to the holds. Returns whether there were any. */
+    boolean removeHeld(Holds holds) {
         int before = open.size();
         for (var rows = open.iterator(); rows.hasNext(); ) {
-            Key key = rows.next();
-            if (heldTriggers.contains(key.trigger()) || (key.hasLinks() && heldTags.contains(key.tag()))) {
-                hold(key);
+            RowSummary row = rows.next();
+            if (holds.holdBack(row)) {
+                holds.add(row);
                 rows.remove();
             }
         }
         return open.size() < before;
-    }
-
-    private void hold(Key key) {
-        heldTriggers.add(key.trigger());
-        heldTags.add(key.tag());
     }
 }

@@ -14,7 +14,7 @@ import org.springframework.transaction.IllegalTransactionStateException;
  *
  * <p>Each call inserts one row into {@code bosingak_outbox}, and does not contact the cluster. After the commit, one
  * instance of the application sends the row. Calls for one id apply in order within a transaction, and whenever one
- * transaction committed before the next call was made. A call with a link follows all earlier calls of its tag. If the
+ * transaction committed before the next call was made. A call with a link follows the calls that affect it. If the
  * cluster rejects a call, that instance publishes an {@link OutboxRefusedEvent}.
  *
  * <p>An invalid argument throws {@link InvalidException}. Without a transaction that can still commit, {@code send}

@@ -42,8 +42,8 @@ public final class OutboxAutoConfiguration {
     }
 
     @Bean
-    Siblings bosingakOutboxSiblings(Relays relays) {
-        return new Siblings(relays::usedTargets);
+    Siblings bosingakOutboxSiblings(Relays relays, ObjectProvider<Bosingak> client) {
+        return new Siblings(relays::usedTargets, client::getObject);
     }
 
     @Bean

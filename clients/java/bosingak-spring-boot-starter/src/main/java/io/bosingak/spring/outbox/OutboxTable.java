@@ -5,46 +5,35 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.bosingak.Command;
 import io.bosingak.internal.Closes;
 import io.bosingak.internal.Links;
-import io.bosingak.internal.Tags;
+import io.bosingak.json.Json;
 import io.bosingak.spring.jdbc.Database;
 import io.bosingak.spring.jdbc.Dialect;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Collections;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Set;
 
 /** The statements on {@code bosingak_outbox}. */
 final class OutboxTable {
-    /**
-     * A row with only the start of its body.
-     *
-     * @param trigger the namespace and the id
-     * @param tag the namespace and the id's tag
-     * @param replaces the row has a request id of its own, as a schedule with REPLACE or RESTART does
-     */
-    record Key(long seq, String trigger, String tag, int bytes, String operation, boolean replaces, String start) {
-        boolean isSchedule() {
-            return operation.equals("SCHEDULE");
-        }
-
-        boolean hasLinks() {
-            return operation.equals(Closes.NAME) || Links.areIn(start);
-        }
-
-        boolean isMereChild() {
-            return Links.isOnlyParentIn(start);
-        }
-    }
-
     /** A whole row. It may have been edited by hand, so its values are not checked yet. */
-    record Row(long seq, String operation, String namespace, String id, String requestId, String body) {
+    record Row(long seq, String operation, String namespace, String id, String requestId, String body, Duration age) {
         Command command() {
-            if (operation.equals(Closes.NAME)) {
+            if (Command.Kind.valueOf(operation) == Command.Kind.CLOSE_CHILDREN) {
                 return Closes.command(namespace, id, requestId, body);
             }
-            Command command = new Command(Command.Operation.valueOf(operation), namespace, id, requestId, body);
+            Object sentId = requestId.startsWith(ADDED_BY)
+                    ? Json.parse(body.getBytes(UTF_8)).getOrDefault("requestId", id)
+                    : requestId;
+            Command command =
+                    new Command(Command.Operation.valueOf(operation), namespace, id, String.valueOf(sentId), body);
             if (command.closesChildren()) {
-                throw new IllegalArgumentException("a close needs the operation " + Closes.NAME);
+                throw new IllegalArgumentException("a close needs the operation CLOSE_CHILDREN");
             }
             return command;
         }
@@ -54,7 +43,13 @@ final class OutboxTable {
     record Backlog(long waiting, long parked, long ageMs) {}
 
     static final int PAGE_ROWS = 500;
+    /** Beyond this number, the waiting rows of a tag hold back all its later links. */
+    static final int TAG_ROWS_MAX = 2000;
+    /** The size of the bodies that are in memory together. They also fit into one batch call. */
+    static final int READ_BYTES_MAX = 1_000_000;
 
+    private static final String ADDED_BY = "added-by:";
+    private static final int ID_CHARS_MAX = 128;
     private static final int ERROR_CHARS_MAX = 500;
     // The same rule as in Tags.of.
     private static final String TAG =
@@ -76,48 +71,60 @@ final class OutboxTable {
         session.jdbc().update(sql, statement -> {
             statement.setBytes(1, command.namespace().getBytes(UTF_8));
             statement.setBytes(2, command.id().getBytes(UTF_8));
-            statement.setString(3, Closes.callName(command));
+            statement.setString(3, command.kind().name());
             statement.setBytes(4, command.requestId().getBytes(UTF_8));
             statement.setBytes(5, Closes.httpBody(command).getBytes(UTF_8));
         });
     }
 
     /** Returns the lowest waiting rows above {@code after}, except those whose trigger has a waiting row up to it. */
-    List<Key> page(long after) {
+    List<RowSummary> page(long after) {
         String skipping = " AND seq > %1$s AND NOT EXISTS (SELECT 1 FROM bosingak_outbox e WHERE e.seq <= %1$s"
                 + " AND e.trigger_id = o.trigger_id AND e.namespace = o.namespace AND e.error IS NULL)";
-        String sql = "SELECT seq, namespace, trigger_id, OCTET_LENGTH(body), operation, request_id <> trigger_id,"
-                + " SUBSTRING(body FROM 1 FOR " + Links.PREFIX_CHARS + ") FROM bosingak_outbox o WHERE error IS NULL"
-                + (after == 0 ? "" : skipping.formatted(after)) + " ORDER BY seq LIMIT " + PAGE_ROWS;
-        return database.transaction(session -> session.jdbc().query(sql, (row, n) -> key(row)));
+        return summaries(after == 0 ? "" : skipping.formatted(after), PAGE_ROWS);
     }
 
-    /** Returns those of the tags that have a waiting row up to {@code seq}, in the form of {@link Key#tag}. */
-    List<String> waitingTags(List<String> tags, long seq) {
-        String sql = "SELECT DISTINCT namespace, " + TAG + " FROM bosingak_outbox WHERE error IS NULL AND seq <= " + seq
-                + " AND " + TAG + " IN " + placeholders(tags);
-        Object[] names = tags.stream()
-                .map(tag -> tag.substring(tag.indexOf('/') + 1).getBytes(UTF_8))
-                .toArray();
-        return database.transaction(
-                session -> session.jdbc().query(sql, (row, n) -> text(row, 1) + "/" + text(row, 2), names));
+    /** Returns the first waiting row above {@code after} for the id of each of these rows. */
+    List<RowSummary> nextRows(List<RowSummary> rows, long after) {
+        String sql = "SELECT MIN(seq) FROM bosingak_outbox WHERE error IS NULL AND seq > " + after
+                + " AND trigger_id IN " + placeholders(rows) + " GROUP BY trigger_id, namespace";
+        Object[] ids = rows.stream().map(row -> row.id().getBytes(UTF_8)).toArray();
+        List<Long> seqs = database.transaction(session -> session.jdbc().queryForList(sql, Long.class, ids));
+        return seqs.isEmpty() ? List.of() : summaries(" AND seq IN " + placeholders(seqs), seqs.size(), seqs.toArray());
     }
 
-    /** Returns the highest key up to {@code limit} of a waiting row whose body has the text, or 0. It may scan. */
-    long lastWaitingWith(String text, long limit) {
+    /** Returns those of the tags that have a waiting row up to {@code seq}, in the form of {@link RowSummary#tag}. */
+    Set<String> waitingTags(Collection<String> tags, long seq) {
+        return tagsWhere(hasTag(tags, seq), withoutNamespaces(tags));
+    }
+
+    /** Returns the tags that may have a waiting row with dependencies up to {@code seq}. */
+    Set<String> tagsWithDependents(long seq) {
+        return tagsWhere(" AND seq <= " + seq + " AND POSITION(? IN body) > 0", "\"dependsOn\"".getBytes(UTF_8));
+    }
+
+    /** Returns the waiting rows of the tags up to {@code seq}: at most one more than {@link #TAG_ROWS_MAX}. */
+    List<RowSummary> rowsOfTags(Collection<String> tags, long seq) {
+        return summaries(hasTag(tags, seq), TAG_ROWS_MAX + 1, withoutNamespaces(tags));
+    }
+
+    /**
+     * Returns the {@code request_id} of the siblings that a child adds. Relays of every release send the request id of
+     * the body, so the column can name the child, and existing tables need no migration.
+     */
+    static String addedBy(String child) {
+        return ADDED_BY + child.substring(0, Math.min(child.length(), ID_CHARS_MAX - ADDED_BY.length()));
+    }
+
+    /** Returns the highest key up to {@code limit} of a waiting sibling that the child has added, or 0. It may scan. */
+    long lastAddedBy(String child, long limit) {
         String sql = "SELECT COALESCE(MAX(seq), 0) FROM bosingak_outbox WHERE error IS NULL AND seq <= ?"
-                + " AND POSITION(? IN body) > 0";
-        return database.transaction(
-                session -> session.jdbc().queryForObject(sql, Long.class, limit, text.getBytes(UTF_8)));
-    }
-
-    /** Returns whether a schedule of the trigger waits before the row with this key. */
-    boolean hasScheduleBefore(String namespace, String id, long seq) {
-        String sql = "SELECT 1 FROM bosingak_outbox WHERE trigger_id = ? AND namespace = ? AND seq < ?"
-                + " AND operation = 'SCHEDULE' AND error IS NULL LIMIT 1";
-        return !database.transaction(
-                        session -> session.jdbc().queryForList(sql, id.getBytes(UTF_8), namespace.getBytes(UTF_8), seq))
-                .isEmpty();
+                + " AND (request_id = ? OR POSITION(? IN body) > 0)";
+        // Release 0.4.0 appended a hash of the child's id to the body, as white space.
+        String bits = Integer.toBinaryString(child.hashCode());
+        String oldMark = "\n" + bits.replace('0', ' ').replace('1', '\t') + "\n";
+        return database.transaction(session -> session.jdbc()
+                .queryForObject(sql, Long.class, limit, addedBy(child).getBytes(UTF_8), oldMark.getBytes(UTF_8)));
     }
 
     /** Returns the lowest key of a parked row that precedes a close and schedules a child of its trigger, or 0. */
@@ -141,9 +148,7 @@ final class OutboxTable {
 
     /** Returns those of the rows that still wait. */
     List<Row> read(List<Long> seqs) {
-        String sql = "SELECT seq, operation, namespace, trigger_id, request_id, body FROM bosingak_outbox"
-                + " WHERE error IS NULL AND seq IN " + placeholders(seqs) + " ORDER BY seq";
-        return database.transaction(session -> session.jdbc().query(sql, (row, n) -> row(row), seqs.toArray()));
+        return database.transaction(session -> read(session, seqs));
     }
 
     void delete(List<Long> seqs) {
@@ -184,28 +189,59 @@ final class OutboxTable {
         });
     }
 
-    private static Key key(ResultSet row) throws SQLException {
-        String namespace = text(row, 2) + "/";
-        String id = text(row, 3);
-        return new Key(
-                row.getLong(1),
-                namespace + id,
-                namespace + Tags.of(id),
-                row.getInt(4),
-                row.getString(5),
-                row.getBoolean(6),
-                text(row, 7));
+    private List<RowSummary> summaries(String condition, int limit, Object... arguments) {
+        String sql = "SELECT seq, OCTET_LENGTH(body) FROM bosingak_outbox o WHERE error IS NULL" + condition
+                + " ORDER BY seq LIMIT " + limit;
+        return database.transaction(session -> session.jdbc().query(sql, OutboxTable::chunks, arguments).stream()
+                .flatMap(seqs -> read(session, seqs).stream())
+                .map(RowSummary::of)
+                .toList());
+    }
+
+    /** Splits a result of keys and sizes into the lists of keys that can be read together. */
+    private static Collection<List<Long>> chunks(ResultSet rows) throws SQLException {
+        Map<Long, List<Long>> chunks = new LinkedHashMap<>();
+        for (long bytes = 0; rows.next(); bytes += rows.getLong(2)) {
+            chunks.computeIfAbsent(bytes / READ_BYTES_MAX, index -> new ArrayList<>())
+                    .add(rows.getLong(1));
+        }
+        return chunks.values();
+    }
+
+    private static List<Row> read(Database.Session session, List<Long> seqs) {
+        String sql = "SELECT seq, operation, namespace, trigger_id, request_id, body, "
+                + session.dialect().now()
+                + " - created FROM bosingak_outbox WHERE error IS NULL AND seq IN " + placeholders(seqs)
+                + " ORDER BY seq";
+        return session.jdbc().query(sql, (row, n) -> row(row), seqs.toArray());
+    }
+
+    private Set<String> tagsWhere(String condition, Object... arguments) {
+        String sql = "SELECT DISTINCT namespace, " + TAG + " FROM bosingak_outbox WHERE error IS NULL" + condition;
+        return Set.copyOf(database.transaction(
+                session -> session.jdbc().query(sql, (row, n) -> text(row, 1) + "/" + text(row, 2), arguments)));
+    }
+
+    private static String hasTag(Collection<String> tags, long seqMax) {
+        return " AND seq <= " + seqMax + " AND " + TAG + " IN " + placeholders(tags);
+    }
+
+    private static Object[] withoutNamespaces(Collection<String> tags) {
+        return tags.stream()
+                .map(tag -> tag.substring(tag.indexOf('/') + 1).getBytes(UTF_8))
+                .toArray();
     }
 
     private static Row row(ResultSet row) throws SQLException {
-        return new Row(row.getLong(1), row.getString(2), text(row, 3), text(row, 4), text(row, 5), text(row, 6));
+        Duration age = Duration.ofMillis(row.getLong(7));
+        return new Row(row.getLong(1), row.getString(2), text(row, 3), text(row, 4), text(row, 5), text(row, 6), age);
     }
 
     private static String text(ResultSet row, int column) throws SQLException {
         return new String(row.getBytes(column), UTF_8);
     }
 
-    private static String placeholders(List<?> values) {
+    private static String placeholders(Collection<?> values) {
         return "(" + String.join(", ", Collections.nCopies(values.size(), "?")) + ")";
     }
 }

@@ -1,18 +1,21 @@
 package io.bosingak.spring.outbox;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.bosingak.Bosingak;
 import io.bosingak.Command;
+import io.bosingak.IfExists;
 import io.bosingak.error.InvalidException;
-import io.bosingak.error.NotFoundException;
 import io.bosingak.error.Problem;
-import io.bosingak.internal.Checks;
-import io.bosingak.internal.Request;
-import io.bosingak.spring.outbox.OutboxTable.Key;
+import io.bosingak.json.Json;
 import io.bosingak.spring.outbox.OutboxTable.Row;
+import java.time.Clock;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.Collections;
 import java.util.EnumSet;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
@@ -57,21 +60,22 @@ final class PageSender {
     // A page that needs more rounds has a long run of one tag, for which concurrent reads are faster than single
     // writes.
     private static final int ROUNDS_BEFORE_LOOKUP = 8;
-    private static final Set<String> ENDED =
-            Set.of("TRIGGER_STATE_COMPLETED", "TRIGGER_STATE_CANCELLED", "TRIGGER_STATE_ABORTED");
     private static final long OVERRUN_NANOS = TimeUnit.SECONDS.toNanos(1);
 
     private final Supplier<Bosingak> client;
     private final String target;
     private final OutboxTable table;
+    private final SupersededRows superseded;
     private final RelayLease lease;
     private final ApplicationEventPublisher events;
     private final CustomizableThreadFactory threads = new CustomizableThreadFactory("bosingak-outbox-call-");
     private volatile String lastFailure = "";
-    private Set<String> lastHeldTags = Set.of();
+    // The tags that have too many waiting rows before the cursor to read them.
+    private final Set<String> crowdedTags = new HashSet<>();
 
     PageSender(
             Supplier<Bosingak> client,
+            Supplier<Clock> clock,
             String target,
             OutboxTable table,
             RelayLease lease,
@@ -79,6 +83,7 @@ final class PageSender {
         this.client = client;
         this.target = target;
         this.table = table;
+        superseded = new SupersededRows(table, clock);
         this.lease = lease;
         this.events = events;
         threads.setDaemon(true);
@@ -90,11 +95,14 @@ final class PageSender {
     }
 
     /** Sends the page that follows the key {@code after}. */
-    End send(List<Key> page, long after) throws InterruptedException {
-        lastHeldTags = heldTags(page, after);
-        OpenRows open = new OpenRows(page, lastHeldTags);
+    End send(List<RowSummary> page, long after) throws InterruptedException {
+        List<Long> dropped = superseded.find(page);
+        table.delete(dropped);
+        OpenRows open = new OpenRows(
+                page.stream().filter(row -> !dropped.contains(row.seq())).toList());
+        Holds holds = earlierHolds(page, after);
         Set<Verdict> verdicts = EnumSet.noneOf(Verdict.class);
-        if (open.holdBehind(List.of())) {
+        if (open.removeHeld(holds)) {
             verdicts.add(Verdict.TOO_EARLY);
         }
         for (int rounds = 0; !open.isEmpty(); rounds++) {
@@ -104,21 +112,31 @@ final class PageSender {
                 return End.NO_LEASE;
             }
             if (rounds == ROUNDS_BEFORE_LOOKUP) {
-                open.setIdle(findIdle(open.uncertain()));
+                lookUp(open.uncertain()).forEach((row, found) -> {
+                    if (found == TriggerLookup.Result.IDLE) {
+                        open.setIdle(row);
+                    }
+                });
                 continue;
             }
-            List<Key> round = open.takeRound();
+            List<RowSummary> round = open.takeRound();
             Map<Long, Command> commands = read(round);
-            Map<Long, Command.Result> results = callAll(commands);
+            List<RowSummary> children = round.stream()
+                    .filter(row -> row.restarts() && row.isChild() && !open.isIdle(row))
+                    .toList();
+            Map<Long, Command.Result> results = callWithoutRepeats(commands, children);
             List<Long> finished = new ArrayList<>();
-            List<Key> staying = new ArrayList<>();
             int unanswered = 0;
-            for (Key key : round) {
-                if (commands.containsKey(key.seq())) {
-                    Verdict verdict = settle(key.seq(), results.get(key.seq()));
+            for (RowSummary row : round) {
+                if (commands.containsKey(row.seq())) {
+                    Verdict verdict = settle(row.seq(), results.get(row.seq()));
                     switch (verdict) {
-                        case DONE, TOO_LATE -> finished.add(key.seq());
-                        case TOO_EARLY, OVER_QUOTA, UNAVAILABLE -> staying.add(key);
+                        case DONE, TOO_LATE -> finished.add(row.seq());
+                        case TOO_EARLY -> holds.add(row);
+                        case OVER_QUOTA, UNAVAILABLE -> {
+                            holds.add(row);
+                            holds.addTag(row.tag());
+                        }
                         case PARK -> {}
                     }
                     verdicts.add(verdict);
@@ -129,7 +147,9 @@ final class PageSender {
             if (unanswered == round.size()) {
                 return End.UNAVAILABLE;
             }
-            open.holdBehind(staying);
+            if (finished.size() < round.size()) {
+                open.removeHeld(holds);
+            }
         }
         if (verdicts.contains(Verdict.OVER_QUOTA) || verdicts.contains(Verdict.UNAVAILABLE)) {
             return End.ROWS_STAY;
@@ -137,26 +157,33 @@ final class PageSender {
         return verdicts.contains(Verdict.TOO_EARLY) ? End.TRIGGERS_RUN : End.SETTLED;
     }
 
-    /** Returns the tags of the page's rows with links that have waiting rows up to {@code after}. */
-    private Set<String> heldTags(List<Key> page, long after) {
-        if (after == 0) {
-            return Set.of();
-        }
-        Set<String> tags = page.stream().filter(Key::hasLinks).map(Key::tag).collect(Collectors.toSet());
+    /** Returns the holds of the waiting rows that the page has skipped, for the tags of its rows with links. */
+    private Holds earlierHolds(List<RowSummary> page, long after) {
+        Set<String> tags = page.stream()
+                .filter(row -> after > 0 && row.hasLinks())
+                .map(RowSummary::tag)
+                .collect(Collectors.toSet());
         // The rows up to the cursor stay until it returns to 0, so the many pages of one tag need only one query.
-        Set<String> held = new HashSet<>(lastHeldTags);
-        held.retainAll(tags);
-        tags.removeAll(held);
-        if (!tags.isEmpty()) {
-            held.addAll(table.waitingTags(List.copyOf(tags), after));
+        crowdedTags.retainAll(tags);
+        tags.removeAll(crowdedTags);
+        Set<String> waiting = tags.isEmpty() ? tags : table.waitingTags(tags, after);
+        Holds holds = new Holds();
+        if (!waiting.isEmpty()) {
+            Set<Long> own = page.stream().map(RowSummary::seq).collect(Collectors.toSet());
+            List<RowSummary> rows = table.rowsOfTags(waiting, Collections.max(own));
+            rows.stream().filter(row -> !own.contains(row.seq())).forEach(holds::add);
+            if (rows.size() > OutboxTable.TAG_ROWS_MAX) {
+                crowdedTags.addAll(waiting);
+            }
         }
-        return held;
+        crowdedTags.forEach(holds::addTag);
+        return holds;
     }
 
     /** Returns the commands of the rows that still wait, and parks the rows that must not be sent. */
-    private Map<Long, Command> read(List<Key> round) {
+    private Map<Long, Command> read(List<RowSummary> round) {
         Map<Long, Command> commands = new LinkedHashMap<>();
-        for (Row row : table.read(round.stream().map(Key::seq).toList())) {
+        for (Row row : table.read(round.stream().map(RowSummary::seq).toList())) {
             try {
                 Command command = row.command();
                 long child = command.closesChildren() ? table.parkedChild(row) : 0;
@@ -179,13 +206,51 @@ final class PageSender {
         return commands;
     }
 
+    /**
+     * RESTART would run a completed child again. So the children are first sent with REPLACE, which the cluster rejects
+     * once a trigger has fired, and are restarted only if they do not repeat a child of their parent.
+     */
+    private Map<Long, Command.Result> callWithoutRepeats(Map<Long, Command> commands, List<RowSummary> children)
+            throws InterruptedException {
+        Map<Long, Command> first = new LinkedHashMap<>(commands);
+        children.forEach(row -> first.computeIfPresent(row.seq(), (seq, command) -> withReplace(command)));
+        Map<Long, Command.Result> results = new HashMap<>(callAll(first));
+        List<RowSummary> fired = children.stream()
+                .filter(row -> Verdict.isLate(results.get(row.seq())))
+                .toList();
+        Map<RowSummary, TriggerLookup.Result> found = lookUp(fired);
+        List<RowSummary> restarts = new ArrayList<>();
+        for (RowSummary row : fired) {
+            Command command = commands.get(row.seq());
+            results.remove(row.seq());
+            switch (found.getOrDefault(row, TriggerLookup.Result.UNKNOWN)) {
+                case REPEATED_CHILD -> results.put(row.seq(), new Command.Result(command, null, null, null));
+                case IDLE, RUNNING -> restarts.add(row);
+                case UNKNOWN -> {}
+            }
+        }
+        if (!restarts.isEmpty() && lease.hold()) {
+            // The lookups may have outlasted the lease, and another relay may have sent the rows since.
+            results.putAll(callAll(read(restarts)));
+        }
+        // An event must have the application's own command.
+        results.replaceAll((seq, result) -> new Command.Result(commands.get(seq), null, null, result.error()));
+        return results;
+    }
+
+    private static Command withReplace(Command command) {
+        Map<String, Object> body = Json.parse(command.body().getBytes(UTF_8));
+        body.put("ifExists", IfExists.REPLACE);
+        return new Command(
+                command.operation(), command.namespace(), command.id(), command.requestId(), Json.write(body));
+    }
+
     /** Sends the commands concurrently, and ends all calls before the lease does. A command may get no result. */
     private Map<Long, Command.Result> callAll(Map<Long, Command> commands) throws InterruptedException {
         Map<String, Map<Long, Command>> calls = new LinkedHashMap<>();
         commands.forEach((seq, command) -> {
-            // The API has no batch call for a reschedule or a close, which has the same operation.
-            boolean isSingle = command.operation() == Command.Operation.RESCHEDULE;
-            String call = isSingle ? seq.toString() : command.operation() + " " + command.namespace();
+            boolean hasBatchCall = command.kind() == Command.Kind.SCHEDULE || command.kind() == Command.Kind.CANCEL;
+            String call = hasBatchCall ? command.kind() + " " + command.namespace() : seq.toString();
             calls.computeIfAbsent(call, key -> new LinkedHashMap<>()).put(seq, command);
         });
         Map<Long, Command.Result> results = new ConcurrentHashMap<>();
@@ -194,30 +259,12 @@ final class PageSender {
         return Map.copyOf(results);
     }
 
-    /** Returns the rows whose triggers are absent or have ended. Any row for which that is unknown is left out. */
-    private Set<Key> findIdle(List<Key> rows) throws InterruptedException {
-        Set<Key> idle = ConcurrentHashMap.newKeySet();
-        long deadline = lease.deadlineNanos();
-        forEachUntil(deadline, rows, key -> {
-            String[] name = key.trigger().split("/", 2);
-            try {
-                // The transport bypasses the interceptors, which would count each absent trigger as an error.
-                String path = Request.path(Checks.namespace(name[0]), "triggers/" + Checks.segment("id", name[1]));
-                Object state = client.get()
-                        .transport()
-                        .send(Request.of("GET", path, null, null))
-                        .body()
-                        .get("state");
-                if (ENDED.contains(String.valueOf(state))) {
-                    idle.add(key);
-                }
-            } catch (NotFoundException e) {
-                idle.add(key);
-            } catch (RuntimeException e) {
-                LOG.debug("Row {} of bosingak_outbox is sent by itself", key.seq(), e);
-            }
-        });
-        return Set.copyOf(idle);
+    /** Reads the triggers of the rows concurrently, until the lease ends. */
+    private Map<RowSummary, TriggerLookup.Result> lookUp(List<RowSummary> rows) throws InterruptedException {
+        TriggerLookup lookup = new TriggerLookup(client);
+        Map<RowSummary, TriggerLookup.Result> found = new ConcurrentHashMap<>();
+        forEachUntil(lease.deadlineNanos(), rows, row -> found.put(row, lookup.find(row)));
+        return Map.copyOf(found);
     }
 
     private <T> void forEachUntil(long deadline, Collection<T> items, Consumer<T> action) throws InterruptedException {

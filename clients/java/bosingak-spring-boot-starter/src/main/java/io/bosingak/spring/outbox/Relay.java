@@ -2,7 +2,7 @@ package io.bosingak.spring.outbox;
 
 import io.bosingak.Bosingak;
 import io.bosingak.spring.jdbc.Database;
-import io.bosingak.spring.outbox.OutboxTable.Key;
+import java.time.Clock;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
@@ -69,7 +69,8 @@ final class Relay {
         table = new OutboxTable(target);
         String host = context.getEnvironment().getProperty("HOSTNAME", String.valueOf(context.getId()));
         lease = new RelayLease(target, properties.lease(), host, status);
-        sender = new PageSender(client, target.name(), table, lease, context);
+        Supplier<Clock> clock = () -> context.getBeanProvider(Clock.class).getIfUnique(Clock::systemUTC);
+        sender = new PageSender(client, clock, target.name(), table, lease, context);
     }
 
     Database target() {
@@ -204,7 +205,7 @@ final class Relay {
         }
         after = retriesNow.getAndSet(false) ? 0 : after;
         long start = System.nanoTime();
-        List<Key> page = table.page(after);
+        List<RowSummary> page = table.page(after);
         boolean isFull = page.size() == OutboxTable.PAGE_ROWS;
         PageSender.End end = sender.send(page, after);
         if (end == PageSender.End.NO_LEASE) {

@@ -1,8 +1,12 @@
 package io.bosingak.spring.outbox;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.bosingak.Bosingak;
 import io.bosingak.Command;
 import io.bosingak.internal.Checks;
-import io.bosingak.internal.Links;
+import io.bosingak.internal.Tags;
+import io.bosingak.json.Json;
 import io.bosingak.spring.jdbc.Database;
 import io.bosingak.worker.Delivery;
 import io.bosingak.worker.Handler;
@@ -10,12 +14,12 @@ import io.bosingak.worker.HandlerInterceptor;
 import io.bosingak.worker.LeaseLostException;
 import io.bosingak.worker.SnoozeException;
 import java.time.Duration;
-import java.time.Instant;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -23,46 +27,46 @@ import org.slf4j.LoggerFactory;
  * Keeps a child pending until the relay has sent the children that any of its attempts added to the same parent.
  * Otherwise the parent could fire first, and would reject them.
  *
- * <p>The body of such a row ends with a mark of the child, so that a later attempt finds it and waits for no other row.
- * The mark is white space, because the cluster and every relay ignore that, and the table needs no column for it.
+ * <p>Such a row names the child that added it, so that a later attempt finds it and waits for no other row. A child
+ * never keeps its thread for a row that waits for another job, because that job may need the thread.
  */
 final class Siblings implements HandlerInterceptor {
+    /** The ways in which a wait for siblings can end. */
+    private enum Wait {
+        DONE,
+        TIMED_OUT,
+        NEEDS_OTHER_JOB
+    }
+
     private static final Logger LOG = LoggerFactory.getLogger(Siblings.class);
 
     private static final Duration WAIT_MAX = Duration.ofMinutes(1);
-    // The row that created a child can outlast a dead relay's lease, which is at most ten minutes.
-    private static final Duration OWN_ROW_AGE_MAX = Duration.ofMinutes(15);
+    private static final int POLLS_PER_LOOKUP = 40;
     private static final long POLL_MS = 50;
 
     private final Supplier<List<Database>> targets;
+    private final Supplier<Bosingak> client;
     private final ThreadLocal<Child> current = new ThreadLocal<>();
 
-    Siblings(Supplier<List<Database>> targets) {
+    Siblings(Supplier<List<Database>> targets, Supplier<Bosingak> client) {
         this.targets = targets;
+        this.client = client;
     }
 
-    /** Returns the command that the current thread must insert into the target's outbox. A sibling gets the mark. */
+    /** Returns the command that the current thread must insert into the target's outbox. A sibling is marked. */
     Command mark(Command command, Database target) {
         Child child = current.get();
-        if (child == null) {
+        if (child == null
+                || !child.parent.equals(
+                        Json.parse(command.body().getBytes(UTF_8)).get("parent"))) {
             return command;
         }
-        boolean isOwn = command.operation() == Command.Operation.SCHEDULE
-                && command.id().equals(child.delivery.id());
-        boolean isSibling = command.body().contains(child.parentField);
-        // That row would wait for the end of this child, and the parent may then accept no more.
-        Checks.require(!(isOwn && isSibling), "id", "a new id for a further child of the same parent", command.id());
-        child.isHeld |= isOwn;
-        if (!isSibling || child.isHeld) {
-            return command;
-        }
+        String id = command.id();
+        // The relay would drop that row as a repeated child.
+        Checks.require(!id.equals(child.delivery.id()), "id", "a new id for a further child of the same parent", id);
         child.written.add(target);
-        return new Command(
-                command.operation(),
-                command.namespace(),
-                command.id(),
-                command.requestId(),
-                command.body() + child.mark);
+        String addedBy = OutboxTable.addedBy(child.delivery.id());
+        return new Command(command.operation(), command.namespace(), id, addedBy, command.body());
     }
 
     @Override
@@ -87,7 +91,7 @@ final class Siblings implements HandlerInterceptor {
             // The handler may have committed siblings, and this failure may be the final one.
             try {
                 delivery.checkLease();
-                child.awaitOrWarn();
+                child.warnUnlessDone(child.awaitSent(WAIT_MAX));
             } catch (LeaseLostException lost) {
                 LOG.debug("{} does not wait for siblings, because it must stop", delivery, lost);
             } catch (InterruptedException interrupt) {
@@ -100,46 +104,45 @@ final class Siblings implements HandlerInterceptor {
         // A redelivery looks again, because an attempt that has lost its lease may have committed meanwhile.
         if (delivery.isInInbox() && (!delivery.isFirst() || !child.written.isEmpty())) {
             child.awaitOrSnooze(WAIT_MAX);
+            return;
+        }
+        Wait wait = child.awaitSent(WAIT_MAX);
+        // A snooze runs this handler again. That may add more such rows, so it happens only once.
+        if (wait == Wait.NEEDS_OTHER_JOB && delivery.isFirst()) {
+            child.awaitOrSnooze(Duration.ZERO);
         } else {
-            child.awaitOrWarn();
+            child.warnUnlessDone(wait);
         }
     }
 
     /** One delivery of a child. */
     private final class Child {
         final Delivery delivery;
-        final String parentField;
-        final String mark;
+        final String parent;
         final Set<Database> written = new HashSet<>();
         final Set<Database> unreadable = new HashSet<>();
-        // A call for the handler's own trigger may wait for its end, and with it all later calls of the tag.
-        boolean isHeld;
 
         Child(Delivery delivery, String parent) {
             this.delivery = delivery;
-            parentField = Links.parentField(parent);
-            // Two ids with the same hash only wait for each other's siblings too.
-            String bits = Integer.toBinaryString(delivery.id().hashCode());
-            mark = "\n" + bits.replace('0', ' ').replace('1', '\t') + "\n";
+            this.parent = parent;
         }
 
         void awaitOrSnooze(Duration limit) {
             delivery.prepare("the outbox", () -> {
-                if (!awaitSent(limit)) {
+                if (awaitSent(limit) != Wait.DONE) {
                     throw new TimeoutException("it has not sent the children that this child added to its parent");
                 }
                 return true;
             });
         }
 
-        /** A snooze would run the handler again, or lose its failure. */
-        void awaitOrWarn() throws InterruptedException {
-            if (!awaitSent(WAIT_MAX)) {
+        void warnUnlessDone(Wait wait) {
+            if (wait != Wait.DONE) {
                 LOG.warn("{} ends before the outbox has sent its siblings, so its parent may reject them", delivery);
             }
         }
 
-        private boolean awaitSent(Duration limit) throws InterruptedException {
+        Wait awaitSent(Duration limit) throws InterruptedException {
             long deadline = System.nanoTime() + limit.toNanos();
             Set<Database> all = new HashSet<>(written);
             try {
@@ -149,23 +152,32 @@ final class Siblings implements HandlerInterceptor {
                 LOG.warn("{} cannot list the targets to look for earlier siblings: {}", delivery, e.toString());
             }
             for (Database target : all) {
-                if ((written.contains(target) || !unreadable.contains(target)) && !awaitSent(target, deadline)) {
-                    return false;
+                boolean isSkipped = unreadable.contains(target) && !written.contains(target);
+                Wait wait = isSkipped ? Wait.DONE : awaitSent(target, deadline);
+                if (wait != Wait.DONE) {
+                    return wait;
                 }
             }
-            return true;
+            return Wait.DONE;
         }
 
         /** Searches for the last sibling, polls only its key, and then searches below it. */
-        private boolean awaitSent(Database target, long deadline) throws InterruptedException {
+        private Wait awaitSent(Database target, long deadline) throws InterruptedException {
             OutboxTable table = new OutboxTable(target);
-            for (long seq = Long.MAX_VALUE; ; Thread.sleep(POLL_MS)) {
+            long seq = Long.MAX_VALUE;
+            for (int polls = 1; ; polls++) {
+                boolean isLast = System.nanoTime() - deadline >= 0;
                 try {
                     if (seq == Long.MAX_VALUE || table.lastWaiting(seq) != seq) {
-                        seq = table.lastWaitingWith(mark, seq);
-                        if (seq == 0 || waitsForOwnEnd(table, seq)) {
-                            return true;
-                        }
+                        seq = table.lastAddedBy(delivery.id(), seq);
+                    }
+                    if (seq == 0) {
+                        return Wait.DONE;
+                    }
+                    String job = isLast || polls % POLLS_PER_LOOKUP == 0 ? runningObstacle(table, seq) : null;
+                    if (job != null) {
+                        // A row behind a new schedule of this child stays until the child has ended.
+                        return job.equals(delivery.id()) ? Wait.DONE : Wait.NEEDS_OTHER_JOB;
                     }
                 } catch (RuntimeException e) {
                     if (seq == Long.MAX_VALUE && !written.contains(target)) {
@@ -173,20 +185,27 @@ final class Siblings implements HandlerInterceptor {
                         String line = "{} cannot read the outbox to look for earlier siblings (target {})";
                         LOG.warn(line, delivery, target.name(), e);
                         unreadable.add(target);
-                        return true;
+                        return Wait.DONE;
                     }
                     LOG.debug("The outbox could not be read", e);
                 }
-                if (System.nanoTime() - deadline >= 0) {
-                    return false;
+                if (isLast) {
+                    return Wait.TIMED_OUT;
                 }
+                Thread.sleep(POLL_MS);
             }
         }
 
-        /** Returns whether the row is behind a new schedule of this child, which stays until the child has ended. */
-        private boolean waitsForOwnEnd(OutboxTable table, long seq) {
-            boolean isOld = delivery.fired().plus(OWN_ROW_AGE_MAX).isBefore(Instant.now());
-            return isOld && table.hasScheduleBefore(delivery.namespace(), delivery.id(), seq);
+        /** Returns the id of the fired trigger that must end before the row can be sent, or null. */
+        private @Nullable String runningObstacle(OutboxTable table, long seq) {
+            List<RowSummary> rows = table.rowsOfTags(List.of(delivery.namespace() + "/" + Tags.of(parent)), seq);
+            boolean isCrowded = rows.size() > OutboxTable.TAG_ROWS_MAX;
+            if (!isCrowded && rows.stream().noneMatch(row -> row.seq() == seq)) {
+                return null;
+            }
+            RowSummary first = isCrowded ? rows.get(0) : Holds.firstObstacle(rows);
+            boolean runs = first.replaces() && new TriggerLookup(client).find(first) == TriggerLookup.Result.RUNNING;
+            return runs ? first.id() : null;
         }
     }
 }

@@ -5,6 +5,7 @@ import io.bosingak.error.BosingakException;
 import io.bosingak.error.ConfigurationException;
 import io.bosingak.model.Receipt;
 import java.util.Set;
+import org.jspecify.annotations.Nullable;
 
 /** The meaning of a call's result for its row. */
 enum Verdict {
@@ -46,6 +47,13 @@ enum Verdict {
         if (operation == Command.Operation.SCHEDULE) {
             return error.reason().equals("ALREADY_FIRED") ? TOO_EARLY : PARK;
         }
-        return LATE_REASONS.contains(error.reason()) ? TOO_LATE : PARK;
+        return isLate(result) ? TOO_LATE : PARK;
+    }
+
+    /** Returns whether the call was rejected because its trigger has fired or ended. */
+    static boolean isLate(Command.@Nullable Result result) {
+        return result != null
+                && result.error() != null
+                && LATE_REASONS.contains(result.error().reason());
     }
 }

@@ -9,6 +9,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.bosingak.CallInterceptor;
 import io.bosingak.IfExists;
 import io.bosingak.error.InvalidException;
+import io.bosingak.error.NotFoundException;
 import io.bosingak.model.ChildCounts;
 import io.bosingak.model.Trigger;
 import io.bosingak.model.Trigger.State;
@@ -19,6 +20,8 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
+import java.util.function.Function;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -26,7 +29,7 @@ import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.jdbc.core.JdbcTemplate;
 
-/** A row with links is sent after all earlier rows of its tag. */
+/** A row with links is sent after the earlier rows that affect it. */
 class LinksTest {
     /** Counts the relay's calls. */
     static class Calls implements CallInterceptor {
@@ -41,7 +44,7 @@ class LinksTest {
 
     @ParameterizedTest
     @EnumSource
-    void aRowThatStaysHoldsBackTheLinksOfItsTagOnAllPages(DatabaseServer server) throws Exception {
+    void aRowThatStaysHoldsBackTheRowsThatNeedItOnAllPages(DatabaseServer server) throws Exception {
         try (Deployment deployment = new Deployment(server)) {
             Instance instance = deployment.start(Calls.class);
             List<String> running = List.of("sync-{x}", "y", "a{}b");
@@ -51,12 +54,18 @@ class LinksTest {
             instance.commit(outbox -> {
                 running.forEach(id -> outbox.schedule("first", id).at(LATER).send());
                 outbox.schedule("held", "after-{x}").dependsOn("sync-{x}").send();
-                outbox.schedule("held", "p-{x}").children().send();
+                outbox.schedule("held", "p-{x}")
+                        .dependsOn("after-{x}")
+                        .children()
+                        .send();
                 IntStream.range(0, 1100).forEach(n -> outbox.schedule("child", n + "-{x}")
                         .parent("p-{x}")
                         .send());
                 outbox.closeChildren("p-{x}");
-                outbox.schedule("held", "key-{y}").concurrency("y").send();
+                outbox.schedule("held", "key-{y}")
+                        .dependsOn("y")
+                        .concurrency("y")
+                        .send();
                 outbox.schedule("held", "gone-{y}").dependsOn("y").send();
                 outbox.cancel("gone-{y}");
                 outbox.schedule("free", "plain-{x}").at(LATER).send();
@@ -81,7 +90,8 @@ class LinksTest {
                     .containsExactly("sync-{x}");
             assertThat(deployment.client.get("p-{x}").childCounts())
                     .isEqualTo(new ChildCounts(true, 1100, 1100, 0, 0, 0));
-            assertThat(deployment.client.get("late-{y}").blocked().keyHolders()).containsExactly("key-{y}");
+            assertThat(deployment.client.get("late-{y}").generation())
+                    .isGreaterThan(deployment.client.get("key-{y}").generation());
             assertThat(deployment.state("gone-{y}")).isEqualTo(State.CANCELLED);
             assertThat(instance.bean(Calls.class).count)
                     .as("children share batches")
@@ -175,6 +185,66 @@ class LinksTest {
             deployment.jdbc.update("UPDATE bosingak_outbox SET error = NULL WHERE seq = 5");
             instance.drain();
             assertThat(deployment.client.get("\"p-{c}").childCounts().closed()).isTrue();
+        }
+    }
+
+    @Test
+    void aRunningJobHoldsBackOnlyAKeyWithOneSlot() throws Exception {
+        try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
+            Instance instance = deployment.start();
+            Consumer<Outbox> running = outbox -> {
+                outbox.schedule("job", "wide-{k}").concurrency("wide-{k}", 5).send();
+                outbox.schedule("job", "narrow-{k}").concurrency("narrow-{k}").send();
+            };
+            instance.commit(running);
+            await().ignoreExceptions().until(() -> deployment.state("narrow-{k}") == State.FIRED);
+            instance.commit(outbox -> {
+                // These fill more than a page.
+                IntStream.range(0, 300).forEach(n -> running.accept(outbox));
+                outbox.schedule("job", "held-{k}").concurrency("narrow-{k}").send();
+                outbox.schedule("job", "free-{k}").concurrency("wide-{k}", 5).send();
+                // The type jsonb changes the order and the format of the fields.
+                instance.bean(JdbcTemplate.class)
+                        .update("UPDATE bosingak_outbox SET body ="
+                                + " convert_to(convert_from(body, 'UTF8')::jsonb::text, 'UTF8') WHERE seq > 2");
+            });
+            await().ignoreExceptions().until(() -> deployment.state("free-{k}") == State.FIRED);
+            assertThatThrownBy(() -> deployment.state("held-{k}")).isInstanceOf(NotFoundException.class);
+        }
+    }
+
+    static class Grants {
+        final AtomicInteger runs = new AtomicInteger();
+
+        @TriggerHandler(topic = "grant")
+        void grant() {
+            runs.incrementAndGet();
+        }
+    }
+
+    @Test
+    void aChildRunsOnceForEachParent() throws Exception {
+        try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
+            Instance instance = deployment.start(Grants.class);
+            Function<String, Integer> submit = parent -> {
+                instance.commit(outbox -> {
+                    outbox.schedule("report", parent).children().send();
+                    outbox.schedule("grant", "grant-{c}").parent(parent).send();
+                    outbox.schedule("unhandled", "running-" + parent)
+                            .parent(parent)
+                            .send();
+                });
+                await().until(() -> deployment.rows() == 0 && deployment.state("grant-{c}") == State.COMPLETED);
+                return instance.bean(Grants.class).runs.get();
+            };
+            deployment.client.schedule("report", "other-{c}").children().send();
+            assertThat(submit.apply("p-{c}")).isEqualTo(1);
+            assertThat(submit.apply("p-{c}")).as("the same campaign again").isEqualTo(1);
+            deployment.client.cancel("p-{c}");
+            deployment.client.abort("running-p-{c}");
+            assertThat(submit.apply("p-{c}")).as("a later campaign").isEqualTo(2);
+            assertThat(submit.apply("other-{c}")).as("an older, open campaign").isEqualTo(3);
+            assertThat(instance.events).isEmpty();
         }
     }
 

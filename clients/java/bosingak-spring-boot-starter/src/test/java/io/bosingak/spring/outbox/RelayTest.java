@@ -12,6 +12,7 @@ import io.bosingak.IfExists;
 import io.bosingak.error.NotFoundException;
 import io.bosingak.model.Trigger;
 import io.bosingak.model.Trigger.State;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
@@ -282,6 +283,49 @@ class RelayTest {
             await().until(() -> deployment.rows() == 0);
             assertThat(deployment.state("fired")).isEqualTo(State.SCHEDULED);
             assertThat(deployment.client.get("fired").due()).isEqualTo(LATER.plusSeconds(1));
+            assertThat(instance.events).isEmpty();
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void onlyATimerThatWasReplacedBeforeItWasDueIsDropped(DatabaseServer server) throws Exception {
+        try (Deployment deployment = new Deployment(server)) {
+            Instance instance = deployment.start();
+            Instant duringOutage = Instant.now().minus(Duration.ofHours(1));
+            instance.commit(outbox -> {
+                for (String id : List.of("pushed", "far", "cancelled", "kept", "needed")) {
+                    outbox.schedule("remind", id).at(duringOutage).send();
+                }
+                outbox.schedule("remind", "due").at(NOW).send();
+                outbox.schedule("remind", "same")
+                        .at(duringOutage)
+                        .ifExists(IfExists.SAME)
+                        .send();
+                outbox.schedule("remind", "linked")
+                        .at(duringOutage)
+                        .concurrency("linked")
+                        .send();
+                outbox.schedule("remind").dependsOn("needed").send();
+                outbox.schedule("remind", "kept")
+                        .at(LATER)
+                        .ifExists(IfExists.KEEP)
+                        .send();
+                outbox.cancel("cancelled");
+                List.of("pushed", "needed", "due", "same", "linked").forEach(id -> schedule(outbox, id));
+                IntStream.range(0, OutboxTable.PAGE_ROWS).forEach(n -> schedule(outbox, "pushed"));
+                schedule(outbox, "far");
+                instance.bean(JdbcTemplate.class)
+                        .update(
+                                "UPDATE bosingak_outbox SET created = created - ? WHERE seq > 0",
+                                Duration.ofHours(2).toMillis());
+            });
+            await().until(() -> deployment.rows() <= 4);
+            assertThat(List.of("pushed", "far")).map(deployment::state).containsOnly(State.SCHEDULED);
+            assertThat(List.of("kept", "needed", "due", "same", "linked"))
+                    .map(deployment::state)
+                    .containsOnly(State.FIRED);
+            assertThatThrownBy(() -> deployment.state("cancelled")).isInstanceOf(NotFoundException.class);
             assertThat(instance.events).isEmpty();
         }
     }

@@ -3,6 +3,7 @@ package io.bosingak.spring.outbox;
 import static io.bosingak.spring.outbox.Deployment.LATER;
 import static io.bosingak.spring.outbox.Deployment.NOW;
 import static io.bosingak.spring.outbox.Deployment.await;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -15,7 +16,6 @@ import io.bosingak.worker.GiveUpException;
 import io.bosingak.worker.Handler;
 import io.bosingak.worker.SnoozeException;
 import java.time.Duration;
-import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -62,6 +62,13 @@ class SiblingsTest {
             if (count(delivery) == 1) {
                 throw new SnoozeException("again", Duration.ZERO);
             }
+        }
+
+        @TriggerHandler(topic = "overlaps")
+        void overlaps() {
+            instance.commit(outbox -> outbox.schedule("sibling", "taken-{overlaps}")
+                    .parent("p-{overlaps}")
+                    .send());
         }
 
         @TriggerHandler(topic = "plain")
@@ -121,25 +128,48 @@ class SiblingsTest {
 
     @ParameterizedTest
     @EnumSource
-    void aSiblingBehindTheChildsOwnRowDoesNotHoldItForever(DatabaseServer server) throws Exception {
+    void aRedeliveryWaitsForSiblingsOfBothReleasesButNotForItsOwnEnd(DatabaseServer server) throws Exception {
         try (Deployment deployment = new Deployment(server)) {
             Instance instance = deployment.set("bosingak.outbox.relay", "false").start();
             Siblings siblings = instance.bean(Siblings.class);
             Handler adds = delivery -> {
-                instance.commit(outbox -> Children.addSibling(outbox, delivery));
+                instance.commit(outbox -> outbox.schedule("sibling")
+                        .parent("p")
+                        .dependsOn("c-{p}")
+                        .send());
                 throw new SnoozeException("again", Duration.ZERO);
             };
-            Delivery old = redelivery(deployment, Instant.EPOCH);
+            Delivery child = redelivery(deployment);
+            deployment.client.schedule("child", child.id()).at(NOW).send();
+            await().until(() -> deployment.state(child.id()) == State.FIRED);
             instance.commit(
-                    outbox -> outbox.schedule("child", old.id()).at(LATER).send());
-            assertThatThrownBy(() -> siblings.intercept(old, adds)).hasMessage("again");
+                    outbox -> outbox.schedule("child", child.id()).at(LATER).send());
+            assertThatThrownBy(() -> siblings.intercept(child, adds)).hasMessage("again");
+            assertThatThrownBy(() -> siblings.intercept(child, adds)).hasMessage("again");
+            deployment.jdbc.update("DELETE FROM bosingak_outbox WHERE seq < 3");
+            assertThatThrownBy(() -> siblings.intercept(child, adds)).hasMessageContaining("has not sent");
 
-            // The child's row may still be the one that created it.
-            assertThatThrownBy(() -> siblings.intercept(redelivery(deployment, Instant.now()), adds))
-                    .hasMessageContaining("has not sent");
-            assertThatThrownBy(() -> siblings.intercept(old, adds)).hasMessage("again");
-            deployment.jdbc.update("DELETE FROM bosingak_outbox WHERE seq = 1");
-            assertThatThrownBy(() -> siblings.intercept(old, adds)).hasMessageContaining("has not sent");
+            String body =
+                    new String(deployment.jdbc.queryForObject("SELECT body FROM bosingak_outbox", byte[].class), UTF_8);
+            assertThat(body).as("the order that release 0.4.0 needs").startsWith("{\"dependsOn\":");
+            String mark = "\n\t \t\t   \t  \t \t\t  \t\t\t \t \t\t\t\t \n";
+            deployment.jdbc.update(
+                    "UPDATE bosingak_outbox SET request_id = trigger_id, body = ?", (body + mark).getBytes(UTF_8));
+            assertThatThrownBy(() -> siblings.intercept(child, adds)).hasMessageContaining("has not sent");
+        }
+    }
+
+    @Test
+    void aChildFreesItsThreadIfASiblingWaitsForAnotherJob() throws Exception {
+        try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
+            deployment.start(Children.class);
+            deployment.client.schedule("unhandled", "taken-{overlaps}").at(NOW).send();
+            addFamily(deployment, "overlaps");
+            await().until(() ->
+                    deployment.client.get("c-{overlaps}").lastError().contains("the outbox"));
+            deployment.client.abort("taken-{overlaps}");
+            await().until(() ->
+                    deployment.client.get("p-{overlaps}").childCounts().total() == 2);
         }
     }
 
@@ -159,12 +189,12 @@ class SiblingsTest {
         }
     }
 
-    private static Delivery redelivery(Deployment deployment, Instant fired) {
+    private static Delivery redelivery(Deployment deployment) {
         Map<String, Object> job = Json.object(
                 "namespace", deployment.client.namespace(),
                 "id", "c-{p}",
                 "labels", Map.of("parent", "p"),
-                "fired", fired.toString(),
+                "fired", NOW.toString(),
                 "lease", "3600s");
         return Delivery.of(Records.read(Delivery.Fields.class, job), deployment.client);
     }
