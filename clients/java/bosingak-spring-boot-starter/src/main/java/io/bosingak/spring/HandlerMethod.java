@@ -9,6 +9,7 @@ import java.lang.reflect.Type;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import java.util.regex.Pattern;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.core.GenericTypeResolver;
 import org.springframework.core.annotation.AnnotatedElementUtils;
@@ -22,6 +23,8 @@ import org.springframework.util.ReflectionUtils;
 final class HandlerMethod implements Handler {
     private static final boolean HAS_TRANSACTIONS = ClassUtils.isPresent(
             "org.springframework.transaction.TransactionSystemException", HandlerMethod.class.getClassLoader());
+    // Kotlin compiles a parameter of a value class to its underlying type, and adds a hash to the method's name.
+    private static final Pattern TAKES_VALUE_CLASS = Pattern.compile(".+-[\\w-]{7}(\\$.+)?");
 
     private final Object bean;
     private final Method method;
@@ -59,7 +62,7 @@ final class HandlerMethod implements Handler {
     @Override
     public void handle(Delivery delivery) throws Exception {
         Object[] arguments = parameters.stream()
-                .map(type -> type == Delivery.class ? delivery : delivery.payload(type))
+                .map(type -> type == Delivery.class ? delivery : read(delivery, type))
                 .toArray();
         try {
             method.invoke(bean, arguments);
@@ -67,6 +70,14 @@ final class HandlerMethod implements Handler {
             ReflectionUtils.rethrowException(
                     HAS_TRANSACTIONS ? Transactions.unwrap(e.getTargetException()) : e.getTargetException());
         }
+    }
+
+    private Object read(Delivery delivery, Type type) {
+        // The codec writes a value class around a string as JSON, but a plain string is stored as it is.
+        boolean isJsonString = type == String.class
+                && TAKES_VALUE_CLASS.matcher(method.getName()).matches()
+                && delivery.payloadText().startsWith("\"");
+        return isJsonString ? delivery.payload(CharSequence.class).toString() : delivery.payload(type);
     }
 
     /** Keeps the optional spring-tx out of the outer class. */

@@ -60,7 +60,7 @@ class GuideTextTest {
 
         String dependency = "(?s)<dependency>.*?<artifactId>(.*?)<";
         assertThat(find(dependency, Files.readString(Path.of("pom.xml"))))
-                .filteredOn(name -> !name.equals("spring-boot-dependencies") && !name.contains("kafka"))
+                .filteredOn(name -> !name.matches("spring-boot-dependencies|h2|.*kafka.*"))
                 .containsExactlyInAnyOrderElementsOf(find(dependency, maven));
         assertThat(find("\"[\\w.]+:([\\w-]+)", gradle)).containsAll(find(dependency, maven));
     }
