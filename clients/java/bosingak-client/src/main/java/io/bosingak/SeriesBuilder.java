@@ -112,6 +112,15 @@ public final class SeriesBuilder extends ContentBuilder<SeriesBuilder> {
         return set(body, "expectedVersion", Long.toUnsignedString(version));
     }
 
+    /**
+     * Throws if the server rejects the rule or its days off. It stores nothing.
+     *
+     * @hidden
+     */
+    public void checkRule() {
+        context.call("series.preview", "POST", "series/preview", Json.object("series", body, "count", 1), null);
+    }
+
     /** Makes the call. It is idempotent, so it can run at every deployment. */
     public Series put() {
         return Records.read(Series.class, context.call("series.put", "PUT", path, body, null));

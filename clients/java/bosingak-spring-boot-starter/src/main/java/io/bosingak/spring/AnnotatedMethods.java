@@ -32,6 +32,7 @@ import org.springframework.util.Assert;
 final class AnnotatedMethods {
     final Map<String, Route> routes = new LinkedHashMap<>();
     final List<ClusterSettings.Definition> series = new ArrayList<>();
+    final List<String> disabledSeries = new ArrayList<>();
     final List<TopicPolicy> policies = new ArrayList<>();
 
     private final Map<String, Type> payloads = new HashMap<>();
@@ -107,11 +108,12 @@ final class AnnotatedMethods {
     private void addRecurring(Found found, Recurring recurring) {
         String cron = resolve(recurring.cron());
         String every = resolve(recurring.every());
+        String application = ClusterSettings.application(context.getEnvironment());
         if (cron.equals(Recurring.DISABLED) || every.equals(Recurring.DISABLED)) {
+            disabledSeries.add(application + "." + context.getEnvironment().resolvePlaceholders(recurring.id()));
             return;
         }
         Assert.isTrue(cron.isEmpty() != every.isEmpty(), "expected exactly one of cron and every");
-        String application = ClusterSettings.application(context.getEnvironment());
         Assert.hasText(application, "set spring.application.name, which is the prefix of the series and its topic");
         String name = resolve(recurring.id());
         Checks.require(!name.isEmpty(), "id", "a name", name);
@@ -141,7 +143,7 @@ final class AnnotatedMethods {
         retry(recurring.maxAttempts(), recurring.backoff(), recurring.multiplier(), recurring.maxBackoff())
                 .applyTo(builder);
         HandlerOptions options = options(recurring.concurrency(), recurring.timeout());
-        HandlerMethod method = method(found, 0);
+        Handler method = recurring.maxAttempts() == 1 ? unrepeatable(method(found, 0)) : method(found, 0);
         add(new Route(id, found.origin(), options, recurring.deduplicate() ? deduplicated(found, method) : method));
         series.add(new ClusterSettings.Definition(id, found, builder));
     }
@@ -179,6 +181,13 @@ final class AnnotatedMethods {
     private HandlerMethod method(Found found, int payloadsMax) {
         Assert.isTrue(context.isSingleton(found.beanName()), "the bean must be a singleton, or have a scoped proxy");
         return new HandlerMethod(context.getBean(found.beanName()), found.type(), found.method(), payloadsMax);
+    }
+
+    private static Handler unrepeatable(Handler method) {
+        return delivery -> {
+            delivery.failIfStopped();
+            method.handle(delivery);
+        };
     }
 
     private Handler deduplicated(Found found, Handler method) {

@@ -93,9 +93,6 @@ public final class BosingakWorker
         if (running) {
             return;
         }
-        if (settings != null) {
-            settings.start();
-        }
         running = true;
         startPolling();
     }
@@ -112,7 +109,11 @@ public final class BosingakWorker
 
     /** A context can be stopped and started again, as the cache of test contexts does. Each start has a new worker. */
     private void startPolling() {
-        if (!running || !ready || methods.routes.isEmpty()) {
+        if (!running || !ready) {
+            return;
+        }
+        settings.start();
+        if (methods.routes.isEmpty()) {
             return;
         }
         Worker.Builder builder = Worker.builder(clients.worker())

@@ -5,6 +5,7 @@ import io.bosingak.SeriesBuilder;
 import io.bosingak.error.BosingakException;
 import io.bosingak.model.Series;
 import java.util.List;
+import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -20,11 +21,23 @@ final class ClusterSettings {
     private static final Logger LOG = LoggerFactory.getLogger(ClusterSettings.class);
     private static final long PAUSE_MS = 1000;
 
-    record Definition(String id, HandlerBeans.Found method, SeriesBuilder builder) {}
+    record Definition(String id, HandlerBeans.Found method, SeriesBuilder builder) {
+        /** A hidden method cannot fail the start, and its put reports the error. */
+        void checkRule() {
+            if (!method.hidden()) {
+                builder.checkRule();
+            }
+        }
+
+        String subject() {
+            return "@Recurring " + method.origin();
+        }
+    }
 
     private final Bosingak client;
     private final String application;
     private final List<Definition> definitions;
+    private final List<String> disabled;
     private final List<TopicPolicy> policies;
     private final HandlerProblems problems;
     private volatile boolean stored;
@@ -36,6 +49,7 @@ final class ClusterSettings {
         this.client = client;
         this.application = application(environment);
         this.definitions = methods.series;
+        this.disabled = methods.disabledSeries;
         this.policies = methods.policies;
         this.problems = problems;
     }
@@ -49,7 +63,8 @@ final class ClusterSettings {
         if (finished || (application.isEmpty() && policies.isEmpty())) {
             return;
         }
-        if (!put()) {
+        // An invalid rule fails the start, so it must be found before anything is stored.
+        if (!forEachSeries(Definition::checkRule) || !put()) {
             LOG.warn("The cluster is unavailable; series and retry policies will be stored when it returns");
         }
         background = new Thread(this::finish, "bosingak-series");
@@ -83,21 +98,32 @@ final class ClusterSettings {
         }
     }
 
-    /** Returns false if the cluster is unavailable. One rejected series does not keep the others from being put. */
+    /** Returns false if the cluster is unavailable. */
     private boolean put() {
-        if (!policies.stream().allMatch(TopicPolicy::store)) {
-            return false;
-        }
+        stored = stored
+                || (policies.stream().allMatch(TopicPolicy::store)
+                        && forEachSeries(this::put)
+                        && disabled.stream().allMatch(id -> DisabledSeries.mark(client, id)));
+        return stored;
+    }
+
+    private void put(Definition definition) {
+        Series series = definition.builder().put();
+        series.status().warnings().forEach(text -> LOG.warn("{}: {}", definition.subject(), text));
+        DisabledSeries.abortStaleJob(client, series);
+    }
+
+    /** Returns false if the cluster is unavailable. One rejected series does not keep the others from their calls. */
+    private boolean forEachSeries(Consumer<Definition> call) {
         RuntimeException rejected = null;
-        for (Definition definition : stored ? List.<Definition>of() : definitions) {
-            String subject = "@Recurring " + definition.method().origin();
+        for (Definition definition : definitions) {
             try {
-                definition.builder().put().status().warnings().forEach(text -> LOG.warn("{}: {}", subject, text));
+                call.accept(definition);
             } catch (BosingakException e) {
                 if (e.isTransient()) {
                     return false;
                 }
-                String message = subject + ": the series was rejected: " + e.getMessage();
+                String message = definition.subject() + ": the series was rejected: " + e.getMessage();
                 if (definition.method().hidden()) {
                     problems.add(message, null);
                 } else if (rejected == null) {
@@ -108,7 +134,6 @@ final class ClusterSettings {
         if (rejected != null) {
             throw rejected;
         }
-        stored = true;
         return true;
     }
 

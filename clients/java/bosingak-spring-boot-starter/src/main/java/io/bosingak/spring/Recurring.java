@@ -43,7 +43,10 @@ public @interface Recurring {
     /** The weekdays that are days off, such as "SUN", or "NONE". The default is "NONE" with SKIP, else "SAT,SUN". */
     String weekend() default "";
 
-    /** The number of attempts for each occurrence, from 1 to 100. With 0, the topic's policy applies. */
+    /**
+     * The number of attempts for each occurrence, from 1 to 100. With 0, the topic's policy applies. With 1, a run that
+     * a shutdown interrupts becomes a dead letter.
+     */
     int maxAttempts() default 0;
 
     /** See {@link TriggerHandler#backoff}. */

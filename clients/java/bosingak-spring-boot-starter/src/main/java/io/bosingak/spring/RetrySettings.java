@@ -4,6 +4,8 @@ import io.bosingak.SeriesBuilder;
 import io.bosingak.internal.Checks;
 import io.bosingak.json.Json;
 import java.time.Duration;
+import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import org.jspecify.annotations.Nullable;
@@ -17,15 +19,13 @@ record RetrySettings(int maxAttempts, @Nullable Duration backoff, double multipl
     RetrySettings {
         Checks.require(0 <= maxAttempts && maxAttempts <= 100, "maxAttempts", "1 to 100", maxAttempts);
         Checks.require(multiplier == 0 || (1 <= multiplier && multiplier <= 10), "multiplier", "1 to 10", multiplier);
-        Duration first = Objects.requireNonNullElse(backoff, BACKOFF_DEFAULT);
-        Checks.range("backoff", first, Duration.ofMillis(1), Duration.ofHours(1));
-        Duration longest = Objects.requireNonNullElse(maxBackoff, MAX_BACKOFF_DEFAULT);
-        Checks.range("maxBackoff", longest, Duration.ofMillis(1), Duration.ofDays(1));
-        Checks.require(
-                first.compareTo(longest) <= 0,
-                "backoff",
-                "at most maxBackoff, which is " + Json.text(longest) + (maxBackoff == null ? " unless you set it" : ""),
-                Json.text(first) + (backoff == null ? " by default" : ""));
+        if (backoff != null) {
+            Checks.range("backoff", backoff, Duration.ofMillis(1), Duration.ofHours(1));
+        }
+        if (maxBackoff != null) {
+            Duration first = Objects.requireNonNullElse(backoff, BACKOFF_DEFAULT);
+            Checks.range("maxBackoff", maxBackoff, first, Duration.ofDays(1));
+        }
     }
 
     boolean isEmpty() {
@@ -37,9 +37,9 @@ record RetrySettings(int maxAttempts, @Nullable Duration backoff, double multipl
             series.maxAttempts(maxAttempts);
         }
         if (backoff != null || maxBackoff != null) {
-            series.backoff(
-                    Objects.requireNonNullElse(backoff, BACKOFF_DEFAULT),
-                    Objects.requireNonNullElse(maxBackoff, MAX_BACKOFF_DEFAULT));
+            Duration first = Objects.requireNonNullElse(backoff, BACKOFF_DEFAULT);
+            Duration longestByDefault = Collections.max(List.of(first, MAX_BACKOFF_DEFAULT));
+            series.backoff(first, Objects.requireNonNullElse(maxBackoff, longestByDefault));
         }
         if (multiplier != 0) {
             series.multiplierPercent(percent());

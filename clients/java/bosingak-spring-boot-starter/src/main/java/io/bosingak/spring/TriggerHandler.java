@@ -37,7 +37,7 @@ public @interface TriggerHandler {
     /** The factor by which the delay grows with each attempt, from 1 to 10. A topic has 2 by default. */
     double multiplier() default 0;
 
-    /** The longest delay, up to "24h". A topic has "1m" by default, so a longer {@link #backoff} requires it. */
+    /** The longest delay, up to "24h". A topic has "1m" by default, which a longer {@link #backoff} raises. */
     String maxBackoff() default "";
 
     /** Whether to record the trigger in the handler's database transaction, so that its writes commit only once. */

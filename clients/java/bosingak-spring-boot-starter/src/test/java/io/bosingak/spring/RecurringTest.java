@@ -21,6 +21,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CountDownLatch;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -29,6 +30,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.boot.ApplicationArguments;
+import org.springframework.boot.ApplicationRunner;
 import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -86,6 +89,37 @@ class RecurringTest {
     static class NoDaysOff {
         @Recurring(id = "job", cron = "@daily", zone = "UTC", dayOff = Series.DayOff.SKIP)
         void run() {}
+    }
+
+    static class FailedRunner implements ApplicationRunner {
+        @TriggerHandler(topic = "unready", maxAttempts = 9)
+        void handle() {}
+
+        @Override
+        public void run(ApplicationArguments arguments) {
+            throw new IllegalStateException("the warm-up has failed");
+        }
+    }
+
+    static class RejectedRule {
+        @TriggerHandler(topic = "unready", maxAttempts = 9)
+        void handle() {}
+
+        @Recurring(id = "never", cron = "0 0 0 30 2 *", zone = "UTC")
+        void run() {}
+    }
+
+    static class Endless {
+        @Recurring(id = "once", every = "1h", maxAttempts = 1)
+        void once(Delivery delivery) throws InterruptedException {
+            RUNS.add(delivery);
+            new CountDownLatch(1).await();
+        }
+
+        @Recurring(id = "twice", every = "1h", maxAttempts = 2)
+        void twice(Delivery delivery) throws InterruptedException {
+            once(delivery);
+        }
     }
 
     RecurringTest(DevCluster cluster) {
@@ -202,6 +236,61 @@ class RecurringTest {
     void anApplicationWithoutANameFailsTheStart() {
         assertThatThrownBy(() -> start(Job.class, "every=1h", "spring.application.name="))
                 .hasMessageContaining("set spring.application.name");
+    }
+
+    @Test
+    void anInstanceThatDoesNotBecomeReadyStoresNothing() {
+        Map.of(FailedRunner.class, "warm-up", RejectedRule.class, "ten years").forEach((bean, problem) -> {
+            assertThatThrownBy(() -> Apps.app(cluster.addresses().get(0), Failing.class, bean)
+                            .run())
+                    .hasStackTraceContaining(problem);
+            assertThat(bosingak.listSeries()).isEmpty();
+            assertThat(bosingak.call("GET", "topics", null).toString()).doesNotContain("unready");
+        });
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true, 120, 0", "true, 5, 1", "false, 4000, 1"})
+    void aWaitingOccurrenceRunsUnlessItsMethodHasBeenOff(boolean wasOff, int minutesLate, int runs) {
+        start(Job.class, "every=24h").close();
+        if (wasOff) {
+            start(Job.class, "every=-");
+        }
+        Instant due = bosingak.getSeries("shop.job").status().next().due();
+        time.advanceTo(due.plus(Duration.ofMinutes(minutesLate)));
+        start(Job.class, "every=24h");
+        time.settle();
+        assertThat(RUNS).hasSize(runs);
+        time.advance(ofHours(24));
+        assertThat(RUNS).hasSize(runs + 1);
+    }
+
+    @Test
+    void aDashDoesNotStopTheMethodOnOtherInstances() {
+        start(Job.class, "every=1h");
+        start(Job.class, "every=-");
+        time.advance(ofHours(3));
+        assertThat(RUNS).hasSize(3);
+    }
+
+    @Test
+    void aStopMakesADeadLetterOnlyOfAMethodWithOneAttempt() {
+        ConfigurableApplicationContext app = start(Endless.class, "bosingak.worker.shutdown-timeout=0s");
+        List<String> ids = List.of("shop.once", "shop.twice");
+        ids.forEach(id -> bosingak.call("POST", "series/" + id + "/run-now", null));
+        await().until(() -> RUNS.size() == 2);
+        app.close();
+        assertThat(ids)
+                .map(id -> bosingak.get(bosingak.getSeries(id).status().lastTriggerId()))
+                .map(job -> job.state() + " " + job.failures())
+                .containsExactly("DEAD_LETTERED 1", "FIRED 0");
+    }
+
+    @Test
+    void aLongBackoffRaisesTheDefaultMaximum() {
+        start(Skipping.class, "cron=@daily", "backoff=1h");
+        assertThat(bosingak.getSeries("shop.job").trigger().retry().maxBackoff())
+                .hasHours(1);
     }
 
     @Test

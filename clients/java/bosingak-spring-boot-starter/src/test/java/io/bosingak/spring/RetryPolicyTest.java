@@ -94,6 +94,12 @@ class RetryPolicyTest {
     }
 
     @Test
+    void aLongBackoffRaisesTheDefaultMaximum() {
+        Apps.run(cluster, Once.class, "topic=long", "backoff=1h").close();
+        assertThat(limits("long").toString()).contains("initialBackoff=3600s", "maxBackoff=3600s");
+    }
+
+    @Test
     void thePolicyIsStoredWhenTheClusterReturns() {
         List<String> outage = new CopyOnWriteArrayList<>(List.of("down"));
         try (ConfigurableApplicationContext app = runWithOutage("returns", () -> !outage.isEmpty())) {

@@ -184,7 +184,7 @@ class StartupTest {
     }
 
     static class BackoffAboveItsMaximum {
-        @TriggerHandler(topic = "t", backoff = "5m")
+        @TriggerHandler(topic = "t", backoff = "5m", maxBackoff = "1m")
         void work() {}
     }
 
@@ -209,9 +209,7 @@ class StartupTest {
                 arguments(TimeoutWithoutUnit.class, "timeout: expected a duration with a unit"),
                 arguments(TooManyAttempts.class, "maxAttempts: expected 1 to 100"),
                 arguments(ShrinkingBackoff.class, "multiplier: expected 1 to 10"),
-                arguments(
-                        BackoffAboveItsMaximum.class,
-                        "backoff: expected at most maxBackoff, which is 60s unless you set it"),
+                arguments(BackoffAboveItsMaximum.class, "maxBackoff: expected"),
                 arguments(Prototype.class, "must be a singleton"),
                 arguments(FinalBehindProxy.class, "must not be final"),
                 arguments(Deduplicated.class, "needs the inbox"));
