@@ -93,6 +93,40 @@ fn xlsx_cells_without_their_value_are_rejected() {
 }
 
 #[test]
+fn the_placeholder_of_a_formula_is_not_its_result() {
+    let uncalculated = r#"<calcPr fullCalcOnLoad="1"/>"#;
+    for (cell, expected) in [("<c><f>A1</f><v>0</v></c>", "1=0"), (r#"<c t="str"><f>A1</f><v/></c>"#, "1=")] {
+        let rows = sheet(&format!("<row><c><v>1</v></c>{cell}</row>"));
+        assert_rejected(xlsx_with(uncalculated, &[&rows]), "the formula has no result");
+        assert_eq!(read(xlsx_with(r#"<calcPr calcId="1"/>"#, &[&rows])), [expected]);
+    }
+    let rows = sheet("<row><c><v>0</v></c><c><f>1+1</f><v>2</v></c></row>");
+    assert_eq!(read(xlsx_with(uncalculated, &[&rows])), ["0=2"]);
+}
+
+#[test]
+fn an_element_with_alternatives_is_read_once() {
+    let twice = |element: &str| {
+        let alternatives = format!("<mc:Choice>{element}</mc:Choice><mc:Fallback>{element}</mc:Fallback>");
+        format!("<mc:AlternateContent>{alternatives}</mc:AlternateContent>")
+    };
+    let styles = &format!(r#"<cellXfs>{}<xf numFmtId="3"/></cellXfs>"#, twice(r#"<xf numFmtId="14"/>"#));
+    let texts = &format!("<si>{}</si>", twice(&twice("<r><t>Kim</t></r>")));
+    let rows = sheet(r#"<row><c t="s"><v>0</v></c><c s="1"><v>5000</v></c></row>"#);
+    assert_eq!(read(Xlsx { sheets: &[&rows], styles, texts, ..Xlsx::default() }.build()), ["Kim=5000"]);
+}
+
+#[test]
+fn a_code_is_formatted_by_the_first_section_of_its_format() {
+    let rows = sheet("<row><c><v>7</v></c></row>");
+    for (format, expected) in [("00000;@", "00007="), (r"00\;00;\-0", "00;07="), ("0;000", "7=")] {
+        let formats = format!(r#"<numFmts><numFmt numFmtId="164" formatCode="{format}"/></numFmts>"#);
+        let styles = &format!(r#"{formats}<cellXfs><xf numFmtId="164"/></cellXfs>"#);
+        assert_eq!(read(Xlsx { sheets: &[&rows], styles, ..Xlsx::default() }.build()), [expected]);
+    }
+}
+
+#[test]
 fn a_day_number_is_rejected_if_the_workbook_counts_from_1904() {
     let rows = sheet("<row><c><v>1</v></c><c><v>46432</v></c></row>");
     assert_eq!(read(xlsx(&[&rows])), ["1=46432"]);

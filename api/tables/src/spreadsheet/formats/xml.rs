@@ -22,11 +22,24 @@ pub enum Xml<'a> {
 }
 
 /// Calls `visit` for each piece of a part, and stops at its first error.
+///
+/// Hancell and other programs write some elements twice: with their own extensions in `mc:Choice`, and without them in
+/// `mc:Fallback`. Only the latter are visited.
 pub fn walk(
     archive: &mut Archive<'_>,
     part: usize,
     mut visit: impl FnMut(Xml<'_>) -> Result<(), Message>,
 ) -> Result<(), Message> {
+    let mut open_choices = 0;
+    let mut visit = |piece: Xml<'_>| {
+        match piece {
+            Xml::Start("Choice", _) => open_choices += 1,
+            Xml::End("Choice") => open_choices -= 1,
+            _ if open_choices == 0 => return visit(piece),
+            _ => {}
+        }
+        Ok(())
+    };
     let broken = |error: &dyn std::fmt::Display| unreadable("a workbook", error);
     let mut reader = quick_xml::Reader::from_reader(archive.part(part)?);
     reader.config_mut().expand_empty_elements = true;

@@ -24,6 +24,9 @@ struct Workbook {
     styles: Styles,
     texts: Arc<SharedTexts>,
     sheets: Vec<Listed>,
+    /// Whether the program that opens it must calculate its formulas. A library that cannot calculate sets this, and
+    /// saves 0 or an empty text in place of each result.
+    needs_calculation: bool,
 }
 
 /// A worksheet in the list of a workbook.

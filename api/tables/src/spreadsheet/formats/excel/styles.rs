@@ -146,6 +146,8 @@ impl Pattern {
                 '"' => places.extend(chars.by_ref().take_while(|c| *c != '"').take(PLACES_MAX + 1).map(Some)),
                 // The width of a character as space, for alignment.
                 '_' => _ = chars.next(),
+                // Only the first section applies to positive numbers.
+                ';' => break,
                 _ => return None,
             }
             if places.len() > PLACES_MAX {

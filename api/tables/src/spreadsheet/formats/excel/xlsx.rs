@@ -31,6 +31,10 @@ pub fn read(archive: &mut Archive<'_>, book: &mut Book<'_>) -> Result<(), Messag
             workbook.styles.counts_from_1904 |= is_set(attribute(properties, "date1904").as_deref());
             Ok(())
         }
+        Xml::Start("calcPr", properties) => {
+            workbook.needs_calculation = is_set(attribute(properties, "fullCalcOnLoad").as_deref());
+            Ok(())
+        }
         _ => Ok(()),
     })?;
     if let Some(part) = archive.find(&format!("{folder}styles.xml")) {
@@ -176,6 +180,9 @@ impl Cell {
             return sheet.put(row, column, &inline.text);
         }
         let text = match (self.kind.as_str(), self.value.as_deref().map(str::trim_ascii)) {
+            ("" | "n" | "str", Some("0" | "")) if self.has_formula && workbook.needs_calculation => {
+                NOT_CALCULATED.to_owned()
+            }
             ("str", Some(value)) => {
                 let mut text = String::new();
                 push_unescaped(&mut text, value);
