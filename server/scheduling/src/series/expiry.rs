@@ -11,10 +11,6 @@ use super::holidays;
 const NOTICE_DAYS: i16 = 60;
 /// The same for a built-in table. It exceeds a year, so that a yearly series warns before its last occurrence.
 const BUILT_IN_NOTICE_DAYS: i16 = 730;
-/// The number of months with days in one year from which a calendar is a yearly list.
-const MONTHS_MIN: usize = 3;
-/// How far a yearly day can be from its date in another year. A lunar date varies most.
-const DRIFT_DAYS: i8 = 30;
 
 /// The end of a calendar or a table.
 #[derive(Debug)]
@@ -27,27 +23,16 @@ pub(super) struct Expiry {
 }
 
 impl Expiry {
-    /// Returns the end of a calendar, or `None` for one of one-off closures, which has no end.
+    /// Returns the end of a calendar, or `None` if it has no days.
     pub fn of(calendar: &Calendar) -> Option<Expiry> {
         let subject = format!("calendar {}", calendar.id);
         if calendar.id == KOREAN {
             return Some(Expiry::built_in(subject, date(*holidays::YEARS.end(), 12, 31)));
         }
-        let days = |first: Date, last: Date| {
-            calendar.days.range(first.to_string()..=last.to_string()).filter_map(|(day, _)| day.parse::<Date>().ok())
-        };
-        let last_day = match end_of_list(calendar) {
-            Some(day) => day,
-            None => calendar.days.last_key_value()?.0.parse().ok().filter(|last_day: &Date| {
-                let recurs = |ago: i8, drift: i8| {
-                    let then = *last_day - ago.years();
-                    days(then - drift.days(), then + drift.days()).next().is_some()
-                };
-                recurs(1, 0) || (recurs(1, DRIFT_DAYS) && recurs(2, DRIFT_DAYS))
-            })?,
-        };
+        let last_day: Date = calendar.days.last_key_value()?.0.parse().ok()?;
         // The first day that is missing is the next return of the days of its last year.
-        let day = days(last_day - 1.year() + 1.day(), last_day).next()? + 1.year();
+        let (first, _) = calendar.days.range((last_day - 1.year() + 1.day()).to_string()..).next()?;
+        let day = first.parse::<Date>().ok()? + 1.year();
         Some(Expiry { day, last_day, subject, is_built_in: false })
     }
 
@@ -74,19 +59,6 @@ impl Expiry {
     }
 }
 
-/// Returns the last day of a yearly list, or `None` if the calendar is none. A thin tail, such as a stray day or one
-/// endless yearly event, does not extend the list.
-fn end_of_list(calendar: &Calendar) -> Option<Date> {
-    // The last day of each month that has any.
-    let mut texts: Vec<&String> = calendar.days.keys().rev().collect();
-    texts.dedup_by(|one, other| one.get(..7) == other.get(..7));
-    let months: Vec<Date> = texts.iter().rev().filter_map(|text| text.parse().ok()).collect();
-    let number = |day: &Date| i32::from(day.year()) * 12 + i32::from(day.month());
-    let in_year = |last: usize| last + 1 - months.partition_point(|day| number(day) <= number(&months[last]) - 12);
-    let is_full = |last: &usize| in_year(*last) >= MONTHS_MIN && in_year(*last) >= in_year(last - 1);
-    (1..months.len()).rev().find(is_full).map(|last| months[last])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -97,15 +69,14 @@ mod tests {
     }
 
     #[test]
-    fn a_yearly_calendar_ends_when_its_first_day_is_missing() {
+    fn every_calendar_ends_when_its_first_day_is_missing() {
         for (days, end) in [
             ("2026-03-01 2027-01-01 2027-05-05 2027-12-25", "2028-01-01"),
             // A closure that reaches into January does not cover that year.
             ("2027-02-08 2027-09-15 2027-12-31 2028-01-02", "2028-02-08"),
             ("2024-05-03 2024-08-02 2025-05-03 2025-08-02", "2026-05-03"),
-            // Neither a stray day nor one yearly event extends a list.
-            ("2025-01-01 2025-03-01 2025-05-05 2025-12-25 2030-05-01", "2026-01-01"),
-            ("2027-01-01 2027-03-01 2027-05-03 2027-10-09 2027-12-25 2028-05-03 2029-05-03", "2028-01-01"),
+            ("2027-02-08 2027-09-15", "2028-02-08"),
+            ("2027-05-03", "2028-05-03"),
             ("2026-09-25 2027-09-15 2028-10-03", "2029-10-03"),
         ] {
             assert_eq!(expiry(days).unwrap().day.to_string(), end, "{days}");
@@ -113,12 +84,8 @@ mod tests {
     }
 
     #[test]
-    fn one_off_closures_have_no_end() {
-        for days in
-            ["", "2027-05-03", "2027-12-30 2027-12-31 2028-01-02", "2024-03-04 2025-09-01 2027-01-11 2027-07-01"]
-        {
-            assert!(expiry(days).is_none(), "{days}");
-        }
+    fn an_empty_calendar_has_no_end() {
+        assert!(expiry("").is_none());
     }
 
     #[test]

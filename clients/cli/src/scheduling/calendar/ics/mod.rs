@@ -31,7 +31,7 @@ pub fn read(bytes: &[u8], this_year: i16) -> Result<Days, String> {
         return Err(format!("expected at most {FILE_MIB_MAX} MiB"));
     }
     let (text, mut days) = (syntax::unfold(bytes)?, Days::default());
-    let events = syntax::events(&text, &mut days.warnings)?;
+    let events = latest_revisions(syntax::events(&text, &mut days.warnings)?);
     let is_holiday = |event: &Event<'_>| GOOGLE.iter().any(|[holiday, ..]| event.value("DESCRIPTION") == Some(holiday));
     let (is_holiday_feed, is_from_google) = (events.iter().any(is_holiday), text.contains("PRODID:-//Google"));
     let file = File { recurring: recurring(&events)?, is_holiday_feed, is_from_google, this_year };
@@ -94,6 +94,22 @@ impl File<'_> {
                 rest.trim_start().starts_with(hint) || (self.is_holiday_feed && kind.trim() == *observance)
             })
     }
+}
+
+/// Removes each event that has a revision with a higher SEQUENCE.
+fn latest_revisions<'a>(mut events: Vec<Event<'a>>) -> Vec<Event<'a>> {
+    let identity = |event: &Event<'a>| {
+        let uid = event.value("UID").filter(|uid| !uid.is_empty())?;
+        Some((uid, event.value("RECURRENCE-ID").map(|id| value::occurrence("RECURRENCE-ID", id))))
+    };
+    let sequence = |event: &Event<'a>| event.text("SEQUENCE").parse::<u64>().unwrap_or(0);
+    let mut highest = BTreeMap::new();
+    for event in &events {
+        let known = highest.entry(identity(event)).or_insert(0);
+        *known = sequence(event).max(*known);
+    }
+    events.retain(|event| identity(event).is_none() || sequence(event) == highest[&identity(event)]);
+    events
 }
 
 /// Returns the recurring events by their UID.

@@ -26,6 +26,29 @@ fn all_day_events_become_days() {
 }
 
 #[test]
+fn only_the_latest_revision_of_an_event_adds_days() {
+    let mut events = [
+        "UID:moved|SEQUENCE:9|DTSTART:20270101",
+        "UID:moved|SEQUENCE:10|DTSTART:20270102",
+        "UID:cancelled|DTSTART:20270201",
+        "UID:cancelled|SEQUENCE:1|DTSTART:20270201|STATUS:CANCELLED",
+        // An occurrence has revisions of its own.
+        "UID:weekly|DTSTART:20270301|RRULE:FREQ=WEEKLY;COUNT=2",
+        "UID:weekly|SEQUENCE:1|RECURRENCE-ID:20270308|DTSTART:20270309",
+        "UID:weekly|SEQUENCE:2|RECURRENCE-ID:20270308T000000|DTSTART:20270310",
+        // These are not revisions of each other.
+        "UID:shared|DTSTART:20270401",
+        "UID:shared|DTSTART:20270402",
+        "SEQUENCE:1|DTSTART:20270501",
+        "SEQUENCE:2|DTSTART:20270502",
+    ];
+    let expected = "2027-01-02; 2027-03-01; 2027-03-10; 2027-04-01; 2027-04-02; 2027-05-01; 2027-05-02";
+    assert_eq!(days(file(&events)).unwrap().0, expected);
+    events.reverse();
+    assert_eq!(days(file(&events)).unwrap().0, expected);
+}
+
+#[test]
 fn files_are_read_as_programs_and_editors_save_them() {
     let plain = file(&["DTSTART:20270503|SUMMARY:창립"]);
     let zone = "BEGIN:VTIMEZONE\nBEGIN:STANDARD\nDTSTART:19700101T000000\nEND:STANDARD\nEND:VTIMEZONE\nBEGIN:VEVENT";
