@@ -11,7 +11,7 @@ import { type Json, read } from './responses.js';
 import type { Transport } from './transport.js';
 
 export class Calls {
-  constructor(readonly transport: Transport, readonly log: Logger, readonly interceptors: readonly Interceptor[]) {}
+  constructor(public transport: Transport, readonly log: Logger, readonly interceptors: readonly Interceptor[]) {}
 
   /** Runs `work` within this hook of all interceptors. */
   intercept<T>(hook: keyof Interceptor, subject: Call | object, work: () => Promise<T>): Promise<T> {

@@ -27,8 +27,7 @@ export class DevNode {
   /** @internal */
   constructor(address: string, kill: () => unknown) {
     this.address = address;
-    // One try of a call gets half of the timeout, so an advance may take two minutes.
-    this.client = new Client({ addresses: address, timeout: '4m' });
+    this.client = this.#connect();
     this.#cleanup = [kill];
     const variables = { BOSINGAK_ADDRESS: address, BOSINGAK_ACCESS: '', BOSINGAK_API_KEY_FILE: '' };
     for (const [name, value] of Object.entries(variables)) {
@@ -38,18 +37,27 @@ export class DevNode {
     }
   }
 
-  /** Starts a worker whose client connects to this node, and waits for its first poll. It stops with the node. */
+  /** Sends the calls of an existing client, or of a worker's client, to this node until the node stops. */
+  attach(client: Client | Worker): void {
+    const original = client.calls.transport;
+    client.calls.transport = this.#connect(original.namespace).calls.transport;
+    this.#cleanup.push(() => (client.calls.transport = original));
+  }
+
+  /** Attaches the worker's client, starts the worker, and waits for its first poll. It stops with the node. */
   async start(worker: Worker): Promise<void> {
+    this.attach(worker);
     worker.start();
     this.#cleanup.push(() => worker.stop());
-    for (const topic of worker.topics) await this.waitForWorker(topic);
+    for (const topic of worker.topics) await this.waitForWorker(topic, worker.calls.transport.namespace);
   }
 
   /** Waits until a worker polls the topic. Before that, the clock does not wait for the topic's jobs. */
-  async waitForWorker(topic: TopicOrName): Promise<void> {
+  async waitForWorker(topic: TopicOrName, namespace?: string): Promise<void> {
     const name = topicName('topic', topic);
+    const client = this.#connect(namespace);
     const deadline = performance.now() + CONNECT_MS;
-    const activity = () => this.client.call<{ executors: unknown[] }>('GET', `topics/${name}/activity`);
+    const activity = () => client.call<{ executors: unknown[] }>('GET', `topics/${name}/activity`);
     while ((await activity()).executors.length === 0) {
       if (performance.now() > deadline) throw new Error(`no worker polls the topic ${name} at ${this.address}`);
       await pause(10);
@@ -73,6 +81,11 @@ export class DevNode {
   /** Stops the workers of `start` and then the node, which deletes its data. */
   async stop(): Promise<void> {
     for (const step of this.#cleanup.splice(0).reverse()) await step();
+  }
+
+  #connect(namespace?: string): Client {
+    // One try of a call gets half of the timeout, so an advance may take two minutes.
+    return new Client({ addresses: this.address, namespace, timeout: '4m' });
   }
 }
 

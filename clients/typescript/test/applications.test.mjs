@@ -51,6 +51,28 @@ test('jobs run at their virtual times, and a stop restores the environment', asy
   assert.deepEqual({ ...process.env }, before);
 });
 
+test("a test's worker keeps its namespace, and leaves the jobs of its client's own cluster alone", async (t) => {
+  const own = await startNode();
+  let node;
+  t.after(async () => {
+    await node?.stop();
+    await own.stop();
+  });
+  const client = new Client({ namespace: 'shop' });
+  await client.schedule('mail', { id: 'real', after: '0s' });
+
+  node = await startNode();
+  const runs = [];
+  await node.start(new Worker(client).handle('mail', ({ id }) => runs.push(id)));
+  await client.schedule('mail', { id: 'attached', after: '1h' });
+  await new Client({ namespace: 'shop' }).schedule('mail', { id: 'new', after: '2h' });
+  await node.advance('1d');
+  await node.stop();
+
+  assert.deepEqual(runs, ['attached', 'new']);
+  assert.equal((await client.get('real')).delivered, false);
+});
+
 test('a node that exits is an error', async () => {
   await assert.rejects(startNode({ start: new Date('9500-01-01') }), /has exited/);
 });
@@ -60,6 +82,7 @@ test('a made delivery behaves like a real one', () => {
   delivery.checkLease();
   assert.deepEqual([delivery.text(), delivery.due, delivery.signal.aborted], ['안녕', START, false]);
   assert.throws(() => delivery.json(), UnreadablePayload);
+  assert.throws(() => delivery.json(), { name: 'GiveUp' });
 });
 
 const skip = process.env.BOSINGAK_DATABASES === 'skip';

@@ -34,6 +34,7 @@ class Transport:
     """
 
     def __init__(self, access: Access, namespace: str, timeout: float) -> None:
+        self.namespace = namespace
         self.timeout = timeout
         self._access = access
         self._prefix = f"/v1/namespaces/{segment('namespace', namespace)}/"

@@ -32,27 +32,30 @@ class DevNode:
 
     def __init__(self, address: str, cleanup: ExitStack) -> None:
         self.address = address
-        self.client = cleanup.enter_context(Client(address, timeout=_CALL_S))
         self._cleanup = cleanup
+        self.client = self._connect(None)
 
     def attach(self, client: Client | AsyncClient | Worker) -> None:
         """Sends the calls of an existing client, or of a worker's client, to this node until the node stops."""
-        self._cleanup.enter_context(mock.patch.multiple(client._transport, **vars(self.client._transport)))
+        replacement = self._connect(client._transport.namespace)._transport
+        self._cleanup.enter_context(mock.patch.multiple(client._transport, **vars(replacement)))
 
     def start(self, worker: Worker) -> None:
         """Attaches the worker's client, and runs its handlers until the node stops."""
         self.attach(worker)
+        namespace = worker._transport.namespace
         # A worker starts only once, but an application has one for all its tests.
-        copy = Worker(self.client, concurrency=worker._concurrency, drain_timeout=0)
+        copy = Worker(self._connect(namespace), concurrency=worker._concurrency, drain_timeout=0)
         copy._handlers = worker._handlers
         self._cleanup.enter_context(copy)
         for topic in worker._handlers:
-            self.wait_for_worker(topic)
+            self.wait_for_worker(topic, namespace)
 
-    def wait_for_worker(self, topic: str) -> None:
+    def wait_for_worker(self, topic: str, namespace: str | None = None) -> None:
         """Waits until a worker polls the topic. Before that, the clock does not wait for the topic's jobs."""
+        client = self._connect(namespace)
         deadline = time.monotonic() + _CONNECT_S
-        while not self.client.call("GET", f"topics/{_requests.segment('topic', topic)}/activity")["executors"]:
+        while not client.call("GET", f"topics/{_requests.segment('topic', topic)}/activity")["executors"]:
             if time.monotonic() > deadline:
                 raise TimeoutError(f"no worker polls the topic {topic} at {self.address}")
             time.sleep(0.01)
@@ -68,6 +71,9 @@ class DevNode:
         """Returns the time of the virtual clock. A handler gets the time at which an advance has stopped for it."""
         response = urllib3.request("GET", f"http://{self.address}/problems/NOT_FOUND")
         return datetime.fromtimestamp(int(response.headers["bosingak-time"]) / 1000, UTC)
+
+    def _connect(self, namespace: str | None) -> Client:
+        return self._cleanup.enter_context(Client(self.address, namespace=namespace, timeout=_CALL_S))
 
 
 @contextmanager

@@ -13,7 +13,7 @@ HOUR = timedelta(hours=1)
 
 
 def test_one_worker_runs_jobs_at_their_times_on_each_new_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    client = Client("127.0.0.1:1")
+    client = Client("127.0.0.1:1", namespace="shop")
     worker = Worker(client)
     runs = []
 
@@ -27,7 +27,7 @@ def test_one_worker_runs_jobs_at_their_times_on_each_new_node(monkeypatch: pytes
     monkeypatch.setenv("BOSINGAK_ACCESS", "production.access")
     for target in ("1d", START + 24 * HOUR):
         with start_node(START) as node:
-            Client().schedule("step", id="first", after="1h")
+            Client(namespace="shop").schedule("step", id="first", after="1h")
             node.start(worker)
             node.advance(target)
             assert runs == [("first", 1, None), ("first", 3, None), ("after-{first}", 3, START + HOUR)]

@@ -50,6 +50,11 @@ export class Worker {
   }
 
   /** @internal */
+  get calls(): Calls {
+    return this.#calls;
+  }
+
+  /** @internal */
   get topics(): string[] {
     return [...this.#handlers.keys()];
   }
