@@ -53,6 +53,8 @@ pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
         depends_on: dependencies.iter().map(|dependency| dependency.id.clone()).collect(),
         ignore_failed_dependencies: links.ignore_failed_dependencies,
         parent: links.parent,
+        former_parent: Some(view.former_parent).filter(|id| !id.is_empty()),
+        first_generation: links.children.is_some().then_some(links.first_generation),
         children: links.children.map(|it| v1::Children { wait_for_dead_letters: it.wait_for_dead_letters }),
         concurrency: links.concurrency.map(|it| v1::Concurrency { key: it.key, limit: it.limit, strict: it.strict }),
         output,
