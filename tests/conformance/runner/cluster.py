@@ -13,6 +13,7 @@ import tomllib
 from datetime import UTC, datetime
 from pathlib import Path
 
+import not_found
 from drivers import program
 from failure import PATIENCE, Failure, tail, until
 
@@ -26,7 +27,7 @@ SETTINGS = [
 
 
 class Cluster:
-    """The nodes. `kill`, `start` and `restore` are the steps `nodes.*`."""
+    """The nodes. `kill`, `start`, `serve_not_found` and `restore` are the steps `nodes.*`."""
 
     def __init__(self, directory):
         self._directory = directory
@@ -67,6 +68,13 @@ class Cluster:
         await self._kill(nodes)
         if len(self._processes) > 1:
             await self._wait_for_leaders()
+
+    async def serve_not_found(self, requests: int) -> None:
+        """Responds with 404 to this many requests, in place of the nodes, which must have been killed."""
+        folder = self._directory / "shop/node-1"
+        tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        tls.load_cert_chain(folder / "node.pem", folder / "node.key")
+        await not_found.serve(self.ports.values(), tls, requests)
 
     async def restore(self):
         """Replaces the cluster by one that is restored from its backup, at the same addresses, and resumes delivery."""

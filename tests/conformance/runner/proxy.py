@@ -11,7 +11,7 @@ SERVING = set()
 class Proxy:
     """A port for each node. Apart from `open` and `close`, its public methods are the steps `proxy.*`.
 
-    It knows neither HTTP nor gRPC. The client connects without TLS, so that it can send a request without receiving
+    It reads neither HTTP nor gRPC. The client connects without TLS, so that it can send a request without receiving
     anything first; the proxy adds TLS towards the node.
     """
 
@@ -25,6 +25,8 @@ class Proxy:
         self._silent_node = None
         self._drops_responses = False
         self._ignored_bytes = 0
+        self._page = b""
+        self._pages_served = 0
         self._responses_flow = asyncio.Event()
         self._responses_flow.set()
 
@@ -49,10 +51,21 @@ class Proxy:
     def forward_responses(self):
         self._responses_flow.set()
 
+    def serve_page(self, status: int, type: str, body: str) -> None:
+        """Breaks all connections, and sends this HTTP response on each new one until `reset`."""
+        head = f"HTTP/1.1 {status} Page\r\nContent-Type: {type}\r\nContent-Length: {len(body)}\r\nConnection: close"
+        self._page = f"{head}\r\n\r\n{body}".encode()
+        self._pages_served = 0
+        self._disconnect(self._listeners)
+
+    def pages(self) -> dict[str, int]:
+        return {"served": self._pages_served}
+
     def reset(self):
         """Breaks all connections, and forwards responses again."""
         self._disconnect(self._listeners)
         self._drops_responses = False
+        self._page = b""
 
     def refuse(self):
         """Closes the port that the client has used last, as if its node had died."""
@@ -95,6 +108,14 @@ class Proxy:
         self._connections.append((node, to_client))
         # The task is cancelled if the runner ends first.
         with contextlib.closing(to_client), contextlib.suppress(OSError, asyncio.CancelledError):
+            if page := self._page:
+                await from_client.read(1)
+                to_client.write(page)
+                to_client.write_eof()
+                self._pages_served += 1
+                # Closing with unread data would reset the connection.
+                await from_client.read()
+                return
             port, tls = self._cluster.ports[node], self._cluster.tls
             from_node, to_node = await asyncio.open_connection("127.0.0.1", port, ssl=tls)
             await asyncio.gather(

@@ -78,6 +78,18 @@ class Run:
             self.driver.send({"op": op} | DEFAULTS.get(op, {}) | arguments)
         return None if background else await self.driver.receive()
 
+    async def _worker_crash(self, after: str = "") -> None:
+        """Kills the driver with its worker as soon as its log contains `after`, and starts a new driver."""
+
+        async def check_log() -> None:
+            compare("\n".join(self.driver.log_lines()), {"contains": after})
+
+        await until(check_log)
+        await self.driver.kill()
+        self._has_worker = False
+        await self.driver.prepare()
+        check(await self._client("connect"), {})
+
     async def _worker_log(self, about):
         """Returns the lines of the log that contain an id."""
         return {"text": "\n".join(line for line in self.driver.log_lines() if about in line)}

@@ -72,7 +72,7 @@ class WorkerTest {
 
     private void scheduleJobs(int count) {
         client.sendAll(IntStream.range(0, count)
-                .mapToObj(number -> job("t", "j" + number).maxAttempts(1).build())
+                .mapToObj(number -> job("t", "j" + number).build())
                 .toList());
     }
 
@@ -132,9 +132,8 @@ class WorkerTest {
         start(worker -> worker.prefetch(0).handler("t", delivery -> handled.add(delivery.id())));
         until("the other worker to handle the rest", () -> handled.size() == count);
         finish.release();
-        assertTrue(self.get().awaitIdle(PATIENCE));
-        assertEquals(
-                0, client.list().state(Trigger.State.DEAD_LETTERED).stream().count());
+        until("all completions", () -> completed() == count);
+        assertTrue(client.list().stream().allMatch(trigger -> trigger.receipt().attempt() == 1));
     }
 
     @Test
