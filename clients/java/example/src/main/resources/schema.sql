@@ -11,6 +11,12 @@ CREATE TABLE IF NOT EXISTS bookings (
     PRIMARY KEY (concert, id)
 ) COLLATE utf8mb4_bin;
 
+-- The start for which a concert's reminders are scheduled; 0 while it has none.
+CREATE TABLE IF NOT EXISTS concerts (
+    id VARCHAR(24) NOT NULL PRIMARY KEY,
+    starts_at_ms BIGINT NOT NULL
+) COLLATE utf8mb4_bin;
+
 CREATE TABLE IF NOT EXISTS reports (
     day DATE NOT NULL,
     concert VARCHAR(24) NOT NULL,

@@ -7,6 +7,7 @@ import io.bosingak.model.OrderEvent
 import io.bosingak.spring.TriggerHandler
 import io.bosingak.spring.outbox.Outbox
 import java.time.Duration
+import java.time.Instant
 import org.springframework.jdbc.core.simple.JdbcClient
 import org.springframework.stereotype.Component
 import org.springframework.transaction.annotation.Transactional
@@ -14,16 +15,18 @@ import org.springframework.transaction.annotation.Transactional
 /** The message that Kafka gets a day before the concert. */
 data class Reminder(val userId: String, val concert: String, val seat: String)
 
-/** Keeps the table `bookings`, and a reminder for each booking, in step with the orders. */
+/** Keeps the table `bookings`, and a reminder for each booking, in step with the orders and the start. */
 @Component
 class Bookings(private val bosingak: Bosingak, private val jdbc: JdbcClient, private val outbox: Outbox) {
     @TriggerHandler(topic = TOPIC)
     @Transactional
     fun record(order: OrderEvent) {
         if (order.state == Order.State.PENDING || order.state == Order.State.FAILED) return
+        val startsAt = followStart(order.saleId)
+        // The event item.dates_changed is about no order.
+        if (order.id.isEmpty()) return
         val booked = order.state == Order.State.COMPLETED
         val seat = order.seats.single()
-        val startsAt = checkNotNull(bosingak.sale(order.saleId).get().items.single().startsAt)
 
         // Events can repeat and overtake each other. The insert locks the row, and only a higher version changes it.
         jdbc.sql("INSERT INTO bookings VALUES (?, ?, ?, ?, FALSE, 0, -1) ON DUPLICATE KEY UPDATE version = version")
@@ -36,18 +39,44 @@ class Bookings(private val bosingak: Bosingak, private val jdbc: JdbcClient, pri
             .update()
         if (changed == 0) return
 
-        val id = "remind-${order.saleId}=${order.id}"
-        if (booked) {
-            outbox.schedule("concert-reminders", id)
-                .at(startsAt - Duration.ofDays(1))
-                .shardKey(order.userId)
-                .payload(Reminder(order.userId, order.saleId, seat))
-                // A later event, such as the use of the ticket, must not send the reminder again.
-                .ifExists(IfExists.KEEP)
-                .send()
-        } else {
+        // A later event, such as the use of the ticket, must not send the reminder again.
+        remind(order.id, Reminder(order.userId, order.saleId, seat), startsAt.takeIf { booked }, IfExists.KEEP)
+    }
+
+    /** Returns the concert's start, or null while it has none. If that has changed, it moves all reminders. */
+    private fun followStart(concert: String): Instant? {
+        // The insert locks the row, so that no booking gets the former start after the others have moved.
+        jdbc.sql("INSERT INTO concerts VALUES (?, 0) ON DUPLICATE KEY UPDATE id = id").param(concert).update()
+        val startsAt = bosingak.sale(concert).get().items.single().startsAt
+        val millis = startsAt?.toEpochMilli() ?: 0L
+        val changed = jdbc.sql("UPDATE concerts SET starts_at_ms = ? WHERE id = ? AND starts_at_ms <> ?")
+            .params(millis, concert, millis)
+            .update()
+        if (changed == 0) return startsAt
+
+        jdbc.sql("SELECT id, user_id, seat FROM bookings WHERE concert = ? AND booked")
+            .param(concert)
+            .query { row, _ ->
+                row.getString("id") to Reminder(row.getString("user_id"), concert, row.getString("seat"))
+            }
+            .list()
+            .forEach { (orderId, reminder) -> remind(orderId, reminder, startsAt, IfExists.RESTART) }
+        return startsAt
+    }
+
+    /** Schedules an order's reminder, or cancels it if there is no start. */
+    private fun remind(orderId: String, reminder: Reminder, startsAt: Instant?, ifExists: IfExists) {
+        val id = "remind-${reminder.concert}=$orderId"
+        if (startsAt == null) {
             outbox.cancel(id)
+            return
         }
+        outbox.schedule("concert-reminders", id)
+            .at(startsAt - Duration.ofDays(1))
+            .shardKey(reminder.userId)
+            .payload(reminder)
+            .ifExists(ifExists)
+            .send()
     }
 
     companion object {

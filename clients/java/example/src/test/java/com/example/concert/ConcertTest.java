@@ -18,12 +18,14 @@ import io.bosingak.test.BosingakTest;
 import io.bosingak.test.TestTime;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.function.Consumer;
 import java.util.function.IntConsumer;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -168,6 +170,33 @@ class ConcertTest {
         assertThat(bookings("encore")).isEmpty();
         assertThat(reminders("encore")).isEmpty();
         assertThat(bosingak.wallet("kim").get().balanceWon()).isEqualTo(100_000);
+    }
+
+    @Test
+    void theRemindersFollowAConcertThatIsPostponedAndGetsANewStart() {
+        Instant startsAt = create("moved").plus(ofMinutes(30));
+        charge("park");
+        assertThat(enters("moved", "park") && holds("moved", "park", "A-1-1")).isTrue();
+        pay("moved", "park");
+        time.settle();
+
+        changeItem("moved", item -> item.remove("startsAt"));
+        changeItem("moved", item -> item.put("startsAt", startsAt.toString()));
+
+        time.advanceTo(startsAt.minus(ofDays(1)).minusMillis(1));
+        assertThat(reminders("moved")).isEmpty();
+        time.advance(ofMillis(1));
+        assertThat(reminders("moved")).isEqualTo(Map.of("A-1-1", "park"));
+    }
+
+    @SuppressWarnings("unchecked")
+    private void changeItem(String concert, Consumer<Map<String, Object>> change) {
+        Map<String, Object> sale = new HashMap<>(bosingak.call("GET", "sales/" + concert, null));
+        Map<String, Object> item = new HashMap<>(((List<Map<String, Object>>) sale.get("items")).get(0));
+        change.accept(item);
+        sale.put("items", List.of(item));
+        bosingak.call("PUT", "sales/" + concert, sale);
+        time.settle();
     }
 
     /** The reminders are due after the next nightly report. */
