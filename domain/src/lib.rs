@@ -24,7 +24,7 @@
 //!   triggers that report changes to sellers.
 //! - `idempotency`: duplicate requests. [`secret`], [`tag`], [`text`], `user_id`: small shared values.
 //!
-//! Parts that several businesses share: [`ledger`], [`payment`] and [`notification`].
+//! Parts that several businesses share: [`ledger`], [`payment`], [`notification`], [`redemption`] and [`review`].
 //!
 //! The businesses:
 //!
@@ -52,6 +52,8 @@ pub mod notification;
 pub mod payment;
 pub mod product;
 pub mod recovery;
+pub mod redemption;
+pub mod review;
 pub mod sale;
 pub mod series;
 pub mod shifts;

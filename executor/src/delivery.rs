@@ -29,6 +29,7 @@ pub struct Delivery {
     qualifiers: Arc<AssertUnwindSafe<Mutex<Qualifiers>>>,
     /// Dropped with the last clone.
     guard: Option<Arc<dyn Guard>>,
+    seller_name: Arc<str>,
 }
 
 /// A value whose drop shows the executor that a handler has ended.
@@ -49,7 +50,16 @@ pub(crate) trait Guard: Debug + Send + Sync + RefUnwindSafe {
 
 impl Delivery {
     pub(crate) fn new(facts: Arc<proto::v1::Delivery>, deadline: Instant) -> Self {
-        Delivery { facts, deadline, qualifiers: Arc::default(), guard: None }
+        Delivery { facts, deadline, qualifiers: Arc::default(), guard: None, seller_name: Arc::default() }
+    }
+
+    pub(crate) fn with_seller_name(self, seller_name: Arc<str>) -> Self {
+        Delivery { seller_name, ..self }
+    }
+
+    /// Returns the cluster's option `seller.name`, for messages to customers. It is empty if that is not set.
+    pub fn seller_name(&self) -> &str {
+        &self.seller_name
     }
 
     /// Keeps `guard` alive until the delivery and all its clones are dropped.
@@ -226,6 +236,12 @@ impl Delivery {
     /// Returns the time at which the trigger was due, to the millisecond.
     pub fn due(&self) -> SystemTime {
         moment(self.facts.due)
+    }
+
+    /// Returns the due time of the request, if [`Delivery::due`] is later: the time was in the past, or links have
+    /// delayed the trigger. Servers before 0.5.0 do not send it.
+    pub fn requested_due(&self) -> Option<SystemTime> {
+        self.facts.requested_due.and_then(|due| due.try_into().ok())
     }
 
     /// Returns the replicated time at which the trigger fired. It is never before the due time.

@@ -89,11 +89,14 @@ PANELS: list[dict[str, Any]] = [
         width=12,
     ),
     graph(
-        "Orders that need manual review",
+        "Orders and gifts that need manual review",
         "short",
-        """Orders whose payment or refund cannot be resolved automatically. Normal is no line. `bosingak order list
-        --attention` lists them.""",
-        query(f"sum by (namespace) (bosingak_orders_attention{{{NODES}}})", "{{namespace}}"),
+        """Orders and gifts that cannot be resolved automatically. Normal is no line. `bosingak order list
+        --attention` and `bosingak gift attention` list them.""",
+        [
+            query(f"sum by (namespace) (bosingak_orders_attention{{{NODES}}})", "{{namespace}} orders"),
+            query(f"sum by (namespace) (bosingak_gifts_attention{{{NODES}}})", "{{namespace}} gifts"),
+        ],
         width=12,
     ),
     row("Waiting lines"),

@@ -1,5 +1,8 @@
 # Each alert has a runbook of the same name in docs/runbooks. runbook_url is its path in this repository.
 # severity: critical needs an operator immediately, at any hour; warning needs one on the same day.
+#
+# An alert is about a topic, a node or the cluster, never a partition. A cause inhibits its effects in
+# ../alertmanager.yml, and has keep_firing_for so that it outlasts them.
 groups:
   - name: bosingak-targets
     rules:
@@ -20,14 +23,15 @@ groups:
           runbook_url: docs/runbooks/BosingakTargetMissing.md
 
       - alert: BosingakMembersDown
-        expr: count by (cluster) (up{job="bosingak"} == 0) > 0
+        expr: max by (cluster, node) (up{job="bosingak"}) == 0
         for: 10m
+        keep_firing_for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "Nodes of cluster {{ $labels.cluster }} do not respond: {{ $value }}"
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} does not respond
           description: >-
-            {{ $value }} of the nodes could not be scraped for ten minutes. A partition keeps firing while a majority of
+            It could not be scraped for ten minutes. A partition keeps firing while a majority of
             its replicas is up, so one more failure may stop some.
           runbook_url: docs/runbooks/BosingakMembersDown.md
 
@@ -35,6 +39,7 @@ groups:
         # If no node responds, the other alerts have no data and cannot fire.
         expr: count by (cluster) (up{job="bosingak"} == 0) * 2 >= count by (cluster) (up{job="bosingak"})
         for: 1m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
@@ -90,29 +95,33 @@ groups:
       - alert: BosingakNoLeader
         # If the leader runs but is not scraped, its followers still apply entries, at least those of canaries.
         expr: >-
-          max by (cluster, partition) (bosingak_raft_is_leader) == 0
-          unless on (cluster, partition)
-          (bosingak_raft_applied_entries_total > bosingak_raft_applied_entries_total offset 30s)
+          count by (cluster) (
+            max by (cluster, partition) (bosingak_raft_is_leader) == 0
+            unless on (cluster, partition)
+            (bosingak_raft_applied_entries_total > bosingak_raft_applied_entries_total offset 30s)
+          )
         for: 1m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
-          summary: Partition {{ $labels.partition }} of cluster {{ $labels.cluster }} has no leader
+          summary: "Partitions of cluster {{ $labels.cluster }} have no leader: {{ $value }}"
           description: >-
-            Partition {{ $labels.partition }} of cluster {{ $labels.cluster }} has had no leader for a minute. Its
-            triggers do not fire, and cannot be scheduled, cancelled or completed. Nothing is lost, and they fire when
-            there is a leader again.
+            Their triggers do not fire, and cannot be scheduled, cancelled or completed. Nothing is lost, and they fire
+            when there is a leader again.
           runbook_url: docs/runbooks/BosingakNoLeader.md
 
       - alert: BosingakLeaderChanges
         expr: >-
-          max_over_time(cluster_partition:bosingak_raft_term:max[15m])
-          - min_over_time(cluster_partition:bosingak_raft_term:max[15m]) >= 4
+          max by (cluster) (
+            max_over_time(cluster_partition:bosingak_raft_term:max[15m])
+            - min_over_time(cluster_partition:bosingak_raft_term:max[15m])
+          ) >= 4
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: Partition {{ $labels.partition }} of cluster {{ $labels.cluster }} changes its leader often
+          summary: A partition of cluster {{ $labels.cluster }} changes its leader often
           description: >-
             {{ $value }} elections within 15 minutes. Each delays triggers by about a second. The usual causes are a
             slow disk, a lack of CPU and an unreliable network.
@@ -135,6 +144,7 @@ groups:
         # The average also finds a fault that comes and goes.
         expr: avg by (cluster, node, cause) (avg_over_time(bosingak_node_unfit[5m])) > 0.5
         for: 1m
+        keep_firing_for: 5m
         labels:
           severity: warning
         annotations:
@@ -186,27 +196,31 @@ groups:
           runbook_url: docs/runbooks/BosingakPeerSlow.md
 
       - alert: BosingakFollowerLagging
+        # The label node is the follower. One that is down raises BosingakMembersDown instead.
         expr: >-
-          bosingak_raft_follower_lag_entries > 1000
-          and on (cluster, node, partition) bosingak_raft_is_leader == 1
+          max by (cluster, node) (label_replace(
+            max by (cluster, peer) (
+              bosingak_raft_follower_lag_entries and on (cluster, node, partition) bosingak_raft_is_leader == 1
+            ), "node", "$1", "peer", "(.+)"
+          )) > 1000
+          unless on (cluster, node) up{job="bosingak"} == 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: Node {{ $labels.peer }} lags in partition {{ $labels.partition }} of cluster {{ $labels.cluster }}
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} lags behind its leaders
           description: >-
-            It is {{ $value }} entries behind its leader, node {{ $labels.node }}. Until it has caught up, it cannot
-            help to commit new writes.
+            It is up to {{ $value }} entries behind. Until it has caught up, it cannot help to commit new writes.
           runbook_url: docs/runbooks/BosingakFollowerLagging.md
 
       - alert: BosingakGroupHalted
-        expr: bosingak_raft_halted == 1
+        expr: count by (cluster, node) (bosingak_raft_halted == 1)
         labels:
           severity: critical
         annotations:
-          summary: Partition {{ $labels.partition }} is halted on node {{ $labels.node }} of cluster {{ $labels.cluster }}
+          summary: "Replicas have halted on node {{ $labels.node }} of cluster {{ $labels.cluster }}: {{ $value }}"
           description: >-
-            The replica halted at a log entry or a row that it cannot process. It does not count towards a majority
+            A replica halted at a log entry or a row that it cannot process. It does not count towards a majority
             until it is repaired. Other replicas keep running.
           runbook_url: docs/runbooks/BosingakGroupHalted.md
 
@@ -232,6 +246,8 @@ groups:
   - name: bosingak-punctuality
     rules:
       # Multi-window, multi-burn-rate: the long window shows that it is significant, the short one that it continues.
+      # A failover makes many triggers late at once, and is over before anyone can act. So the last part requires
+      # new misses in three of the last ten half-minutes.
       - alert: BosingakLatenessBurn
         expr: >-
           (
@@ -240,6 +256,9 @@ groups:
             (cluster:bosingak_late:ratio_rate6h > 6 * 0.001 and cluster:bosingak_late:ratio_rate30m > 6 * 0.001)
           )
           and on (cluster) sum by (cluster) (increase(bosingak_target_triggers_total{result="missed"}[1h])) > 10
+          and on (cluster) count_over_time(group by (cluster) (
+            bosingak_target_triggers_total{result="missed"} > bosingak_target_triggers_total{result="missed"} offset 30s
+          )[5m:30s]) >= 3
         for: 2m
         labels:
           severity: critical
@@ -252,9 +271,12 @@ groups:
 
       - alert: BosingakLatenessBurn
         expr: >-
-          (cluster:bosingak_late:ratio_rate1d > 3 * 0.001 and cluster:bosingak_late:ratio_rate2h > 3 * 0.001)
-          or
-          (cluster:bosingak_late:ratio_rate3d > 0.001 and cluster:bosingak_late:ratio_rate6h > 0.001)
+          (
+            (cluster:bosingak_late:ratio_rate1d > 3 * 0.001 and cluster:bosingak_late:ratio_rate2h > 3 * 0.001)
+            or
+            (cluster:bosingak_late:ratio_rate3d > 0.001 and cluster:bosingak_late:ratio_rate6h > 0.001)
+          )
+          and on (cluster) sum by (cluster) (increase(bosingak_target_triggers_total{result="missed"}[1d])) > 10
         for: 1h
         labels:
           severity: warning
@@ -267,37 +289,46 @@ groups:
 
       - alert: BosingakOldestOverdue
         # The gauge excludes jobs in flight, and triggers that their topic's settings delay on purpose.
-        expr: max by (cluster, partition) (bosingak_past_target_seconds) > 60
+        # Nodes of release 0.4.0 report only the second gauge, which has no topic.
+        expr: >-
+          max by (cluster, namespace, topic) (
+            bosingak_topic_past_target_seconds or on (cluster, node, partition) bosingak_past_target_seconds
+          ) > 60
         for: 1m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
-          summary: Triggers are overdue in partition {{ $labels.partition }} of cluster {{ $labels.cluster }}
+          summary: >-
+            {{ with $labels.topic }}{{ $labels.namespace }}/{{ . }}{{ else }}A topic{{ end }}
+            has overdue triggers in cluster {{ $labels.cluster }}
           description: >-
             The oldest trigger that is waiting for dispatch is {{ $value | humanizeDuration }} past its target.
           runbook_url: docs/runbooks/BosingakOldestOverdue.md
 
       - alert: BosingakCanaryStale
         expr: >-
-          bosingak_canary_age_seconds > on (cluster, node, partition) bosingak_canary_age_max_seconds
-          and on (cluster, node, partition) bosingak_raft_is_leader == 1
+          max by (cluster, node) (
+            bosingak_canary_age_seconds > on (cluster, node, partition) bosingak_canary_age_max_seconds
+            and on (cluster, node, partition) bosingak_raft_is_leader == 1
+          )
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: Canaries of partition {{ $labels.partition }} of cluster {{ $labels.cluster }} do not complete
+          summary: Canaries on node {{ $labels.node }} of cluster {{ $labels.cluster }} do not complete
           description: >-
             The newest completed canary (an end-to-end test trigger) was due {{ $value | humanizeDuration }} ago, which
             is more than three intervals. Real triggers are probably late too.
           runbook_url: docs/runbooks/BosingakCanaryStale.md
 
       - alert: BosingakClockHeld
-        expr: max by (cluster, partition) (bosingak_clock_held) == 1
+        expr: max by (cluster, node) (bosingak_clock_held) == 1
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: The clock is held in partition {{ $labels.partition }} of cluster {{ $labels.cluster }}
+          summary: The clock is held on node {{ $labels.node }} of cluster {{ $labels.cluster }}
           description: >-
             The clock of the leader jumped, and no majority confirms the new time. The partition ignores the jump, and
             rejects requests that have a delay with CLOCK_HELD.
@@ -332,15 +363,23 @@ groups:
   - name: bosingak-work
     rules:
       - alert: BosingakNoExecutor
-        expr: sum by (cluster, partition) (bosingak_waiting_triggers{cause="no_executor"}) > 0
+        # A busy worker does not poll, so only the partitions whose jobs it holds know of it.
+        # Nodes of release 0.4.0 report only the second gauge, which has no topic.
+        expr: >-
+          sum by (cluster, namespace, topic) (
+            bosingak_topic_no_executor_triggers
+            or on (cluster, node, partition) bosingak_waiting_triggers{cause="no_executor"}
+          ) > 0
+          unless on (cluster, namespace, topic) bosingak_topic_in_flight_triggers
         for: 1m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
-          summary: Work is due in cluster {{ $labels.cluster }} and has no executor
-          description: >-
-            In partition {{ $labels.partition }}, at least {{ $value }} triggers have fired on topics that no executor
-            subscribes to.
+          summary: >-
+            {{ with $labels.topic }}{{ $labels.namespace }}/{{ . }}{{ else }}A topic{{ end }}
+            has due work and no executor in cluster {{ $labels.cluster }}
+          description: "{{ $value }} triggers are waiting until an executor connects."
           runbook_url: docs/runbooks/BosingakNoExecutor.md
 
       - alert: BosingakExecutorMissing
@@ -351,6 +390,7 @@ groups:
             max by (cluster, namespace, topic, partition) (bosingak_unserved_triggers)
           ) > 0
         for: 10m
+        keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
@@ -467,6 +507,17 @@ groups:
             {{ printf "%.2f" $value }} commands per second are rejected with OVERLOADED, because the queue for the log
             is full. Clients retry later.
           runbook_url: docs/runbooks/BosingakOverloaded.md
+
+      - alert: BosingakGiftsNeedAttention
+        expr: sum by (cluster, namespace) (bosingak_gifts_attention) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Gifts of {{ $labels.namespace }} need manual review in cluster {{ $labels.cluster }}
+          description: >-
+            {{ printf "%.0f" $value }} gifts have a problem that cannot be resolved automatically.
+          runbook_url: docs/runbooks/BosingakGiftsNeedAttention.md
 
       - alert: BosingakOrdersNeedAttention
         expr: sum by (cluster, namespace) (bosingak_orders_attention) > 0

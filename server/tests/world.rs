@@ -22,7 +22,7 @@ use scheduler::time::Timestamp;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::support::{One, Work, outcome, within};
+use crate::support::{One, Work, outcome, until, within};
 
 /// 2027-02-13T12:00:00+09:00, twelve hours before the midnight at which the test gifts are sent.
 pub const NOON_BEFORE: u64 = 1_802_487_600_000;
@@ -116,6 +116,16 @@ impl World {
         }
     }
 
+    /// Waits until the status has one alarm about manual review for each of these beginnings, and no other.
+    pub async fn until_review_alarms(&self, expected: &[&str]) {
+        until(async || {
+            let status = self.one.admin().status(admin::StatusRequest {}).await.ok()?.into_inner();
+            let is_raised = |start: &&str| status.review_alarms.iter().any(|alarm| alarm.starts_with(start));
+            (status.review_alarms.len() == expected.len() && expected.iter().all(is_raised)).then_some(())
+        })
+        .await;
+    }
+
     pub fn gifts(&self) -> GiftServiceClient<Channel> {
         GiftServiceClient::new(self.one.channel.clone())
     }
@@ -148,13 +158,13 @@ impl World {
 
     /// Waits until a gift reaches a state, without advancing the clock.
     pub async fn until_state(&self, id: &str, state: gift::GiftState) -> gift::Gift {
-        crate::support::until(async || Some(self.get(id).await).filter(|gift| gift.state() == state)).await
+        until(async || Some(self.get(id).await).filter(|gift| gift.state() == state)).await
     }
 
     pub async fn reconciled(&self) -> payment::Balance {
         let now = self.advance(0).await;
         // An idle partition advances its watermark only with its next canary.
-        let answer = crate::support::until(async || {
+        let answer = until(async || {
             self.advance(10).await;
             let mut payments = PaymentServiceClient::new(self.one.channel.clone());
             let answer = within(payments.reconcile(payment::ReconcileRequest::default())).await.expect("reconciled");
@@ -326,7 +336,10 @@ async fn done(
             let gift::SendWork { gift, provider_id, .. } = Message::decode(payload).expect("work");
             let is_lost = script.lock().undelivered.contains(&provider_id);
             let kind = if is_lost { gift::send_found::Kind::NotSent } else { gift::send_found::Kind::Sent };
-            Ok(Some(any("bosingak.gift.v1.SendFound", &gift::SendFound { gift, kind: kind.into(), provider_id })))
+            Ok(Some(any(
+                "bosingak.gift.v1.SendFound",
+                &gift::SendFound { gift, kind: kind.into(), provider_id, account: false },
+            )))
         }
         _ => {
             let mut notice = notification::Notice::decode(payload).expect("news");

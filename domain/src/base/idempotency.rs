@@ -35,6 +35,7 @@ pub(crate) enum RequestKind {
     ResendGift = 30,
     RefundGift = 31,
     CorrectGift = 32,
+    ReturnGift = 33,
     ReissueVoucher = 50,
 }
 
@@ -91,6 +92,18 @@ impl Request {
             Some(_) => Err(Refusal::invalid("request_id", "a new one: this one was used with other content").into()),
             None => Ok(decided(listed, self.asked, &self.id)?),
         }
+    }
+
+    /// Returns the time at which this very request was applied. Unlike [`Self::decided`], it ignores other content.
+    pub fn applied_at(&self, cx: &Context, subject: &str) -> Result<Option<u64>, DomainError> {
+        let row = cx.get::<Remembered>("request", &keys::request(cx.namespace(), subject, &self.id))?;
+        Ok(row.filter(|row| row.digest == self.digest).map(|row| row.time))
+    }
+
+    /// Returns whether any request has used its id.
+    pub fn is_id_known(&self, cx: &Context, subject: &str, listed: &[Bytes]) -> Result<bool, DomainError> {
+        let is_listed = listed.iter().filter_map(read).any(|(_, id, _)| id == self.id);
+        Ok(is_listed || cx.raw(&keys::request(cx.namespace(), subject, &self.id))?.is_some())
     }
 
     /// Records that the current entry applies the request.

@@ -6,6 +6,7 @@ use scheduler::command::LocalTime;
 use crate::notification::Channel;
 use crate::payment::Ask;
 use crate::product::Product;
+use crate::redemption::ShopKey;
 
 use super::{Attempt, Draw, Gift, Party, Secret};
 
@@ -203,7 +204,7 @@ pub struct SendUnknown {
     pub turn: u32,
 }
 
-/// Reports what a provider or an operator found out about a gift's message.
+/// Reports what a provider, an executor or an operator found out about a gift's message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ResolveSend {
     #[prost(string, tag = "1")]
@@ -216,6 +217,12 @@ pub struct ResolveSend {
     /// The source of the report: `provider`, or an operator's name.
     #[prost(string, tag = "4")]
     pub by: String,
+    /// For an executor's report on its own e-mail, the nonce of its turn; otherwise 0. Ignored below feature level 5.
+    #[prost(fixed64, tag = "5")]
+    pub nonce: u64,
+    /// True if the account or the provider is why a message was not delivered. Ignored below feature level 5.
+    #[prost(bool, tag = "6")]
+    pub account: bool,
 }
 
 /// The result of checking a message that may have been sent.
@@ -272,6 +279,9 @@ pub struct Redeem {
     /// The shop's authenticated terminal, or empty.
     #[prost(string, tag = "4")]
     pub terminal: String,
+    /// Present if the caller has a shop key. Used from feature level 5 on.
+    #[prost(message, optional, tag = "5")]
+    pub shop_key: Option<ShopKey>,
 }
 
 /// Reminds the recipient that the gift will expire.

@@ -1,7 +1,7 @@
 //! Gifts: reserved and paid, sent at a chosen time, accepted, and then used or refunded.
 //!
 //! A gift, its payment and its triggers are in the partition of the gift's id. A command whose preconditions do not
-//! hold is rejected and changes nothing. [`State::next`] lists all transitions.
+//! hold is rejected and changes nothing. [`State::next`] lists all transitions except that of a [`Return`].
 
 pub mod prepared;
 
@@ -17,6 +17,7 @@ mod payments;
 mod personal_data;
 mod receive;
 mod record;
+mod redeem;
 mod reserve;
 mod restored;
 mod sending;
@@ -49,8 +50,10 @@ pub use personal_data::retention::{
     DELETE_GIFTS_MAX, Delete, FirstLinks, KEEP_DAYS, OldGift, first_links, retention, retentions,
 };
 pub use personal_data::scrub::{ERASED_NAME_EN, ERASED_NAME_KO};
-pub(crate) use receive::{accept, redeem, transfer};
-pub use record::{Attempt, Draw, Event, Gift, Restored, Sending};
+pub(crate) use receive::{accept, transfer};
+pub use record::{Attempt, Draw, Event, Gift, Redemption, Restored, Sending};
+pub(crate) use redeem::redeem;
+pub use redeem::{Return, ReturnAnswer, Returns};
 pub(crate) use reserve::reserve;
 pub(crate) use restored::{mark_key_lost, mark_restored, record_use};
 pub use sending::channels::NextChannel;

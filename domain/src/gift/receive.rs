@@ -1,4 +1,4 @@
-//! Accepts, transfers and redeems gifts.
+//! Accepts and transfers gifts.
 
 use scheduler::domain::DomainError;
 use scheduler::planted::{self, Bug};
@@ -8,16 +8,11 @@ use crate::base::context::Context;
 use crate::base::idempotency::{Request, RequestKind};
 use crate::base::keys;
 use crate::base::refusal::Refusal;
-use crate::base::triggers;
 use crate::notification::News;
-use crate::product::CodeForm;
 
 use super::personal_data::scrub;
-use super::sending::{arrival, undelivered};
-use super::{
-    Accept, Draw, Gift, Party, Redeem, State, Transfer, add_event, change_state, find_by, notify, save,
-    settle_attention, validate,
-};
+use super::sending::{arrival, evidence, undelivered};
+use super::{Accept, Draw, Gift, Party, State, Transfer, add_event, change_state, find_by, notify, save, validate};
 
 pub(crate) fn accept(cx: &mut Context, command: Accept) -> Result<Answered<Gift>, DomainError> {
     let mut gift = held(cx, &command.link, State::Accepted)?;
@@ -94,34 +89,13 @@ pub(super) fn hand_over(cx: &mut Context, gift: &mut Gift, to: Party, draw: Opti
     Ok(())
 }
 
-pub(crate) fn redeem(cx: &mut Context, command: Redeem) -> Result<Answered<Gift>, DomainError> {
-    let mut gift = find_by(cx, &keys::code(cx.namespace(), &command.code), "code")?;
-    // This is a second line of defence: the server requires a terminal before it looks such a code up.
-    if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
-        return Err(Refusal::not_authenticated().into());
-    }
-    let request = Request::new(RequestKind::Redeem, &command.request, &command);
-    if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
-        return Ok(first.again(gift));
-    }
-    in_time(cx, &gift, State::Used)?;
-    change_state(cx, &mut gift, State::Used, "used")?;
-    request.remember(cx, &gift.id, &mut gift.requests)?;
-    gift.shop = cx.truncate(command.shop, 64);
-    // A used gift has no reminders and does not expire.
-    let clock = std::mem::take(&mut gift.clock_trigger);
-    triggers::drop_quietly(cx, &clock)?;
-    settle_attention(cx, &mut gift)?;
-    save(cx, &mut gift)?;
-    Ok(Answered::now(gift))
-}
-
-/// Returns the gift of a link. Rejects the link of an earlier holder.
+/// Returns the gift of a link that its holder uses. Rejects the link of an earlier holder.
 fn held(cx: &mut Context, link: &[u8], wanted: State) -> Result<Gift, DomainError> {
-    let gift = find_by(cx, &keys::link(cx.namespace(), link), "link")?;
+    let mut gift = find_by(cx, &keys::link(cx.namespace(), link), "link")?;
     if !gift.is_current_link(link) {
         return Err(Refusal { wanted: wanted.into(), ..Refusal::stale("link") }.into());
     }
+    evidence::link_used(cx, &mut gift)?;
     Ok(gift)
 }
 

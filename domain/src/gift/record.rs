@@ -79,6 +79,10 @@ pub struct Sending {
     /// True if that request has a nonce, and its turn was resumed.
     #[prost(bool, tag = "9")]
     pub was_resumed: bool,
+    /// If the newest turn was resumed, the nonce of the turn that began the attempt; 0: unknown. Stored from feature
+    /// level 5 on.
+    #[prost(fixed64, tag = "10")]
+    pub first_nonce: u64,
 }
 
 /// An entry in a gift's history.
@@ -117,6 +121,20 @@ pub struct Restored {
     /// The value of [`Gift::holder`] after a lost link was replaced; 0: none was.
     #[prost(uint32, tag = "5")]
     pub renewed_holder: u32,
+}
+
+/// The data that a return of a gift needs.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct Redemption {
+    /// The request id of the redemption that is in effect, or empty.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub request: Bytes,
+    /// The shop key that made the newest redemption, or empty.
+    #[prost(string, tag = "2")]
+    pub key_id: String,
+    /// The time of the newest return; 0: there was none.
+    #[prost(uint64, tag = "3")]
+    pub returned_at: u64,
 }
 
 /// A gift.
@@ -231,6 +249,9 @@ pub struct Gift {
     /// Present if a restore has marked the gift. Stored from feature level 4 on.
     #[prost(message, optional, boxed, tag = "60")]
     pub restored: Option<Box<Restored>>,
+    /// Present if the gift was redeemed or returned at feature level 5 or later.
+    #[prost(message, optional, boxed, tag = "70")]
+    pub redemption: Option<Box<Redemption>>,
 }
 
 impl Gift {
@@ -269,7 +290,7 @@ impl Gift {
         now.as_millis() < self.expires_at
     }
 
-    /// Returns whether the gift is final. A FAILED gift that was paid is not final until it is refunded.
+    /// Returns whether the gift is final, unless a shop returns it. A FAILED gift that was paid must be refunded first.
     pub fn has_ended(&self) -> bool {
         matches!(self.state(), State::Used | State::Refunded) || self.state() == State::Failed && self.unpaid
     }

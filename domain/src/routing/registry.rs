@@ -45,6 +45,7 @@ businesses!(
     gift::Cleanup,
     gift::prepared::Preparation,
     gift::Support,
+    gift::Returns,
     shifts::Shifts
 );
 

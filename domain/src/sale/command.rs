@@ -9,6 +9,7 @@ use super::record::{Counts, Item, Sale};
 use super::waiting_line::line_record::{Line, Place};
 use crate::base::secret::Secret;
 use crate::payment::Ask;
+use crate::redemption::ShopKey;
 
 /// One command. If `kind` is `None` after decoding, this build does not know the kind.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -293,17 +294,6 @@ pub struct ReturnVoucher {
     /// The number of the use, instead of `request`; 0: none.
     #[prost(uint32, tag = "4")]
     pub number: u32,
-}
-
-/// An API key of the role `shop`.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct ShopKey {
-    /// The id of the key.
-    #[prost(string, tag = "1")]
-    pub id: String,
-    /// The shop that the key is bound to; empty: none.
-    #[prost(string, tag = "2")]
-    pub shop: String,
 }
 
 /// Approves or rejects an order.

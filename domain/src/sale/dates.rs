@@ -2,22 +2,27 @@
 //!
 //! One command cannot rewrite all orders of an item. So the item remembers its former dates, and each order takes its
 //! dates from the item when it is read. From feature level 4 on, it keeps the best that it has ever had.
+//!
+//! From feature level 5 on, new dates are provisional for an hour. If they are replaced in that time, they count as a
+//! mistake, and only the orders that were placed under them keep them.
 
 use scheduler::domain::DomainError;
-use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
+use scheduler::time::{Delay, Timestamp};
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
 use super::command::Stocked;
-use super::ordering::order_record::Order;
+use super::ordering::order_record::{Order, OrderState};
 use super::record::Item;
 use crate::base::context::Context;
 use crate::base::event::{self, Event};
-use crate::base::subject;
 use crate::base::triggers::Purpose;
+use crate::base::{keys, subject};
 use crate::ledger::Day;
 
 /// The most former dates of an item. Beyond it the oldest two are merged, in favour of their buyers.
 const FORMER_MAX: usize = 16;
+/// The time for which new dates must stand before earlier orders keep them.
+const PROVISIONAL_FOR: Delay = Delay::from_secs(3_600);
 
 /// The dates that an item had before a change.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -37,6 +42,12 @@ pub struct FormerDates {
     /// As in [`Item`].
     #[prost(uint32, tag = "5")]
     pub valid_days: u32,
+    /// The time at which they were replaced; 0: before feature level 5.
+    #[prost(uint64, tag = "6")]
+    pub replaced_at: u64,
+    /// If they were a mistake, the number of the newest order that was placed before it. Otherwise 0.
+    #[prost(uint64, tag = "7")]
+    pub last_excluded_order: u64,
 }
 
 impl FormerDates {
@@ -57,12 +68,22 @@ impl Item {
 
     /// Returns the latest expiry that any of its dates since an order give a voucher that is issued at this time.
     pub(super) fn best_expiry(&self, order: &Order, issued: Timestamp) -> u64 {
-        let former = self.former_dates_of(order).iter().map(|former| former.voucher_ends(issued));
+        let former = self.former_dates_of(order).map(|former| former.voucher_ends(issued));
         former.fold(self.voucher_ends(issued), u64::max)
     }
 
-    fn former_dates_of(&self, order: &Order) -> &[FormerDates] {
-        &self.former_dates[self.former_dates.partition_point(|former| former.last_order < order.number)..]
+    fn former_dates_of(&self, order: &Order) -> impl Iterator<Item = &FormerDates> {
+        let covers =
+            |former: &&FormerDates| (former.last_excluded_order + 1..=former.last_order).contains(&order.number);
+        self.former_dates.iter().filter(covers)
+    }
+
+    /// Returns the number of the newest order for which the current dates are still provisional; 0: there is none.
+    fn last_provisional_order(&self, now: Timestamp) -> u64 {
+        let is_recent = |former: &&FormerDates| {
+            former.replaced_at != 0 && now < Timestamp::from_millis(former.replaced_at).after(PROVISIONAL_FOR)
+        };
+        self.former_dates.last().filter(is_recent).map_or(0, |former| former.last_order)
     }
 }
 
@@ -81,13 +102,17 @@ pub(super) fn remember(cx: &Context, old: Option<&Stocked>, new: &mut Item, vers
     if cx.level() < LEVEL_0_4 || !differ || affected == 0 {
         return;
     }
+    let last_excluded_order = old.last_provisional_order(cx.now());
     let former = &mut new.former_dates;
+    // A mistake under which nothing was ordered must not be merged into other dates.
+    former.retain(|dates| dates.last_excluded_order < dates.last_order);
     if former.len() >= FORMER_MAX {
         let oldest = former.remove(0);
         let next = &mut former[0];
         next.starts_at = next.starts_at.max(oldest.starts_at);
         next.ends_at = next.ends_at.max(oldest.ends_at);
         next.valid_days = next.valid_days.max(oldest.valid_days);
+        next.last_excluded_order = next.last_excluded_order.min(oldest.last_excluded_order);
     }
     former.push(FormerDates {
         version,
@@ -95,6 +120,8 @@ pub(super) fn remember(cx: &Context, old: Option<&Stocked>, new: &mut Item, vers
         starts_at: old.starts_at,
         ends_at: old.voucher_ends(Timestamp::MIN),
         valid_days: old.valid_days,
+        replaced_at: if cx.level() >= LEVEL_0_5 { cx.now().as_millis() } else { 0 },
+        last_excluded_order,
     });
 }
 
@@ -126,15 +153,14 @@ pub(super) fn follow(item: &Item, order: &mut Order) {
 /// Returns the latest start that a stored order has had, which is the time until which it could be cancelled. It
 /// is 0 if the order has never had a start.
 fn latest_start(item: &Item, order: &Order, issued: Timestamp) -> u64 {
-    let former = item.former_dates_of(order);
     let (started, has_steps) =
         order.terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.steps.is_empty()));
-    let latest = former.iter().map(|former| former.starts_at).fold(started, u64::max);
+    let latest = item.former_dates_of(order).map(|former| former.starts_at).fold(started, u64::max);
     if started != 0 || has_steps || latest == 0 && item.starts_at == 0 {
         return latest;
     }
     // A voucher that was bought without a start could be cancelled until it expired.
-    let undated = former.iter().take_while(|former| former.starts_at == 0);
+    let undated = item.former_dates_of(order).take_while(|former| former.starts_at == 0);
     let stored = order.vouchers.first().map_or(0, |voucher| voucher.expires_at);
     undated.map(|former| former.voucher_ends(issued).max(stored)).fold(latest, u64::max)
 }
@@ -144,6 +170,25 @@ pub(super) fn prepare_to_store(cx: &Context, order: &mut Order) {
     if let Some(terms) = order.terms.as_mut().filter(|_| cx.level() < LEVEL_0_4) {
         terms.latest_start = 0;
     }
+}
+
+/// Returns the row to store for a changed order, if [`follow`] has given it provisional dates. Stored dates would
+/// outlast their correction.
+pub(super) fn without_provisional(cx: &Context, item: &Item, order: &Order) -> Result<Option<Order>, DomainError> {
+    if !item.dates_changed || order.number > item.last_provisional_order(cx.now()) {
+        return Ok(None);
+    }
+    let stored: Order = cx.get("order", &keys::order(cx.namespace(), &order.sale, &order.id))?.unwrap_or_default();
+    let mut row = Order { terms: stored.terms.clone(), ..order.clone() };
+    for (unit, voucher) in row.vouchers.iter_mut().enumerate() {
+        let firm_expiry = if stored.state() == OrderState::Pending {
+            item.former_dates_of(order).map(|former| former.voucher_ends(cx.now())).max()
+        } else {
+            stored.vouchers.get(unit).map(|stored| stored.expires_at)
+        };
+        voucher.expires_at = firm_expiry.unwrap_or(0).max(voucher.extended_until);
+    }
+    Ok(Some(row))
 }
 
 /// The payload of `item.dates_changed`. Do not reorder the fields: all replicas must write the same bytes.

@@ -23,10 +23,11 @@ mod validate;
 mod vouchers;
 mod waiting_line;
 
+pub use crate::redemption::ShopKey;
 pub use availability::Availability;
 pub use command::{
     Answer, CancelOrder, CloseSale, Command, DecideOrder, EndOffers, EndOrder, ExtendVoucher, Housekeeping, Kind, Move,
-    MoveInLine, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReissueVoucher, ReturnVoucher, ShopKey, Stocked,
+    MoveInLine, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReissueVoucher, ReturnVoucher, Stocked,
     UseVoucher,
 };
 pub use dates::FormerDates;
@@ -43,8 +44,7 @@ pub use ordering::tally::{Tally, TallyOfItem};
 pub use ordering::transition::watched;
 pub use ordering::withdrawal::withdrawal;
 pub use read::{
-    Voucher as FoundVoucher, attention, count_attention, everywhere, get, item, list, of_user, order, orders, stocked,
-    voucher,
+    Voucher as FoundVoucher, attention, everywhere, get, item, list, of_user, order, orders, stocked, voucher,
 };
 pub use record::{Counts, Item, Refused, Sale, State};
 pub use seating::seat_map::Block;

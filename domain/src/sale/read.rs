@@ -1,6 +1,5 @@
 //! Queries for sales, orders and vouchers.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use scheduler::store::{Read, StoreError};
@@ -95,17 +94,6 @@ pub fn orders(rows: &dyn Read, namespace: &str, sale: &str, after: &str, max: us
         from.push(0);
     }
     stored::scan(rows, "order", &from, &to, max)?.into_iter().map(|order| follow_show(rows, namespace, order)).collect()
-}
-
-/// Counts the orders that need manual review, by namespace. Stops at `max` in total.
-pub fn count_attention(rows: &dyn Read, max: usize) -> Result<BTreeMap<String, u64>, StoreError> {
-    let (mut counted, mut seen) = (BTreeMap::new(), 0);
-    rows.scan(&[keys::ORDER_ATTENTION], &[keys::ORDER_ATTENTION + 1], &mut |key, _| {
-        *counted.entry(keys::namespace_of(key)).or_default() += 1;
-        seen += 1;
-        if seen >= max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    })?;
-    Ok(counted)
 }
 
 /// Returns at most `max` orders that need manual review, by sale and id. They follow the order whose payment id is

@@ -86,6 +86,7 @@ fn gift() -> Gift {
         restored: None,
         resent_at: Vec::new(),
         arrived: false,
+        redemption: None,
     }
 }
 
@@ -138,8 +139,13 @@ fn keys_of_every_table(golden: &mut Golden) {
 fn commands_about_shops() -> [(&'static str, Kind); 7] {
     let (shop, terminal, number) = ("jongno".to_owned(), "till-1".to_owned(), 4_097);
     let (secret, code, request) = (Bytes::from(vec![3; 16]), Bytes::from(vec![2; 32]), request(7));
-    let redeem =
-        Redeem { code: code.clone(), request: request.clone(), shop: shop.clone(), terminal: terminal.clone() };
+    let redeem = Redeem {
+        code: code.clone(),
+        request: request.clone(),
+        shop: shop.clone(),
+        terminal: terminal.clone(),
+        shop_key: None,
+    };
     let add = AddTerminal {
         shop: shop.clone(),
         terminal: terminal.clone(),
@@ -230,11 +236,17 @@ fn commands_of_every_kind(golden: &mut Golden) {
         ("send-unknown-of-turn", Kind::SendUnknown(unknown(3))),
         (
             "resolve-send",
-            Kind::ResolveSend(ResolveSend { gift: id.clone(), found: 2, provider_id: "m".into(), by: "lee".into() }),
+            Kind::ResolveSend(ResolveSend {
+                gift: id.clone(),
+                found: 2,
+                provider_id: "m".into(),
+                by: "lee".into(),
+                ..Default::default()
+            }),
         ),
         ("accept", Kind::Accept(Accept { link: link.clone(), request: request.clone() })),
         ("transfer", Kind::Transfer(Transfer { link, request: request.clone(), to: party(), draw: Some(draw(4)) })),
-        ("redeem", Kind::Redeem(Redeem { code, request, shop: "shop-1".into(), terminal: String::new() })),
+        ("redeem", Kind::Redeem(Redeem { code, request, shop: "shop-1".into(), ..Redeem::default() })),
         ("remind", Kind::Remind(Remind { gift: id.clone(), number: 1 })),
         ("expire", Kind::Expire(Expire { gift: id.clone() })),
         ("told", Kind::Told(Told { gift: id, number: 4_097, channel: 2, provider_id: "m-1".into(), moot: true })),
@@ -351,6 +363,8 @@ fn golden_bytes_survive_a_round_trip() {
     message(&mut golden, "sending-numbered", Sending { round: 2, turns: 3, ..Sending::default() });
     let (nonce, channels) = (0x0102_0304_0506_0708, vec![1]);
     message(&mut golden, "sending-with-nonce", Sending { nonce, was_resumed: true, ..Sending::default() });
+    message(&mut golden, "sending-with-first-nonce", Sending { first_nonce: nonce, ..Sending::default() });
+    message(&mut golden, "resolve-send-with-nonce", ResolveSend { nonce, account: true, ..ResolveSend::default() });
     let begin = BeginSend { without_provider: channels.clone(), nonce, ..BeginSend::default() };
     message(&mut golden, "begin-send-with-nonce", begin);
     let begin = Begin { passed_over: channels.clone(), channel: 2, nonce, ..Begin::default() };

@@ -69,21 +69,28 @@ pub fn check(before: &MemoryStore, store: &MemoryStore, now: u64, commands: usiz
     shops(store, now);
 }
 
-/// Checks that every transition is one of [`State::next`], and that a command makes at most one, unless it records a
-/// use that a restore has lost.
+/// Checks that every transition is a return or one of [`State::next`], and that a command makes at most one, unless it
+/// records a use that a restore has lost, or accepts a gift in SEND_UNKNOWN.
 fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, commands: usize) {
     if commands > 1 {
         return;
     }
     for (id, gift) in after {
         let from = before.get(id).map_or(State::Unspecified, Gift::state);
-        // Recording a lost use catches up on the lost cluster's transitions, each with its event.
-        let last = gift.events.last().filter(|event| event.what.ends_with("was used before the restore"));
+        // These two catch up on the transitions that they prove, each with its event.
+        let proves_sending = from == State::SendUnknown && gift.state() == State::Accepted;
+        let last =
+            gift.events.last().filter(|event| proves_sending || event.what.ends_with("was used before the restore"));
         let caught_up = last.filter(|_| from != gift.state()).into_iter().flat_map(|last| {
             gift.events.iter().filter(move |event| event.log_index == last.log_index).map(|event| event.state())
         });
         let path: Vec<State> = [from].into_iter().chain(caught_up).chain([gift.state()]).collect();
-        assert!(path.windows(2).all(|step| step[0] == step[1] || step[0].leads_to(step[1])), "{id}: {path:?}");
+        let is_returned = path == [State::Used, State::Accepted]
+            && gift.events.last().is_some_and(|event| event.what == "its use was returned");
+        assert!(
+            is_returned || path.windows(2).all(|step| step[0] == step[1] || step[0].leads_to(step[1])),
+            "{id}: {path:?}"
+        );
         let version = before.get(id).map_or(0, |gift| gift.version);
         assert!(gift.version >= version, "{id}: version {version} → {}", gift.version);
         // Settling a prepared gift gives it its first timer.
@@ -111,14 +118,16 @@ fn events(earlier: &MemoryStore, store: &MemoryStore) {
     let live = live(store);
     for (id, gift) in after {
         let old = before.get(id).cloned().unwrap_or_default();
-        // A command that settles a prepared gift may make a second transition.
+        // A command that settles a prepared gift, or uses the link of one in SEND_UNKNOWN, may make two transitions.
         let mut new_states = gift.events.iter().skip(old.events.len()).map(|event| event.state());
-        let settles = old.state() == State::Reserved && new_states.any(|state| state == State::Sent);
+        let was_unsettled = matches!(old.state(), State::Reserved | State::SendUnknown);
+        let settles = was_unsettled && new_states.any(|state| state == State::Sent);
         let is_sent_alone = gift.state() == State::Sent && !gift.transferred;
         let name = match gift.state() {
             _ if gift.product().topic.is_empty() => None,
             _ if gift.transferred != old.transferred => Some("transferred"),
             State::PendingPayment | State::Sending => None,
+            State::Accepted if old.state() == State::Used => Some("returned"),
             state => (state != old.state()).then(|| state.name()),
         };
         let is_new = |view: &&TriggerView| {

@@ -283,7 +283,13 @@ fn a_code_of_digits_is_not_taken_without_a_terminal() {
     let (link, code) = (world.link("g1"), world.code("g1"));
     world.ask(Kind::Accept(Accept { link, request: Bytes::new() })).expect("accepted");
     let redeem = |terminal: &str| {
-        Kind::Redeem(Redeem { code: code.clone(), request: request(1), shop: "s".into(), terminal: terminal.into() })
+        Kind::Redeem(Redeem {
+            code: code.clone(),
+            request: request(1),
+            shop: "s".into(),
+            terminal: terminal.into(),
+            shop_key: None,
+        })
     };
     assert_eq!(world.ask(redeem("")).expect_err("no terminal").reason(), Reason::NotAuthenticated);
     assert_eq!(world.state("g1"), State::Accepted);

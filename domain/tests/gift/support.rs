@@ -26,7 +26,7 @@ pub fn resend(number: u8) -> SupportCommand {
     SupportCommand { gift: "g1".into(), request: request(number), expected_version: 0, kind, draw: None }
 }
 
-fn refund(number: u8) -> SupportCommand {
+pub fn refund(number: u8) -> SupportCommand {
     SupportCommand { kind: Some(SupportKind::Refund(())), ..resend(number) }
 }
 

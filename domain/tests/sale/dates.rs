@@ -4,11 +4,11 @@ use domain::keys;
 use domain::sale::{self, CancelOrder, Item, PlaceOrder, Sale};
 use domain::triggers::Purpose;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4};
 use serde_json::{Value, json};
 
 use crate::paid::{capture, product};
-use crate::refunds::{bought, cancel, march, some, ticket};
+use crate::refunds::{HOUR, bought, cancel, march, some, ticket};
 use crate::sweep::{pass, rows};
 use crate::world::*;
 
@@ -54,12 +54,60 @@ fn a_show_that_moves_later_and_back_keeps_the_later_terms() {
     let mut world = bought(on(31), 1);
     world.put(vec![on(60)]).expect("moved");
     buy(&mut world, "order-2", 1);
+    world.now += HOUR;
     world.put(vec![on(31)]).expect("moved back");
     buy(&mut world, "order-3", 1);
     for (id, expected, last_day) in
         [("order-1", [1_000, 700], 62), ("order-2", [1_000, 700], 62), ("order-3", [0, 0], 33)]
     {
         assert_eq!((refunds(&world, id, [50, 51]), expiry(&world, id)), (expected, march(last_day, 0, 0)), "{id}");
+    }
+}
+
+#[test]
+fn a_date_that_is_corrected_within_an_hour_stays_only_with_those_who_ordered_under_it() {
+    let mut world = bought(Item { stock: 9, ..on(31) }, 2);
+    buy(&mut world, "untouched", 1);
+    world.place(order("held-order", "lee")).expect("held");
+    world.put(vec![Item { stock: 9, ..on(396) }]).expect("mistyped");
+    // These two commands store their orders while the mistake stands.
+    cancel(&mut world, some(1, 1)).expect("cancelled");
+    capture(&mut world, "held-order");
+    buy(&mut world, "misled", 1);
+    assert_eq!(["order-1", "held-order"].map(|id| expiry(&world, id)), [march(398, 0, 0); 2]);
+    world.now += HOUR - 1;
+    world.put(vec![Item { stock: 9, ..on(31) }]).expect("corrected");
+    for id in ["order-1", "untouched", "held-order"] {
+        assert_eq!((refunds(&world, id, [21, 22, 32]), expiry(&world, id)), ([1_000, 700, 0], march(33, 0, 0)), "{id}");
+    }
+    assert_eq!((refunds(&world, "misled", [32]), expiry(&world, "misled")), ([1_000], march(398, 0, 0)));
+}
+
+#[test]
+fn any_number_of_mistakes_leaves_a_real_move_as_it_was() {
+    let mut world = bought(on(31), 1);
+    world.put(vec![on(40)]).expect("moved");
+    world.now += HOUR;
+    for day in (100..140).chain([35]) {
+        world.put(vec![on(day)]).expect("put");
+    }
+    assert_eq!(
+        (refunds(&world, "order-1", [30, 31, 40]), expiry(&world, "order-1")),
+        ([1_000, 700, 0], march(42, 0, 0))
+    );
+}
+
+#[test]
+fn a_date_that_was_set_before_level_5_stays_however_briefly_it_stood() {
+    for level_of_correction in [LEVEL_0_4, FEATURE_LEVEL] {
+        let mut world = World::at_level(LEVEL_0_4);
+        world.put(vec![on(31)]).expect("put");
+        world.now = OPENS;
+        buy(&mut world, "order-1", 1);
+        world.put(vec![on(396)]).expect("mistyped");
+        world.level = level_of_correction;
+        world.put(vec![on(31)]).expect("corrected");
+        assert_eq!(refunds(&world, "order-1", [32]), [1_000]);
     }
 }
 
@@ -133,6 +181,7 @@ fn many_changes_are_stored_in_bounded_space_and_cut_nothing() {
     let mut world = bought(on(31), 1);
     for day in (40..80).rev() {
         world.put(vec![on(day)]).expect("moved");
+        world.now += HOUR;
     }
     assert_eq!(world.stocked()[0].item.as_ref().expect("an item").former_dates.len(), 16);
     assert_eq!((refunds(&world, "order-1", [69, 70]), expiry(&world, "order-1")), ([1_000, 700], march(81, 0, 0)));

@@ -352,8 +352,18 @@ fn shows_and_history(golden: &mut Golden) {
     let terms = Some(Terms { cancel: cancel.clone(), ..Terms::default() });
     let of_show = Item { show, providers, approval_topic, approve_within: 2, cancel, dates_changed: true, ..item() };
     record(golden, "item-of-show", of_show);
-    let former = domain::sale::FormerDates { version: 1, last_order: 2, starts_at: 3, ends_at: 4, valid_days: 5 };
+    let former = domain::sale::FormerDates {
+        version: 1,
+        last_order: 2,
+        starts_at: 3,
+        ends_at: 4,
+        valid_days: 5,
+        ..Default::default()
+    };
     record(golden, "item-with-former-dates", Item { former_dates: vec![former], ..Item::default() });
+    let mistake = domain::sale::FormerDates { replaced_at: 1, last_excluded_order: 2, ..Default::default() };
+    message(golden, "former-dates-of-mistake", mistake);
+    message(golden, "tally-of-sold-out-sale", Tally { closed_as_sold_out: 1, ..Tally::default() });
     message(golden, "terms-with-latest-start", Terms { latest_start: 1, ..Terms::default() });
     record(golden, "counts-with-uses", Counts { rejected: 1, used: 2, spent_won: 3, ..counts() });
     record(golden, "seat-of-show", Seat { item: "i".into(), ..Seat::default() });

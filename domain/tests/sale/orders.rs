@@ -105,7 +105,7 @@ fn a_tally_counts_once() {
         let refused = vec![Refused { reason: "SOLD_OUT".into(), count }];
         let gone = TallyOfItem { item: "gone".into(), repeated: 9, refused: Vec::new() };
         let items = vec![TallyOfItem { item: "coupon".into(), repeated: 2, refused }, gone];
-        Kind::Tally(Tally { sale: "spring".into(), term, number, items, rejections: Vec::new() })
+        Kind::Tally(Tally { sale: "spring".into(), term, number, items, ..Tally::default() })
     };
     for (term, number, count, replayed) in [(3, 7, 5, false), (3, 7, 5, true), (3, 6, 5, true), (4, 1, 1, false)] {
         assert_eq!(world.ask(tally(term, number, count)).expect("told").replayed, replayed, "{term}, {number}");

@@ -10,7 +10,7 @@ use prost::Message;
 use crate::paid::{self, capture, product};
 use crate::world::*;
 
-const HOUR: u64 = 3_600_000;
+pub const HOUR: u64 = 3_600_000;
 
 /// Returns a timestamp in March 2027, Seoul time.
 pub fn march(day: u64, hour: u64, minute: u64) -> u64 {

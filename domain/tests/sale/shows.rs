@@ -6,7 +6,7 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 use crate::paid::{self, capture, product};
-use crate::refunds::{bought, cancel, ticket};
+use crate::refunds::{HOUR, bought, cancel, ticket};
 use crate::seats::{block, hall, wish};
 use crate::world::*;
 
@@ -171,6 +171,7 @@ fn tickets_follow_every_change_of_their_dates() {
     for valid_until in [CLOSES + 60 * DAY, CLOSES + 30 * DAY] {
         world.put(vec![Item { valid_until, ..first.clone() }]).expect("changed");
         assert_eq!(world.order("order-1").vouchers[0].expires_at, CLOSES + 60 * DAY, "it never shrinks");
+        world.now += HOUR;
     }
     let postponed = Item { starts_at: 0, refund_steps: Vec::new(), valid_until: CLOSES + 90 * DAY, ..first.clone() };
     world.put(vec![postponed.clone()]).expect("postponed without a date");

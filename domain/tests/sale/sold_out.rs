@@ -8,7 +8,7 @@ use domain::triggers::Purpose;
 use golden::Golden;
 use prost::Message;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_3;
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5};
 use serde_json::{Value, json};
 
 use crate::paid::{cancel, capture, product};
@@ -120,7 +120,7 @@ fn tally(number: u64, refused: &[(&str, u64)], listed: usize) -> Tally {
     let [order, item, user, reason] = ["order-7", "coupon", "lee", "SOLD_OUT"].map(String::from);
     let rejections = vec![Rejection { order, item, user, units: 1, reason, at: OPENS }; listed];
     let items = vec![TallyOfItem { item: "coupon".into(), repeated: 5, refused }];
-    Tally { sale: "spring".into(), term: 1, number, items, rejections }
+    Tally { sale: "spring".into(), term: 1, number, items, rejections, closed_as_sold_out: 0 }
 }
 
 #[test]
@@ -156,6 +156,16 @@ fn a_tally_announces_its_rejections_once() {
     golden.bytes("place", &Place { rejoins: 1, ..Place::default() }.encode_to_vec());
     golden.bytes("sale-sold-out", &Sale { sold_out_at: 1, ..Sale::default() }.encode_to_vec());
     golden.done();
+}
+
+#[test]
+fn a_sale_that_closed_as_sold_out_announces_its_rejections_from_level_5_on() {
+    for (level, events) in [(LEVEL_0_4, 0), (LEVEL_0_5, 1)] {
+        let mut world = World::at_level(level);
+        world.put_sale(Sale { rejection_topic: "missed".into(), ..spring() }, coupon(0)).expect("put");
+        world.ask(Kind::Tally(Tally { closed_as_sold_out: 1, ..tally(1, &[("CLOSED", 1)], 1) })).expect("counted");
+        assert_eq!(world.due(Purpose::Event).len(), events);
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `notify.*`: sends notifications to customers and operators.
 
 mod failures;
+mod terms;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,10 +11,11 @@ use client::Client;
 use futures::future::join_all;
 use proto::gift::v1::{Channel, GetLinkRequest};
 use proto::notification::v1::{Notice, Told};
+use tokio::time::Instant;
 
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::message::{FindOutcome, Language, Link, Message, SendOutcome, THROTTLED};
+use crate::providers::message::{FindOutcome, Language, Link, Message, Search, SendOutcome, THROTTLED};
 
 use super::bulkhead::Bulkhead;
 use super::interruption::Stage;
@@ -22,6 +24,7 @@ use super::recipient;
 use super::report::{self, Report};
 use super::texts::{self, Facts, Subject, Templates};
 use failures::Failures;
+use terms::Terms;
 
 /// The number of notifications of one topic that may fall back to one channel at a time. The rest of the topic's pool
 /// stays free, even if that channel's provider hangs.
@@ -52,6 +55,7 @@ pub struct Notify {
     operators: Language,
     settle: Duration,
     fallbacks: Arc<BTreeMap<Channel, Bulkhead>>,
+    terms: Arc<Terms>,
 }
 
 /// A channel that can carry a notification.
@@ -81,7 +85,15 @@ impl Notify {
         settle: Duration,
     ) -> Self {
         let fallbacks = [Channel::Kakao, Channel::Sms, Channel::Email].map(|one| (one, Bulkhead::new(FALLBACKS_MAX)));
-        Notify { client, messengers, templates, operators, settle, fallbacks: Arc::new(fallbacks.into()) }
+        Notify {
+            client,
+            messengers,
+            templates,
+            operators,
+            settle,
+            fallbacks: Arc::new(fallbacks.into()),
+            terms: Arc::default(),
+        }
     }
 
     async fn notify(self, delivery: Delivery) -> Result<Outcome, Outcome> {
@@ -168,6 +180,7 @@ impl Notify {
         } else {
             texts::words(subject, &facts, language, channel)
         };
+        let words = words.with_seller(delivery.seller_name(), channel);
         let has_link = !link.is_empty();
         let message = Message {
             to,
@@ -189,6 +202,7 @@ impl Notify {
         routes: &[Route<'_>],
         failures: &mut Failures,
     ) -> Step {
+        let listed_at = self.terms.observe(delivery) + self.settle;
         let mut must_search = !delivery.has_no_earlier_effect();
         // A provider that deduplicates is not searched, so its key protects only as long as the channel stays the same.
         let relies_on_keys = routes.iter().any(|route| route.provider.remembers(delivery.fired()));
@@ -205,7 +219,7 @@ impl Notify {
                 None => None,
             };
             if route.is_at_most_once() && std::mem::take(&mut must_search) {
-                match self.search(delivery, routes, failures).await {
+                match self.search(delivery, routes, listed_at, failures).await {
                     Step::Next => {}
                     step => return step,
                 }
@@ -221,16 +235,16 @@ impl Notify {
         Step::Next
     }
 
-    /// Searches the at-most-once channels for a message of an earlier delivery. That may have ended a moment ago, so
-    /// the search waits until its message would be listed.
-    async fn search(&self, delivery: &Delivery, routes: &[Route<'_>], failures: &mut Failures) -> Step {
+    /// Searches the at-most-once channels for a message of an earlier delivery, which would be listed by `as_of`.
+    async fn search(&self, delivery: &Delivery, routes: &[Route<'_>], as_of: Instant, failures: &mut Failures) -> Step {
         let searched: Vec<&Route<'_>> = routes
             .iter()
             .filter(|route| route.is_at_most_once() && !route.provider.remembers(delivery.fired()))
             .collect();
         let mut searches = Vec::new();
         for Route { provider, message, .. } in &searched {
-            searches.push(provider.query_settled(&message.idempotency_key, &message.to, delivery.due(), self.settle));
+            let search = Search::new(std::slice::from_ref(&message.idempotency_key), &message.to, delivery.due());
+            searches.push(provider.search(Search { as_of, listing_delay: self.settle, ..search }));
         }
         let results = join_all(searches).await;
         if results.len() == routes.len() && results.iter().all(|found| *found == FindOutcome::NotFound) {

@@ -53,7 +53,7 @@ mod results;
 mod search;
 mod sms;
 mod status;
-mod text;
+pub(crate) mod text;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -4,6 +4,7 @@
 //! leaders, the warnings about connections, and the summary.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use proto::v1::{LeadersResponse, OutcomeVerdict, SnoozeCause, WorkResponse, delivery_outcome, work_response};
@@ -42,6 +43,8 @@ pub(super) struct Driver {
     trouble: Monitor,
     /// The partitions whose leader has sent a welcome.
     reached: BTreeSet<u32>,
+    /// The name in the latest welcome that had one.
+    seller_name: Arc<str>,
     epoch_warned_at: Option<Instant>,
     name_warned_at: Option<Instant>,
     is_interrupted: bool,
@@ -107,6 +110,7 @@ impl Driver {
             log: JobLog::default(),
             observers,
             trouble: Monitor::default(),
+            seller_name: Arc::default(),
             reached: BTreeSet::new(),
             epoch_warned_at: None,
             name_warned_at: None,
@@ -123,9 +127,12 @@ impl Driver {
                     Event::Closed { stream, .. } => self.connections.close(pool, *stream),
                     Event::Message {
                         stream,
-                        message: WorkResponse { message: Some(work_response::Message::Welcome(_)) },
+                        message: WorkResponse { message: Some(work_response::Message::Welcome(welcome)) },
                     } => {
                         self.reached.extend(self.connections.partition_of(pool, *stream));
+                        if let Some(name) = &welcome.seller_name {
+                            self.seller_name = name.as_str().into();
+                        }
                     }
                     Event::Message {
                         stream,
@@ -301,7 +308,11 @@ impl Driver {
             Action::Start { work, delivery, deadline } => {
                 self.summary.started += 1;
                 let deadline = self.started + deadline.min(DEADLINE_MAX);
-                self.jobs.start(pool, work, Delivery::new(delivery, deadline));
+                self.jobs.start(
+                    pool,
+                    work,
+                    Delivery::new(delivery, deadline).with_seller_name(self.seller_name.clone()),
+                );
             }
             Action::Abort { work } => {
                 self.summary.aborted += u64::from(!self.is_interrupted);

@@ -278,7 +278,7 @@ async fn a_recipient_without_kakaotalk_gets_one_text_message() {
             let received = world.inbox(PHONE);
             assert_eq!((received.len(), received[texts - 1].channel), (texts, "sms"), "{gift}");
             let text = &received[texts - 1].body;
-            assert!(text.starts_with("[보신각] 박선물님의 선물") && text.contains(&format!("/g/{gift}")), "{text}");
+            assert!(text.starts_with("박선물님의 선물") && text.contains(&format!("/g/{gift}")), "{text}");
         }
     }
 }

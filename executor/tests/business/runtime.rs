@@ -17,7 +17,7 @@ use prost::Message;
 use proto::gift::v1::{Channel, Party};
 use proto::notification::v1::{News, Notice};
 use proto::payment::v1::{PayWork, PaymentOutcome, payment_outcome::Kind};
-use proto::v1::{Deliveries, Delivery, FencingToken, delivery_outcome, work_request, work_response};
+use proto::v1::{Deliveries, Delivery, FencingToken, Welcome, delivery_outcome, work_request, work_response};
 
 use crate::world::{EMAIL, LONG_TIMEOUT_MS, PHONE, World, correspondent, delivery, person, send_work, until};
 use fake::Net;
@@ -137,6 +137,37 @@ async fn gifts_whose_leases_have_expired_do_not_run_alone() {
     running.abort();
 }
 
+#[tokio::test]
+async fn gifts_and_notifications_have_the_sellers_name_from_the_welcome() {
+    let world = World::open().await;
+    let recipient = correspondent();
+    world.cluster.add("g", recipient.clone());
+    let channels = vec![Channel::Email.into()];
+    let notice =
+        Notice { gift: "g".into(), news: News::Sent.into(), to: Some(recipient), channels, ..Notice::default() };
+    let jobs = [delivery("gift.send", &send_work("g", 1), 1), delivery("notify.email", &notice, 1)];
+    for (index, job) in jobs.into_iter().enumerate() {
+        let mut net = Net::with_one_leader();
+        let builder = world.services.register(Executor::builder(net.client(&["a:1"])), [job.topic()]);
+        let running = tokio::spawn(builder.build().expect("settings").run(std::future::pending()));
+        let session = net.session().await;
+        session
+            .send(work_response::Message::Welcome(Welcome {
+                seller_name: Some("달빛".into()), ..Welcome::default()
+            }));
+        let leased = Delivery {
+            token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
+            lease: Some(prost_types::Duration { seconds: 600, nanos: 0 }),
+            ..job.as_proto().clone()
+        };
+        session.send(work_response::Message::Deliveries(Deliveries { deliveries: vec![leased] }));
+        world.until_received(EMAIL, index + 1).await;
+        let title = world.inbox(EMAIL)[index].title.clone().expect("a subject");
+        assert!(title.starts_with("[달빛] "), "{title}");
+        running.abort();
+    }
+}
+
 /// Runs an executor with these deliveries of one topic, and interrupts it when `ready` returns. Drops the result of
 /// `ready` after that. Returns the results that it reports.
 async fn interrupt<T>(
@@ -176,7 +207,7 @@ async fn interrupt<T>(
     results.collect()
 }
 
-/// The test interrupts 20 gifts: 4 during sending, 12 while they wait for an SMTP connection, and 4 before they start.
+/// The test interrupts 20 gifts: 4 during sending, and 16 that wait for an SMTP connection without a turn.
 #[tokio::test]
 async fn an_interruption_leaves_only_the_mails_in_doubt_that_the_relay_has_received() {
     let world = World::open().await;
@@ -187,9 +218,9 @@ async fn an_interruption_leaves_only_the_mails_in_doubt_that_the_relay_has_recei
     let received = || gifts.iter().filter(|gift| !world.inbox(&email(gift)).is_empty()).collect::<Vec<_>>();
     let begun = || gifts.iter().filter(|gift| world.cluster.gift(gift).begun.is_some()).collect::<Vec<_>>();
     let deliveries = gifts.iter().map(|gift| delivery("gift.send", &send_work(gift, 1), 1)).collect();
-    let ready = until("all slots are taken", || received().len() == 4 && begun().len() == 16);
+    let ready = until("all slots are taken", || received().len() == 4);
     let results = interrupt(&world, deliveries, ready).await;
-    results.iter().for_each(|result| world.cluster.apply(result));
+    assert_eq!(results, []);
     assert_eq!((begun(), received().len()), (received(), 4));
 }
 

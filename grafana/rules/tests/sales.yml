@@ -24,6 +24,23 @@ tests:
               summary: 'Orders of shop need manual review in cluster c'
               description: '2 orders have a payment or a refund that cannot be resolved automatically.'
               runbook_url: 'docs/runbooks/BosingakOrdersNeedAttention.md'
+  - name: 'gifts on two nodes need manual review'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_gifts_attention{cluster="c", node="1", namespace="shop"}', values: '_x4 1x10'}
+      - {series: 'bosingak_gifts_attention{cluster="c", node="2", namespace="shop"}', values: '_x4 2x10'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: BosingakGiftsNeedAttention
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: BosingakGiftsNeedAttention
+        exp_alerts:
+          - exp_labels: {cluster: 'c', namespace: 'shop', severity: 'warning'}
+            exp_annotations:
+              summary: 'Gifts of shop need manual review in cluster c'
+              description: '3 gifts have a problem that cannot be resolved automatically.'
+              runbook_url: 'docs/runbooks/BosingakGiftsNeedAttention.md'
   - name: 'a sale has no leader, or no executor of payments'
     interval: 1m
     input_series:

@@ -129,7 +129,7 @@ impl Commerce {
         Box::pin(async move {
             gift::write_gauges(page, node);
             sale::write_gauges(page, led);
-            sale::attention(page, led);
+            node::health::review::write_gauges(page, led);
             sale::payments(page, led);
             sale::readiness(page, node).await;
             wallet::write_gauges(page, led);
@@ -172,9 +172,10 @@ impl Commerce {
 
     /// Returns the routes of the web pages.
     pub fn pages(&self) -> Router {
-        let waiting_room = sale::line::waiting_room::router(&self.node.config().waiting_room);
+        let config = self.node.config();
+        let waiting_room = sale::line::waiting_room::router(&config.waiting_room, &config.seller_name);
         let pages = gift::page::router(self.gifts.clone()).merge(waiting_room);
-        if self.node.config().trial_page { pages.merge(sale::trial::router()) } else { pages }
+        if config.trial_page { pages.merge(sale::trial::router()) } else { pages }
     }
 
     pub fn customers(&self) -> Arc<dyn Customers> {

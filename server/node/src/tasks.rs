@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 
 use crate::cluster::{feature_levels, quota, reserved_topics};
 use crate::config::Config;
-use crate::health::{warnings, watch};
+use crate::health::{review, warnings, watch};
 use crate::node::Node;
 use crate::partition::Partition;
 use crate::peers::{self, pause_sync, settings_sync};
@@ -63,6 +63,7 @@ pub fn background(node: &Node) -> Vec<BoxFuture<'static, ()>> {
         warnings::exchange(node.clone()).boxed(),
         peers::probes::run(node.clone()).boxed(),
         watch::run(node.clone()).boxed(),
+        review::run(node.clone()).boxed(),
         quota::report(node.quotas().clone(), node.raft().clone()).boxed(),
         peers::shares::run(node.clone()).boxed(),
         guard_disk(node.clone()).boxed(),

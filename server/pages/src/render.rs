@@ -55,7 +55,7 @@ pub fn transfer(view: &TransferView) -> Result<Page, Error> {
         true => texts.transfer.to_owned(),
         false => fill(texts.title_error, &[("title", texts.transfer)]),
     };
-    let mut frame = Frame::new(view.language, "form", title);
+    let mut frame = Frame::new(&view.seller, view.language, "form", title);
     frame.caution = true;
     // The input is never put into a URL, so switching the language would lose it.
     frame.switch =
@@ -83,7 +83,7 @@ pub fn transfer(view: &TransferView) -> Result<Page, Error> {
 /// Renders the confirmation page of a transfer. Fails if a field of the view is invalid.
 pub fn confirm_transfer(view: &ConfirmView) -> Result<Page, Error> {
     check::confirm(view)?;
-    let mut frame = Frame::new(view.language, "form", Texts::of(view.language).confirm.to_owned());
+    let mut frame = Frame::new(&view.seller, view.language, "form", Texts::of(view.language).confirm.to_owned());
     frame.caution = true;
     let body = ConfirmPage {
         product: &view.product,
@@ -99,7 +99,7 @@ pub fn confirm_transfer(view: &ConfirmView) -> Result<Page, Error> {
 }
 
 /// Renders an error page.
-pub fn failure(language: Language, failure: Failure) -> Page {
+pub fn failure(seller: &str, language: Language, failure: Failure) -> Page {
     let texts = Texts::of(language);
     let (status, heading, text, retry_after_s) = match failure {
         Failure::NotFound => (404, texts.not_found, texts.not_found_text, None),
@@ -108,7 +108,7 @@ pub fn failure(language: Language, failure: Failure) -> Page {
         Failure::Unavailable { retry_after_s } => (503, texts.unavailable, texts.unavailable_text, Some(retry_after_s)),
     };
     let text = fill(text, &[("seconds", &retry_after_s.unwrap_or_default().to_string())]);
-    let frame = Frame::new(language, "over", heading.to_owned());
+    let frame = Frame::new(seller, language, "over", heading.to_owned());
     let body = PlainPage { frame, heading, text, when: None };
     let mut page = Page::new(status, language, None, html(&body));
     page.headers.extend(retry_after_s.map(|seconds| ("retry-after", seconds.to_string())));
@@ -175,7 +175,7 @@ fn over(
     text: &str,
     when: Option<(&'static str, Vec<Reading>)>,
 ) -> Result<Page, Error> {
-    let mut frame = Frame::new(view.language, "over", heading.to_owned());
+    let mut frame = Frame::new(&view.seller, view.language, "over", heading.to_owned());
     frame.switch = Some(Switch::to(view.language, |other| paths::gift(&view.base, &view.token, other)));
     page(status, view.language, None, &PlainPage { frame, heading, text: text.to_owned(), when })
 }
@@ -188,7 +188,7 @@ fn gift_frame(view: &GiftView) -> Frame<'_> {
         Some(name) => fill(texts.title_gift_from, &[("sender", name)]),
         None => texts.title_gift.to_owned(),
     };
-    let mut frame = Frame::new(view.language, "gift", title.clone());
+    let mut frame = Frame::new(&view.seller, view.language, "gift", title.clone());
     frame.preview = Preview {
         title,
         description: fill(texts.preview_gift, &[("product", &view.product.name)]),

@@ -11,6 +11,7 @@ use crate::view::ProductView;
 
 /// The parts that all pages share.
 pub(crate) struct Frame<'a> {
+    pub seller: &'a str,
     pub language: Language,
     pub texts: &'static Texts,
     pub title: String,
@@ -47,12 +48,12 @@ impl Switch {
     }
 }
 
-impl Frame<'_> {
+impl<'a> Frame<'a> {
     /// Creates a frame with a generic preview that reveals nothing about the gift.
-    pub fn new(language: Language, mood: &'static str, title: String) -> Self {
+    pub fn new(seller: &'a str, language: Language, mood: &'static str, title: String) -> Self {
         let texts = Texts::of(language);
         let preview = Preview { title: texts.title_ended.into(), description: texts.preview_ended.into(), image: None };
-        Self { language, texts, title, mood, preview, switch: None, caution: false }
+        Self { seller, language, texts, title, mood, preview, switch: None, caution: false }
     }
 
     fn style(&self) -> &'static str {

@@ -10,6 +10,8 @@ pub struct GiftView {
     pub token: String,
     /// The prefix of the page's links, from [`crate::paths::base_from`].
     pub base: String,
+    /// The name of the seller; may be empty.
+    pub seller: String,
     pub language: Language,
     /// The recipient's IANA time zone, such as `Europe/Berlin`. Times are shown in this zone and in Korean time.
     pub zone: String,
@@ -108,6 +110,8 @@ pub struct TransferView {
     pub token: String,
     /// As in [`GiftView`].
     pub base: String,
+    /// The name of the seller; may be empty.
+    pub seller: String,
     /// As in [`GiftView`].
     pub language: Language,
     /// As in [`GiftView`].
@@ -131,6 +135,8 @@ pub struct ConfirmView {
     pub token: String,
     /// As in [`GiftView`].
     pub base: String,
+    /// The name of the seller; may be empty.
+    pub seller: String,
     /// As in [`GiftView`].
     pub language: Language,
     /// As in [`GiftView`].

@@ -33,6 +33,7 @@ fn transfer() -> TransferView {
     TransferView {
         token: TOKEN.into(),
         base: pages::paths::BASE.into(),
+        seller: "달빛 <상점>".into(),
         language: Language::Korean,
         product: product(),
         nonce: NONCE.into(),
@@ -47,6 +48,7 @@ fn confirm() -> ConfirmView {
     ConfirmView {
         token: TOKEN.into(),
         base: pages::paths::BASE.into(),
+        seller: "달빛 <상점>".into(),
         language: Language::Korean,
         product: product(),
         nonce: NONCE.into(),
@@ -65,7 +67,7 @@ fn all() -> Vec<Page> {
         Failure::TooManyRequests { retry_after_s: 7 },
         Failure::Unavailable { retry_after_s: 7 },
     ] {
-        pages.push(pages::failure(Language::Korean, failure));
+        pages.push(pages::failure("달빛 <상점>", Language::Korean, failure));
     }
     pages
 }
@@ -73,6 +75,15 @@ fn all() -> Vec<Page> {
 /// Returns the document's head, which a messenger reads for its preview.
 fn head(page: &Page) -> &str {
     page.body.split_once("</head>").unwrap().0
+}
+
+#[test]
+fn every_page_names_the_seller() {
+    for page in all() {
+        assert!(page.body.contains(r#"class="seller">달빛 "#) && !page.body.contains("<상점>"), "{}", page.body);
+    }
+    let unnamed = pages::failure("", Language::Korean, Failure::NotFound);
+    assert!(!unnamed.body.contains(r#"class="seller""#));
 }
 
 #[test]
@@ -272,7 +283,7 @@ fn failures_have_their_status_and_retry_after() {
             (Failure::TooManyRequests { retry_after_s: 30 }, 429, Some("30")),
             (Failure::Unavailable { retry_after_s: 5 }, 503, Some("5")),
         ] {
-            let page = pages::failure(language, failure);
+            let page = pages::failure("달빛 <상점>", language, failure);
             assert_eq!((page.status, page.header("retry-after")), (status, retry_after));
             assert!(retry_after.is_none_or(|seconds| page.body.contains(seconds)), "{failure:?}");
             assert_eq!(page.header("content-language"), Some(language.tag()));

@@ -84,6 +84,8 @@ async fn an_operator_resolves_unknown_payments() {
     world.advance(2 * DAY).await;
     world.until_waiting("taken", true).await;
     world.until_waiting("not-taken", true).await;
+    world.until_review_alarms(&["gifts of namespace default need manual review: 2 waiting"]).await;
+    assert!(world.one.metrics().await.contains("bosingak_gifts_attention{"));
 
     let others = payment::ResolvePaymentRequest { payment_key: "key-of-not-taken".into(), ..resolve("taken", true) };
     assert_eq!(reason(world.payments().resolve_payment(others).await).1, "INVALID_FIELD");
@@ -101,6 +103,7 @@ async fn an_operator_resolves_unknown_payments() {
     assert_eq!(answer.into_inner().payment.map(|found| found.state()), Some(PaymentState::Fail));
     assert_eq!(world.get("not-taken").await.state(), GiftState::Failed);
     assert_eq!(world.waiting().await, Vec::<String>::new());
+    world.until_review_alarms(&[]).await;
     let again = payment::ResolvePaymentRequest { request_id: String::new(), ..request };
     assert_eq!(reason(world.payments().resolve_payment(again).await).1, "WRONG_STATE");
     assert_eq!(world.reconciled().await.held_won, 4_500);

@@ -3,12 +3,15 @@
 use proto::gift::v1 as gift;
 use proto::gift::v1::GiftState;
 use proto::product::v1 as product;
+use proto::sale::v1::sale_service_client::SaleServiceClient;
+use proto::sale::v1::{ReturnVoucherRequest, VoucherState};
 use proto::shop::v1 as shop;
 use proto::shop::v1::shop_service_client::ShopServiceClient;
 use tonic_types::StatusExt;
 
+use crate::access::{by, write_keys};
 use crate::support::{all_pages, reason, until, within};
-use crate::world::{World, coffee, put_product, reservation};
+use crate::world::{NOON_BEFORE, World, coffee, put_product, reservation};
 
 const HALF_A_DAY: i64 = 43_200;
 const HOUR: i64 = 3_600;
@@ -264,4 +267,33 @@ async fn a_terminal_may_take_codes_with_letters() {
     }
     let used = within(world.gifts().redeem_gift(redeem(&code, &secret))).await.expect("used").into_inner();
     assert_eq!(used.gift.map(|gift| gift.state()), Some(GiftState::Used));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_till_returns_its_own_redemption_and_learns_nothing_about_other_numeric_codes() {
+    let world = World::start().await;
+    world.put_shop("jongno", "종로점").await;
+    let secret = world.add_terminal("till-1").await;
+    let code = world.accepted("g", true).await;
+    let dir = world.one.stop().await;
+    let keys = write_keys(&dir, &[]);
+    let now = NOON_BEFORE + 1_000 * HALF_A_DAY.unsigned_abs();
+    let world = World::open(dir, now, |config| config.api_keys_file = Some(keys)).await;
+    let undo = async |key: &str, code: &str, use_id: &str| {
+        let request = ReturnVoucherRequest { code: code.into(), use_id: use_id.into(), ..Default::default() };
+        within(SaleServiceClient::new(world.one.channel.clone()).return_voucher(by(key, request))).await
+    };
+
+    assert_eq!(reason(undo("app.s", &code, "").await).1, "WRONG_STATE");
+    let redemption = gift::RedeemGiftRequest { request_id: "receipt-1".into(), ..redeem(&code, &secret) };
+    within(world.gifts().redeem_gift(by("till-any.s", redemption.clone()))).await.expect("used");
+    for (code, use_id) in [(&code, ""), (&code, "receipt-1"), (&code, "receipt-2"), (&guess(1), "")] {
+        is(reason(undo("till-b.s", code, use_id).await), NOWHERE);
+    }
+    for is_repeat in [false, true] {
+        let answer = undo("till-any.s", &code, "receipt-1").await.expect("returned").into_inner();
+        assert_eq!((answer.item_id.as_str(), answer.replayed), ("tea", is_repeat));
+        assert_eq!(answer.voucher.map(|voucher| voucher.state()), Some(VoucherState::Issued));
+    }
+    assert_eq!(reason(world.gifts().redeem_gift(by("till-any.s", redemption)).await).1, "USE_RETURNED");
 }

@@ -77,13 +77,19 @@ async fn a_postponed_ticket_has_no_expiry_until_its_show_has_a_new_date() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_rejected_order_is_listed_or_counted() {
+    tokio::join!(check_rejections(false, "SOLD_OUT"), check_rejections(true, "CLOSED"));
+}
+
+async fn check_rejections(close_when_sold_out: bool, reason: &str) {
     let one = start(Clock::real()).await;
     let (http, client) = (Http::of(&one).await, super::client(&one).await);
-    let mut sale = open(0);
+    let mut sale = open(1);
+    sale["closeWhenSoldOut"] = close_when_sold_out.into();
     sale["rejectionTopic"] = "missed".into();
     assert_eq!(http.put(&format!("{SALES}/spring"), sale).await.json["rejectionTopic"], "missed");
+    client.send(super::order("the-last", "kim")).await.expect("placed");
     let orders = (0..150).map(|user| client.send(super::order(&format!("order-{user}"), &user.to_string())));
-    assert!(futures::future::join_all(orders).await.into_iter().all(|answer| super::refused(answer) == "SOLD_OUT"));
+    assert!(futures::future::join_all(orders).await.into_iter().all(|answer| super::refused(answer) == reason));
     let mut reported = 0;
     while reported < 150 {
         let poll = json!({ "executor": "e", "topics": ["missed"], "max": 10, "wait": "1s" });

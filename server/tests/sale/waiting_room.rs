@@ -68,7 +68,8 @@ async fn start_nodes(dir: &Path, shop_url: &str) -> Vec<Server> {
             canary_interval: None,
             api_keys_file: Some(keys.clone()),
             gift_key_file: Some(gift_key.clone()),
-            waiting_room: WaitingRoomConfig { return_urls, seller: "달빛 티켓".into(), color },
+            waiting_room: WaitingRoomConfig { return_urls, color },
+            seller_name: "달빛 티켓".into(),
             ..Config::for_tests(dir.join(format!("node-{node}")))
         });
     }

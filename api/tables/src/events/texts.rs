@@ -212,6 +212,7 @@ pub(super) const TEXTS: &[[&str; 3]] = &[
     ["accepted by the recipient", "Accepted by the recipient", "받는 사람이 수락함"],
     ["passed on to somebody else", "Transferred to another person", "다른 사람에게 양도됨"],
     ["used", "Redeemed", "사용됨"],
+    ["its use was returned", "Redemption undone", "사용 취소됨"],
     [
         "a reminder goes to the recipient",
         "Sending an expiry reminder to the recipient",

@@ -180,11 +180,18 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     let (status, others) = tokio::join!(context.client.cluster_status(), statuses(&context.client));
     let mut status = status?;
     status.alarms.splice(..0, second_cluster(&status, &others));
-    let troubles = troubles(&status);
-    let code = if troubles.is_empty() { 0 } else { PARTIAL };
-    // A backlog does not affect the exit code, because scripts use it to check the health of the nodes.
-    let (verdict, mut work) =
-        if status.not_member { (Err(String::new()), Vec::new()) } else { backlog::of_cluster(&context.client).await };
+    // People read each thing once. Scripts get complete lists.
+    let is_brief = !context.out.is_json();
+    if is_brief {
+        status.alarms = merge_partitions(&status.alarms);
+    }
+    // Scripts use the exit code to check the health of the nodes, so neither a backlog nor a manual review affects it.
+    let code = if troubles(&status).is_empty() { 0 } else { PARTIAL };
+    let (verdict, work) = if status.not_member {
+        (Err(String::new()), Vec::new())
+    } else {
+        backlog::of_cluster(&context.client, is_brief).await
+    };
     if context.out.is_json() {
         let mut value = json::value(&status)?;
         value["work"] = work.iter().map(backlog::Finding::to_json).collect();
@@ -192,7 +199,9 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
         context.out.json(&value)?;
         return Ok(code);
     }
-    work.extend(backlog::of_verdict(verdict));
+    let work: Vec<_> = backlog::of_verdict(verdict).into_iter().chain(work).collect();
+    status.alarms.append(&mut status.review_alarms);
+    let troubles = troubles(&status);
     let out = &mut context.out;
     let well = if work.iter().all(|one| one.command.is_empty()) {
         "all is well"
@@ -236,6 +245,24 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
         out.line(&format!("the executors of partitions {unconfirmed:?} are unknown"))?;
     }
     Ok(code)
+}
+
+/// Merges the alarms that differ only in the number of their partition.
+fn merge_partitions(alarms: &[String]) -> Vec<String> {
+    let mut groups: Vec<(_, &String, Vec<&str>)> = Vec::new();
+    for alarm in alarms {
+        let (before, rest) = alarm.split_once("partition ").unwrap_or((alarm, ""));
+        let (number, after) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
+        match groups.iter_mut().find(|(words, ..)| *words == (before, after) && !number.is_empty()) {
+            Some((.., others)) => others.push(number),
+            None => groups.push(((before, after), alarm, Vec::new())),
+        }
+    }
+    let lines = groups.into_iter().map(|(_, first, others)| match others.len() {
+        0 => first.clone(),
+        count => format!("{first} (and {}: {})", plural(count, "more partition"), others.join(", ")),
+    });
+    lines.collect()
 }
 
 /// Returns the status at each address that responds in time, if there are several addresses.
@@ -436,6 +463,22 @@ mod tests {
         assert_eq!(of(1, [1, 2], [true, true]), "1 alarm");
         assert_eq!(of(0, [0, 0], [true, true]), "2 partitions without leader");
         assert_eq!(of(2, [1, 0], [false, true]), "2 alarms, 1 partition without leader, 1 node unreachable");
+    }
+
+    #[test]
+    fn an_alarm_of_several_partitions_is_one_line() {
+        let alarms = [
+            "partition 0 has no leader",
+            "node 2 is unreachable",
+            "node 3 is unreachable",
+            "node 1: partition 1 halted at index 7",
+            "node 1: partition 2 halted at index 9",
+            "partition 3 has no leader",
+            "partition 12 has no leader",
+        ];
+        let merged = merge_partitions(&alarms.map(String::from));
+        assert_eq!(merged[0], "partition 0 has no leader (and 2 more partitions: 3, 12)");
+        assert_eq!(merged[1..], alarms[1..5]);
     }
 
     #[test]

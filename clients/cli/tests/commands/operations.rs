@@ -82,7 +82,7 @@ fn an_api_key_is_read_as_it_was_saved() {
 fn cluster_status_is_one_screen_with_the_worst_first() {
     let output = run(&["cluster", "status"]);
     let stdout = text(&output.stdout);
-    assert!(stdout.starts_with("cluster demo: 1 alarm"), "{stdout}");
+    assert!(stdout.starts_with("cluster demo: 2 alarms"), "{stdout}");
     for expected in ["! node 3 is unreachable", "UNREACHABLE", "99/100", "3:12", "OVERDUE:41s", "e-1"] {
         assert!(stdout.contains(expected), "{expected}: {stdout}");
     }

@@ -85,7 +85,7 @@ impl Gift {
             id: _, product: _, send_at: _, local: _, state: _, draw: _, expires_at: _, remind_at: _, transferred: _,
             requests: _, version: _, made: _, created: _, send_trigger: _, clock_trigger: _, holder: _, shop: _,
             reminded: _, taken_back: _, unpaid: _, untold: _, erased: _, restored_at: _, recipient_erased: _,
-            former_recipient_erased: _, resent_at: _, arrived: _, restored: _,
+            former_recipient_erased: _, resent_at: _, arrived: _, restored: _, redemption: _,
         } = self;
         #[rustfmt::skip]
         let Some(Sending {
@@ -93,7 +93,7 @@ impl Gift {
             // Their errors are never a provider's text.
             begun: _, sent: _,
             // No personal data.
-            round: _, failures: _, waiting_since: _, turns: _, nonce: _, was_resumed: _,
+            round: _, failures: _, waiting_since: _, turns: _, nonce: _, was_resumed: _, first_nonce: _,
         }) = sending else { return };
         for Attempt { error, channel: _, at: _, provider_id: _, account: _ } in rejected {
             error.clear();

@@ -4,6 +4,7 @@
 //! numbered within the leader's term, so one that is proposed again counts once.
 
 use scheduler::domain::DomainError;
+use scheduler::upgrade::LEVEL_0_5;
 
 use super::rejections::{self, Rejection};
 use crate::base::business::Answered;
@@ -31,6 +32,9 @@ pub struct Tally {
     /// The first of the rejections that are announced, if the sale has a topic for them.
     #[prost(message, repeated, tag = "5")]
     pub rejections: Vec<Rejection>,
+    /// The rejections as CLOSED by a sale that had sold out. They are announced from feature level 5 on.
+    #[prost(uint64, tag = "6")]
+    pub closed_as_sold_out: u64,
 }
 
 /// The leader's direct answers for one item.
@@ -47,7 +51,7 @@ pub struct TallyOfItem {
 }
 
 pub(crate) fn add(cx: &mut Context, command: Tally) -> Result<Answered<Answer>, DomainError> {
-    let Tally { sale, term, number, items, rejections: listed } = command;
+    let Tally { sale, term, number, items, rejections: listed, closed_as_sold_out } = command;
     let mark = keys::counts_of_sale(cx.namespace(), &sale, "");
     let (before, this) = (cx.get::<Tallied>("tallied", &mark)?.unwrap_or_default(), Tallied { term, number });
     if this <= before {
@@ -55,7 +59,8 @@ pub(crate) fn add(cx: &mut Context, command: Tally) -> Result<Answered<Answer>, 
     }
     cx.put(&mark, &this)?;
     let announced = items.iter().flat_map(|item| &item.refused).filter(|one| rejections::is_announced(&one.reason));
-    rejections::announce(cx, &sale, &listed, announced.map(|one| one.count).sum())?;
+    let closed = if cx.level() >= LEVEL_0_5 { closed_as_sold_out } else { 0 };
+    rejections::announce(cx, &sale, &listed, announced.map(|one| one.count).sum::<u64>() + closed)?;
     for TallyOfItem { item, repeated, refused } in items {
         // Skip an item that was removed.
         if cx.raw(&keys::item_of_sale(cx.namespace(), &sale, &item))?.is_none() {

@@ -28,7 +28,8 @@ pub(crate) fn item(cx: &Context, order: &Order) -> Result<Item, DomainError> {
 pub(crate) fn save(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
     order.version = cx.generation().number();
     dates::prepare_to_store(cx, order);
-    cx.put(&keys::order(cx.namespace(), &order.sale, &order.id), order)?;
+    let row = dates::without_provisional(cx, &item(cx, order)?, order)?;
+    cx.put(&keys::order(cx.namespace(), &order.sale, &order.id), row.as_ref().unwrap_or(order))?;
     cx.changed(&watched(&order.subject()));
     Ok(())
 }

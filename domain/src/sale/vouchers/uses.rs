@@ -114,6 +114,6 @@ fn use_key(namespace: &str, found: &Found, number: u32) -> Vec<u8> {
     keys::voucher_use(namespace, &found.order.subject(), found.place as u32, number)
 }
 
-fn request_key(namespace: &str, found: &Found, request: &Bytes) -> Vec<u8> {
+pub(super) fn request_key(namespace: &str, found: &Found, request: &[u8]) -> Vec<u8> {
     keys::voucher_request(namespace, &found.order.subject(), found.place as u32, request)
 }

@@ -6,14 +6,14 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 
-use super::allowance::Allowance;
 use super::uses::{self, Known};
 use crate::base::business::Answered;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::{Detail, Refusal};
 use crate::base::secret::Secret;
-use crate::sale::command::{Answer, ReturnVoucher, ShopKey, UseVoucher};
+use crate::redemption::{Allowance, ShopKey, not_own, use_returned};
+use crate::sale::command::{Answer, ReturnVoucher, UseVoucher};
 use crate::sale::ordering::notify::{self, Change};
 use crate::sale::ordering::order_record::{Order, Use, Voucher, VoucherPlace, VoucherState};
 use crate::sale::ordering::transition;
@@ -129,7 +129,7 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<Answered<A
         }
     }
     check_amount(voucher, amount_won)?;
-    Allowance::of(cx, &found, shop_key.as_ref())?.count_use(cx)?;
+    allowance(cx, &found, shop_key.as_ref())?.count_use(cx, "support can give the voucher a new code")?;
     let before = counted(voucher);
     found.voucher_mut().spent_won += amount_won;
     uses::push(cx, &mut found, new)?;
@@ -169,14 +169,12 @@ fn check_repeat(cx: &Context, first: &Use, repeat: &Use, shop_key: Option<&ShopK
 
 /// Returns whether a caller may treat a use as its own. Only shop keys are limited.
 fn is_own(one: &Use, shop_key: Option<&ShopKey>) -> bool {
-    shop_key.is_none_or(|key| {
-        one.key_id.is_empty() || one.key_id == key.id || (!key.shop.is_empty() && key.shop == one.shop)
-    })
+    shop_key.is_none_or(|key| one.key_id.is_empty() || key.owns(&one.key_id, &one.shop))
 }
 
-fn use_returned(at: u64) -> Refusal {
-    let text = "the use with this request id was returned: a new use needs a new id";
-    Refusal::named("USE_RETURNED", text, [Detail::at("returnedAt", at)])
+fn allowance(cx: &Context, found: &read::Voucher, caller: Option<&ShopKey>) -> Result<Allowance, DomainError> {
+    let code = found.voucher().code.as_ref().map(|code| &code.hash[..]).unwrap_or_default();
+    Allowance::of(cx, code, caller, |name| uses::request_key(cx.namespace(), found, name))
 }
 
 pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<Answered<Answer>, DomainError> {
@@ -192,7 +190,7 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<An
     } else {
         uses::find(cx, &found, &command.request)?
     };
-    let allowance = Allowance::of(cx, &found, command.shop_key.as_ref())?;
+    let allowance = allowance(cx, &found, command.shop_key.as_ref())?;
     let unknown = |found: read::Voucher| Answer { is_use_unknown: true, ..found.answer() };
     let (number, wanted) = match wanted {
         Some(Known::Use(number, wanted)) => (number, wanted),
@@ -210,8 +208,7 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<An
         }
     };
     if !is_own(&wanted, command.shop_key.as_ref()) {
-        let text = "a shop key can return only the uses of its own key or shop";
-        return Err(Refusal::named("PERMISSION_DENIED", text, []).into());
+        return Err(not_own().into());
     }
     if wanted.returned != 0 {
         return Ok(Answered::again(found.answer()));

@@ -2,7 +2,7 @@
 //! has a name here. The test then fails until the command succeeds in a run.
 
 use domain::gift::prepared::{self, Preparation};
-use domain::gift::{Backfill, Cleanup, Moves, Privacy, PrivacyKind, Support, SupportKind};
+use domain::gift::{Backfill, Cleanup, Moves, Privacy, PrivacyKind, Returns, Support, SupportKind};
 use domain::recovery::{self, Recovery};
 use domain::users::{self, Users};
 use domain::{Business, Kind, Own, audit, calendar, debounce, sale, series, wallet};
@@ -83,6 +83,7 @@ names! {
         Step::Move => "Move",
         Step::Backfill => "Backfill",
         Step::Cleanup => "Cleanup",
+        Step::Return => "Return",
     }
 }
 
@@ -96,6 +97,7 @@ pub enum Step {
     Move,
     Backfill,
     Cleanup,
+    Return,
 }
 
 /// Returns `None` for a business that has nothing to do with gifts.
@@ -120,6 +122,7 @@ fn of_business(own: &Own) -> Option<&'static str> {
         Moves::NUMBER => Step::Move,
         Backfill::NUMBER => Step::Backfill,
         Cleanup::NUMBER => Step::Cleanup,
+        Returns::NUMBER => Step::Return,
         _ => return None,
     };
     Some(of_step(&step))

@@ -1,12 +1,12 @@
 //! The actions of senders, recipients and shops.
 
 use bytes::Bytes;
-use domain::Kind;
-use domain::gift::{Accept, Cancel, Edit, Gift, Party, Redeem, Reserve, State, Transfer};
+use domain::gift::{Accept, Cancel, Edit, Gift, Party, Redeem, Reserve, Return, Returns, State, Transfer};
 use domain::product::PutProduct;
 use domain::shop::{AddTerminal, Count, Forget, PutShop, RevokeTerminal, Unlock};
+use domain::{Kind, Own};
 use scheduler::command::LocalTime;
-use scheduler::upgrade::LEVEL_0_4;
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
 use super::model::{Case, Holder};
 use super::run::Run;
@@ -100,13 +100,19 @@ impl Run {
     fn opened(&mut self, suits: impl Fn(&Gift) -> bool) -> Option<(Gift, Bytes, bool)> {
         let gift = self.pick_gift(suits)?;
         let case = &self.cases[&gift.id];
-        let is_usable = gift.state().is_held() && !case.is_over(self.world.now);
+        let is_proven_by_use =
+            gift.state() == State::SendUnknown && self.world.level > LEVEL_0_4 && self.world.now < gift.expires_at;
+        let is_usable = (gift.state().is_held() || is_proven_by_use) && !case.is_over(self.world.now);
         let link = case.holder.draw.link.clone().filter(|_| case.holder.has_link())?.hash;
         Some((gift, link, is_usable))
     }
 
     pub fn accept(&mut self) {
-        let Some((gift, link, is_usable)) = self.opened(|gift| gift.state() == State::Sent) else { return };
+        let Some((gift, link, is_usable)) =
+            self.opened(|gift| matches!(gift.state(), State::Sent | State::SendUnknown))
+        else {
+            return;
+        };
         let is_accepted = self.ask_with_retry(&gift.id, Kind::Accept(Accept { link, request: self.request() }));
         if gift.state() != State::Accepted {
             assert_eq!(is_accepted, is_usable);
@@ -134,9 +140,33 @@ impl Run {
         let Some((gift, _, is_usable)) = self.opened(|gift| gift.state() == State::Accepted) else { return };
         let case = &self.cases[&gift.id];
         let (code, expected) = (case.holder.draw.code.clone().expect("a code").hash, is_usable && case.is_accepted);
-        let command = Redeem { code, request: self.request(), shop: "jongno".into(), terminal: String::new() };
-        assert_eq!(self.ask_with_retry(&gift.id, Kind::Redeem(command)), expected);
+        let command = Redeem { code, request: self.request(), shop: "jongno".into(), ..Redeem::default() };
+        assert_eq!(self.ask_with_retry(&gift.id, Kind::Redeem(command.clone())), expected);
         self.case(&gift.id).is_used |= expected;
+        self.case(&gift.id).redemptions.extend(expected.then_some(command));
+    }
+
+    /// Returns any redemption of a gift. Only the one in effect frees the gift, and none can be repeated afterwards.
+    pub fn return_use(&mut self) {
+        let Some(gift) = self.pick_gift(|gift| gift.state() == State::Used) else { return };
+        let redemptions = self.case(&gift.id).redemptions.clone();
+        let Some(chosen) = self.pick(&redemptions).filter(|_| self.world.level >= LEVEL_0_5) else { return };
+        let is_in_effect = self.case(&gift.id).is_used && redemptions.last() == Some(&chosen);
+        let request = if is_in_effect && self.one_in(3) { Bytes::new() } else { chosen.request.clone() };
+        let command = Return { code: chosen.code.clone(), request, shop_key: None };
+        self.ask_with_retry(&gift.id, Kind::Own(Own::of::<Returns>(&command)));
+        assert_eq!(self.world.state(&gift.id), if is_in_effect { State::Accepted } else { gift.state() });
+        assert!(self.ask(&gift.id, Kind::Redeem(chosen)).is_err(), "a returned redemption counts as a success");
+        if is_in_effect {
+            self.reached.insert("a returned gift");
+            let case = self.case(&gift.id);
+            case.is_used = false;
+            case.holder.is_proven = true;
+            // The end of the gift has completed an erasure, which a return does not undo.
+            if case.is_sender_erased || case.is_recipient_erased {
+                case.recipient = Party::default();
+            }
+        }
     }
 
     /// Changes the product, a shop or a terminal, or tries a code at the terminal. No gift may notice.

@@ -36,7 +36,8 @@ const ACTIONS: &[(u64, Action)] = &[
     (1, Run::cancel),
     (4, Run::accept),
     (2, Run::transfer),
-    (1, Run::redeem),
+    (3, Run::redeem),
+    (2, Run::return_use),
     (5, Run::resend),
     (2, Run::correct),
     (1, Run::refund),
@@ -53,7 +54,8 @@ const ACTIONS: &[(u64, Action)] = &[
 ];
 
 /// The rare situations that the runs must reach, so that the checks about them are not idle.
-const SITUATIONS: [&str; 6] = [
+const SITUATIONS: [&str; 7] = [
+    "a returned gift",
     "a redirect",
     "a failed message after the arrival",
     "a withdrawal",

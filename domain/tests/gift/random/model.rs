@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::gift::{Draw, Found, Party};
+use domain::gift::{Draw, Found, Party, Redeem};
 use domain::notification::{Channel, News};
 use scheduler::upgrade::LEVEL_0_4;
 
@@ -31,6 +31,8 @@ pub struct Case {
     pub expires_at: u64,
     pub is_accepted: bool,
     pub is_used: bool,
+    /// The redemptions that have succeeded, oldest first. All but the last were returned.
+    pub redemptions: Vec<Redeem>,
     /// True if support has refunded the gift.
     pub is_withdrawn: bool,
     /// The feature level at which a restore made the cluster forget that it had sent the gift.

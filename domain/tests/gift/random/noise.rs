@@ -82,10 +82,16 @@ impl Run {
                 Kind::SendLater(SendLater { gift, round: short, error: long, outage, after_ms, turn: short })
             }
             9 => Kind::SendUnknown(SendUnknown { gift, round: short, error: long, turn: short }),
-            10 => Kind::ResolveSend(ResolveSend { gift, found: choice, provider_id: long, by: text }),
+            10 => Kind::ResolveSend(ResolveSend {
+                gift,
+                found: choice,
+                provider_id: long,
+                by: text,
+                ..Default::default()
+            }),
             11 => Kind::Accept(Accept { link, request }),
             12 => Kind::Transfer(Transfer { link, request, to: party, draw }),
-            13 => Kind::Redeem(Redeem { code, request, shop: long, terminal: text }),
+            13 => Kind::Redeem(Redeem { code, request, shop: long, terminal: text, shop_key: None }),
             14 => Kind::Remind(Remind { gift, number: short }),
             15 => Kind::Expire(Expire { gift }),
             16 => {

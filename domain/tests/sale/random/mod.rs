@@ -30,6 +30,7 @@ type Step = fn(&mut Run);
 /// The steps, with their weights.
 const STEP_WEIGHTS: &[(u64, Step)] = &[
     (6, seller::edit),
+    (3, seller::mistype_or_correct),
     (2, seller::open_or_close),
     (1, seller::tally),
     (10, buyers::place),

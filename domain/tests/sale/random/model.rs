@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use domain::Kind as Asked;
 use domain::ledger::Day;
-use domain::sale::{Item, OrderState};
+use domain::sale::{Item, Order, OrderState};
 use scheduler::time::Timestamp;
 
 use super::provider::Charge;
@@ -57,6 +57,20 @@ pub struct Bought {
     pub state: OrderState,
     pub version: Option<u64>,
     /// Whether its show has had a start at any time.
+    pub had_start: bool,
+    /// Present if the dates of its tickets have changed since it was placed.
+    pub before_change: Option<BeforeChange>,
+}
+
+/// The start, `valid_until` and `valid_days` of an item.
+pub type Dates = (u64, u64, u32);
+
+/// The state to which an order returns if the newest dates of its item are replaced within an hour.
+#[derive(Clone, Debug)]
+pub struct BeforeChange {
+    pub changed_at: u64,
+    pub dates: Dates,
+    pub order: Order,
     pub had_start: bool,
 }
 

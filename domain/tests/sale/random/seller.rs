@@ -1,12 +1,13 @@
 //! The seller's steps, and the counts that a leader proposes.
 
 use domain::sale::{
-    self, CancelOrder, CancelTerms, CardTerms, CloseSale, Item, Kind, LineTerms, OpenSale, PutSale, RefundStep,
+    self, CancelOrder, CancelTerms, CardTerms, CloseSale, Item, Kind, LineTerms, OpenSale, Order, PutSale, RefundStep,
     Refused, Rejection, Sale, State, Tally, TallyOfItem,
 };
 
 use super::commands::of_sales;
-use super::run::{Run, SALE};
+use super::model::{BeforeChange, Dates};
+use super::run::{HOUR, Run, SALE};
 use crate::paid::product;
 use crate::seats::block;
 use crate::world::*;
@@ -45,29 +46,84 @@ pub fn begin(run: &mut Run) {
     (run.model.items, run.model.shares_seats, run.world.now) = (items, shares_seats, OPENS);
 }
 
-/// Changes one setting. No buyer may be worse off for it.
+/// Changes one setting.
 pub fn edit(run: &mut Run) {
     let (mut sale, mut items) = (run.sale(), run.model.items.clone());
     change(run, &mut sale, &mut items);
+    put(run, sale, items);
+}
+
+/// Mistypes the year of the show, or corrects that.
+pub fn mistype_or_correct(run: &mut Run) {
+    const YEAR: u64 = 365 * DAY;
+    let mut items = run.model.items.clone();
+    for item in items.iter_mut().filter(|item| item.starts_at != 0) {
+        item.starts_at = if item.starts_at > OPENS + YEAR { item.starts_at - YEAR } else { item.starts_at + YEAR };
+    }
+    put(run, run.sale(), items);
+}
+
+fn dates(item: &Item) -> Dates {
+    (item.starts_at, item.valid_until, item.valid_days)
+}
+
+/// Puts the sale. No buyer may be worse off for it, except by the correction of a mistake.
+fn put(run: &mut Run, sale: Sale, items: Vec<Item>) {
     let (stocked, before) = (run.world.stocked(), quotes(run));
+    let orders = run.orders();
     if !run.send(of_sales(Kind::Put(PutSale { sale: Some(sale), items: items.clone(), ..PutSale::default() }))) {
         return;
     }
-    let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
     for ((old, new), stocked) in run.model.items.iter().zip(&items).zip(stocked) {
         if old.is_ticket() && dates(old) != dates(new) && stocked.counts.expect("counted").taken() > 0 {
             run.announced.push((String::new(), "item.dates_changed"));
         }
     }
+    let corrected: Vec<Order> = orders.into_iter().filter(|order| follow_dates(run, order, &items)).collect();
     // A show that has lost its date has no fees for a while. With a new one, the terms of the purchase apply again.
     let gets_date = run.model.items[2].starts_at == 0 && items[2].starts_at != 0;
     for ((id, before), (_, after)) in before.into_iter().zip(quotes(run)) {
+        if corrected.iter().any(|order| order.id == id) {
+            continue;
+        }
         assert!(after >= before || (gets_date && run.model.orders[&id].had_start), "{id}: {before:?} to {after:?}");
     }
     for bought in run.model.orders.values_mut().filter(|bought| bought.item.is_ticket()) {
         bought.had_start |= items[2].starts_at != 0;
     }
     run.model.items = items;
+}
+
+/// Updates the model of an order, given as it was before its item got the dates in `items`. Returns whether they have
+/// corrected a mistake, of which nothing may then be left.
+fn follow_dates(run: &mut Run, order: &Order, items: &[Item]) -> bool {
+    let index = items.iter().position(|item| item.id == order.item).expect("its item");
+    let old_dates = dates(&run.model.items[index]);
+    if !items[index].is_ticket() || old_dates == dates(&items[index]) {
+        return false;
+    }
+    let now = run.world.now;
+    let after = run.world.order(&order.id);
+    let bought = run.bought(&order.id);
+    let Some(before) = bought.before_change.as_mut().filter(|before| now < before.changed_at + HOUR) else {
+        let had_start = bought.had_start;
+        bought.before_change =
+            Some(BeforeChange { changed_at: now, dates: old_dates, order: order.clone(), had_start });
+        return false;
+    };
+    before.changed_at = now;
+    bought.had_start = before.had_start;
+    let is_as_before = before.dates == dates(&items[index]);
+    let latest_start = |order: &Order| order.terms.as_ref().map_or(0, |terms| terms.starts_at.max(terms.latest_start));
+    for (unit, held) in bought.held.iter_mut().enumerate().filter(|(_, held)| !held.is_revoked) {
+        let issued = before.order.vouchers.get(unit).filter(|_| before.order.state() == sale::OrderState::Completed);
+        held.valid_until = issued.map_or(0, |voucher| voucher.expires_at).max(after.vouchers[unit].extended_until);
+        if is_as_before {
+            assert_eq!(latest_start(&after), latest_start(&before.order), "{after:?}");
+            assert!(issued.is_none() || after.vouchers[unit].expires_at == held.valid_until, "{after:?}");
+        }
+    }
+    true
 }
 
 /// Returns the refund for each voucher of each order, unless it cannot be cancelled.
@@ -130,7 +186,7 @@ pub fn tally(run: &mut Run) {
     let items = vec![TallyOfItem { item: "coupon".into(), repeated: 1, refused }];
     let (item, reason) = ("coupon".into(), "SOLD_OUT".into());
     let rejections = vec![Rejection { item, reason, units: 1, at: run.world.now, ..Rejection::default() }];
-    let tally = Tally { sale: SALE.into(), term: 1, number: run.serial(), items, rejections };
+    let tally = Tally { sale: SALE.into(), term: 1, number: run.serial(), items, rejections, closed_as_sold_out: 0 };
     assert!(run.send_once(of_sales(Kind::Tally(tally))));
     run.announced.push((String::new(), "sale.orders_rejected"));
 }

@@ -15,7 +15,8 @@
 //!   provider remembers that key. No new round begins until the outcome is known, because it would have another key.
 //! - If the provider can be queried (SOLAPI), the handler searches for the message. If it is found, it was sent. If a
 //!   listing that began after a pause does not have it, it was not sent. Many gifts can share that listing.
-//! - Otherwise (SMTP), the handler reports `SendUnknown`, and the gift goes to manual review.
+//! - Otherwise (SMTP), the handler reports `SendUnknown`. The gift goes to manual review, unless the executor of the
+//!   first turn still [reports](mail) its result.
 //!
 //! After a leader change, two executors can work on one gift at the same time. Three rules keep "not found" true:
 //!
@@ -73,6 +74,7 @@
 //! trigger is delivered again, and its turn is `resumed`. If a report was applied and the trigger is still delivered
 //! again, its turn is `over`.
 
+mod mail;
 mod turn;
 
 use std::sync::Arc;
@@ -95,6 +97,7 @@ use crate::business::messengers::{Messenger, Messengers};
 use crate::business::recipient;
 use crate::business::report::{self, ATTEMPTS_WITHOUT_PROVIDER, Report, cut};
 use crate::business::texts::{self, Facts, Subject, Templates};
+use mail::MailTurn;
 use turn::{Step, Turn, rejection, sent, unknown};
 
 /// The maximum number of requests for turns in one delivery: two per channel, the renewals of expired ones, one that
@@ -170,14 +173,18 @@ impl SendGift {
             leave_to_others: delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER,
             ..BeginSendRequest::default()
         };
+        let mut mail = MailTurn::new(&self.turns.client, &self.messengers, &request);
         let mut slots = self.capacity.reserve().await;
         let (mut has_turn, mut expiries, mut restore) = (false, 0, None);
         let mut renewing: Option<Channel> = None;
         for _ in 0..TURNS_MAX {
             request.busy = if has_turn { Vec::new() } else { slots.fill().into_iter().map(i32::from).collect() };
+            request.nonce = turns::nonce();
+            mail.record_request(request.nonce);
             stage.set_calling();
             let granted = self.turns.begin_send(request.clone()).await;
             let (mut facts, requested) = granted.map_err(|error| report::refused(delivery, &error))?;
+            mail.record_response(&facts);
             let (channel, turn) = (facts.channel(), facts.turn);
             if facts.over {
                 return Ok(Outcome::Success);
@@ -235,7 +242,7 @@ impl SendGift {
             }
             let deadline = requested + turns::validity(self.settle);
             let grant = Grant { delivery, stage, work: &work, facts, call, deadline, is_renewal };
-            match self.on_channel(&grant).await {
+            match self.on_channel(&grant, &mut mail).await {
                 Step::End(outcome) => return Ok(outcome),
                 Step::Next(rejection) => {
                     request.rejected.retain(|known| known.channel != rejection.channel);
@@ -263,7 +270,7 @@ impl SendGift {
         rejected.iter().filter(|one| one.account).filter_map(wait).min().unwrap_or_default()
     }
 
-    async fn on_channel(&self, grant: &Grant<'_>) -> Step {
+    async fn on_channel(&self, grant: &Grant<'_>, mail: &mut MailTurn) -> Step {
         let (work, facts, channel) = (grant.work, &grant.facts, grant.facts.channel());
         if channel == Channel::Unspecified {
             // The gift has no channel, so its sender forwards the link.
@@ -277,14 +284,17 @@ impl SendGift {
         if must_search && let Err(step) = turn.verify_not_sent().await {
             return step;
         }
-        let Some(message) = self.message(work, facts, &to) else {
+        let Some(message) = self.message(work, facts, &to, grant.delivery.seller_name()) else {
             return Step::Next(rejection(channel, "NO_TEMPLATE"));
         };
         if !grant.is_renewal {
             provider.wait_for_rate_limit().await;
         }
-        // Only a search lets another executor send again, and only a numbered turn can be renewed.
-        if facts.turn == 0 || !provider.supports_lookup() {
+        if channel == Channel::Email {
+            return turn.judge(mail.send(provider.clone(), message, grant.stage.clone()).await).await;
+        }
+        // Only a numbered turn can be renewed.
+        if facts.turn == 0 {
             return turn.judge(provider.send_now(&message, &|| grant.stage.set_calling()).await).await;
         }
         if must_search {
@@ -322,10 +332,10 @@ impl SendGift {
     }
 
     /// Builds the gift message. Returns `None` if the channel is KakaoTalk and has no template for it.
-    fn message(&self, work: &SendWork, facts: &BeginSendResponse, to: &Address) -> Option<Message> {
+    fn message(&self, work: &SendWork, facts: &BeginSendResponse, to: &Address, seller: &str) -> Option<Message> {
         let language = facts.recipient.as_ref().map_or(Language::Korean, recipient::language);
         let known = Facts::of_turn(&work.gift, facts, language);
-        let words = texts::words(Subject::Gift, &known, language, facts.channel());
+        let words = texts::words(Subject::Gift, &known, language, facts.channel()).with_seller(seller, facts.channel());
         let template = match facts.channel() {
             Channel::Kakao => Some(self.templates.fill(Subject::Gift, language, &known)?),
             _ => None,

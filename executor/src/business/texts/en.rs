@@ -121,14 +121,14 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
         }
         Subject::TerminalLocked => ("A shop's terminal is locked", "A shop's terminal is locked.".to_owned(), ""),
     };
-    Text { title: title.to_owned(), body: format!("[Bosingak] {text}"), label }
+    Text { title: title.to_owned(), body: text, label }
 }
 
 /// Returns the text for a recipient whose link no longer works.
 pub(super) fn withdrawal(Facts { sender, product, .. }: &Facts, is_short: bool) -> Text {
     let sender = or(sender, "someone");
     let body = if is_short {
-        format!("[Bosingak] {product} from {sender} was withdrawn and cannot be used.")
+        format!("{product} from {sender} was withdrawn and cannot be used.")
     } else {
         format!("The gift from {sender} was withdrawn. Its link and code no longer work.\n\nGift: {product}")
     };

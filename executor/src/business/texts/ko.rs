@@ -118,14 +118,14 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
         }
         Subject::TerminalLocked => ("매장 단말기가 잠겼습니다", "매장 단말기가 잠겼습니다.".to_owned(), ""),
     };
-    Text { title: title.to_owned(), body: format!("[보신각] {text}"), label }
+    Text { title: title.to_owned(), body: text, label }
 }
 
 /// Returns the text for a recipient whose link no longer works.
 pub(super) fn withdrawal(facts: &Facts, is_short: bool) -> Text {
     let (sender, product) = (people(facts).0, &facts.product);
     let body = if is_short {
-        format!("[보신각] {sender}의 선물 {product}, 취소되어 사용할 수 없어요.")
+        format!("{sender}의 선물 {product}, 취소되어 사용할 수 없어요.")
     } else {
         format!("{sender}의 선물이 취소되었어요. 받으신 링크와 코드는 더 쓸 수 없어요.\n\n상품: {product}")
     };

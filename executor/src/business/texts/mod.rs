@@ -16,7 +16,9 @@ pub(super) use facts::Facts;
 use proto::gift::v1::Channel;
 use proto::notification::v1::News;
 
+use crate::providers::charset;
 use crate::providers::message::Language;
+use crate::providers::solapi::text::{SMS_BYTES_MAX, beginning, euc_kr_length};
 
 /// The kind of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -115,6 +117,22 @@ pub(super) struct Text {
     pub body: String,
     /// The label of the link's button, at most 14 characters. It is empty if there is no link.
     pub label: &'static str,
+}
+
+impl Text {
+    /// Puts the seller's name where a customer reads it first. In a text message, the name is cut to the room that is
+    /// left, because a longer message costs more and cannot be sent abroad.
+    pub(super) fn with_seller(self, name: &str, channel: Channel) -> Text {
+        let prefixed = |name: &str, text: String| if name.is_empty() { text } else { format!("[{name}] {text}") };
+        match channel {
+            Channel::Operator => self,
+            Channel::Sms | Channel::Kakao => {
+                let room = SMS_BYTES_MAX.saturating_sub(euc_kr_length(&self.body) + "[] ".len());
+                Text { body: prefixed(beginning(&charset::transliterate(name), room).trim(), self.body), ..self }
+            }
+            _ => Text { title: prefixed(name, self.title), ..self },
+        }
+    }
 }
 
 /// Returns the text for a subject. SMS and KakaoTalk get the short text: KakaoTalk itself shows its template, and uses

@@ -107,10 +107,27 @@ fn text_messages_are_short() {
             }
             let facts = Facts::of_notice(&notice(filler), language);
             let words = words(subject, &facts, language, channel);
+            let words = words.with_seller(&"달빛 상점".repeat(12), channel);
+            assert!(words.body.starts_with("[달빛"), "{}", words.body);
             let bytes = euc_kr_bytes(&words.body);
             assert!(bytes <= 90, "{bytes} bytes, {subject:?} {language:?}: {}", words.body);
         });
     }
+}
+
+#[test]
+fn customers_read_the_name_of_the_seller_and_no_other() {
+    each(|subject, language, channel| {
+        let plain = words(subject, &Facts::of_notice(&notice("김"), language), language, channel);
+        assert!(!format!("{plain:?}").contains('['), "{plain:?}");
+        assert_eq!(plain.clone().with_seller("", channel), plain);
+        let named = plain.clone().with_seller("Café", channel);
+        match channel {
+            Channel::Operator => assert_eq!(named, plain),
+            Channel::Sms | Channel::Kakao => assert_eq!(named.body, format!("[Cafe] {}", plain.body)),
+            _ => assert_eq!(named.title, format!("[Café] {}", plain.title)),
+        }
+    });
 }
 
 #[test]
@@ -174,7 +191,7 @@ fn the_gift_carries_the_senders_words() {
         "이받음님, 박선물님이 선물을 보냈어요.\n\n“생일 축하해 🎂\n항상 고마워”\n\n상품: 보신 커피 아메리카노\n사용 기한: 2027년 3월 15일 11:00까지"
     );
     let short = words(Subject::Gift, &facts, Language::Korean, Channel::Sms);
-    assert_eq!(short.body, "[보신각] 박선물님의 선물 아메리카노. 3월 15일 11:00까지");
+    assert_eq!(short.body, "박선물님의 선물 아메리카노. 3월 15일 11:00까지");
     assert_eq!(words(Subject::Gift, &facts, Language::Korean, Channel::Kakao), short, "it may have to replace it");
 }
 
@@ -186,9 +203,9 @@ fn names_without_supported_characters_are_replaced() {
         words(Subject::Arrived, &Facts::of_notice(&notice, language), language, channel).body
     };
     let short = |name, language| of(name, language, Channel::Sms);
-    assert!(short("민지💕", Language::Korean).starts_with("[보신각] 민지님의 선물 민지."));
-    assert!(short("💕", Language::Korean).starts_with("[보신각] 누군가의 선물 상품."));
-    assert!(short("💕", Language::English).starts_with("[Bosingak] Someone sent you a gift."));
+    assert!(short("민지💕", Language::Korean).starts_with("민지님의 선물 민지."));
+    assert!(short("💕", Language::Korean).starts_with("누군가의 선물 상품."));
+    assert!(short("💕", Language::English).starts_with("Someone sent you a gift."));
     assert!(of("민지💕", Language::Korean, Channel::Email).contains("민지💕님의 선물"));
 }
 

@@ -1,7 +1,7 @@
 //! Measures and shortens texts by their length in EUC-KR.
 
 /// The size limit of a short message.
-pub(super) const SMS_BYTES_MAX: usize = 90;
+pub(crate) const SMS_BYTES_MAX: usize = 90;
 /// The size limit of a long message.
 pub(super) const LMS_BYTES_MAX: usize = 2_000;
 /// The size limit of the subject of a long message.
@@ -10,12 +10,12 @@ pub(super) const SUBJECT_BYTES_MAX: usize = 40;
 /// Returns the length of a text in EUC-KR, by which carriers distinguish short from long messages: one byte for an
 /// ASCII character, and two for any other. The text must already be
 /// [transliterated](crate::providers::charset::transliterate).
-pub(super) fn euc_kr_length(text: &str) -> usize {
+pub(crate) fn euc_kr_length(text: &str) -> usize {
     text.chars().map(width).sum()
 }
 
 /// Returns the longest prefix that fits.
-pub(super) fn beginning(text: &str, bytes_max: usize) -> &str {
+pub(crate) fn beginning(text: &str, bytes_max: usize) -> &str {
     let mut bytes = 0;
     for (at, c) in text.char_indices() {
         bytes += width(c);

@@ -16,6 +16,7 @@ use node::wire::moment;
 use proto::gift::v1;
 use rpc::calls::{Anywhere, At, Lead};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_0_5;
 
 use super::link::{self, Token};
 use super::{GiftHandler, convert, people, terminal};
@@ -30,14 +31,18 @@ impl Lead<v1::OpenGiftRequest> for GiftHandler {
             let gift = gift::by_link(rows, namespace, &token.hash)?;
             Ok((gift, scheduler::read::status(rows)?.watermark()))
         });
-        let (Some(gift), now) = found.await? else { return Err(not_found(partition.number(), "link")) };
+        let (Some(mut gift), now) = found.await? else { return Err(not_found(partition.number(), "link")) };
+        // The caller has the link, so it was sent. Accepting or transferring the gift records that.
+        if gift.state() == State::SendUnknown && gift.is_valid_at(now) && partition.writes_at() >= LEVEL_0_5 {
+            gift.state = State::Sent.into();
+        }
         let passed_on = !gift.is_current_link(&token.hash);
         let code = match passed_on || gift.state() != State::Accepted || !gift.is_valid_at(now) {
             true => String::new(),
             false => code_of(vault, namespace, &gift)?,
         };
         let nonce = if passed_on { String::new() } else { nonce_of(vault, namespace, &gift) };
-        let used = gift.events.iter().find(|event| event.state() == State::Used);
+        let used = gift.events.iter().rev().take_while(|event| event.state() == State::Used).last();
         let used_at = used.map(|event| moment(Timestamp::from_millis(event.at)));
         let (gift, now) = (Some(seen_at(gift, now)), Some(moment(now)));
         Ok(v1::OpenGiftResponse { gift, passed_on, code, nonce, now, used_at })
@@ -150,7 +155,8 @@ impl GiftHandler {
         }
         let hash = link::code_hash(vault, namespace, &code.text);
         let (shop, terminal) = (message.shop, message.terminal);
-        let command = gift::Redeem { code: hash, request, shop, terminal };
+        let shop_key = self.node.keys().shop_key(call.key_id())?;
+        let command = gift::Redeem { code: hash, request, shop, terminal, shop_key };
         let reply = super::restored::redeem(partition, namespace, command).await?;
         Ok(v1::RedeemGiftResponse {
             receipt: Some(convert::receipt(partition.number(), &reply)),

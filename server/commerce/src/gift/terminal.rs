@@ -79,7 +79,8 @@ impl GiftHandler {
             ..message
         };
         // Start a new call, so that it can be forwarded even if the request was already forwarded to this node.
-        let answer = self.redeem_code(passed, namespace, request, code, Call::within(call.left())).await;
+        let answer =
+            self.redeem_code(passed, namespace, request, code, Call::within(call.left()).by(call.key_id())).await;
         let failed = answer.as_ref().is_err_and(is_no_such_code);
         metrics::attempted(if failed { Attempt::WrongCode } else { Attempt::Right });
         if let Some(number) = number.filter(|_| !failed) {

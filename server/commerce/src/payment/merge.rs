@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use domain::payment::{self, RetryRefund};
+use domain::review::ReviewList;
 use domain::{Kind, sale};
 use node::error::Error;
 use node::partition::{Partition, Replica};
@@ -26,7 +27,7 @@ pub(crate) async fn run(partition: Partition) {
 }
 
 async fn pass(replica: &Replica) -> Result<(), Error> {
-    let namespaces = replica.find(|rows| sale::count_attention(rows, usize::MAX)).await?;
+    let namespaces = replica.find(|rows| ReviewList::Orders.count(rows, usize::MAX)).await?;
     for namespace in namespaces.keys() {
         let mut after = String::new();
         loop {

@@ -1,8 +1,6 @@
 //! The Prometheus metrics of sales. They are read from the rows of the partitions that this node leads, so their values
 //! carry over when the leader changes.
 
-use std::collections::BTreeMap;
-
 use domain::sale::{self, Answer};
 use node::metrics::gauges::Page;
 use node::partition::Replica;
@@ -15,8 +13,6 @@ const REQUESTS: &str = "bosingak_sale_requests_total";
 const UNITS: &str = "bosingak_sale_units";
 /// Orders, by `namespace`, `sale`, `item` and `state`.
 const ORDERS: &str = "bosingak_sale_orders";
-/// Orders that need manual review, by `namespace`.
-const ATTENTION: &str = "bosingak_orders_attention";
 /// Users in lines, by `namespace`, `sale` and `state`: waiting, offered or active.
 const PLACES: &str = "bosingak_line_places";
 /// Users who entered, by `namespace` and `sale`.
@@ -32,8 +28,6 @@ const UNKNOWN: &str = "bosingak_payments_unknown";
 /// The age of the oldest UNKNOWN payment, by `partition`.
 const UNKNOWN_AGE: &str = "bosingak_payment_unknown_age_seconds";
 
-/// The maximum number of orders per partition that `ATTENTION` counts.
-const ATTENTION_MAX: usize = 10_000;
 /// The maximum number of sales for which a node reports metrics. The first ones by partition, namespace and id are
 /// chosen.
 pub(super) const SALES_MAX: usize = 100;
@@ -154,22 +148,6 @@ pub fn payments(page: &mut Page, led: &[Replica]) {
     unknown.iter().for_each(|(labels, count, _)| page.value(labels, *count as f64));
     page.gauge(UNKNOWN_AGE, "Age of the oldest order payment whose outcome is unknown. Labels: partition.");
     unknown.iter().for_each(|(labels, _, age_ms)| page.value(labels, *age_ms as f64 / 1_000.0));
-}
-
-/// Writes the number of orders that need manual review, across all sales.
-pub fn attention(page: &mut Page, led: &[Replica]) {
-    let mut waiting = BTreeMap::new();
-    for partition in led {
-        // A replica that is being opened cannot be read, and is skipped.
-        let found = partition.read_local(|rows| sale::count_attention(rows, ATTENTION_MAX)).unwrap_or_default();
-        for (namespace, count) in found {
-            *waiting.entry(namespace).or_insert(0) += count;
-        }
-    }
-    page.gauge(ATTENTION, "Orders that need manual review (`bosingak order list --attention`). Labels: namespace.");
-    for (namespace, count) in waiting {
-        page.value(&[("namespace", namespace)], count as f64);
-    }
 }
 
 type Labels = [(&'static str, String); 3];

@@ -33,7 +33,7 @@ use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
 
 pub use convert::names_of_code;
-pub use metrics::{attention, payments, write_gauges};
+pub use metrics::{payments, write_gauges};
 pub use readiness::readiness;
 pub(crate) use settings::normalized;
 pub(crate) use watch::routes as watch_routes;

@@ -27,6 +27,7 @@ type Counts = BTreeMap<(String, String), u64>;
 struct Counted {
     counts: Counts,
     rejections: Vec<Rejection>,
+    closed_as_sold_out: u64,
 }
 
 /// The counts that have not been committed yet. It is cheap to clone.
@@ -37,17 +38,20 @@ impl Tallies {
     /// Counts one response. `result` is `repeated`, or the reason of a rejection.
     pub fn count(&self, at: At<'_>, order: &PlaceOrder, result: &str) {
         let name = (at.namespace.to_owned(), order.sale.clone());
+        let is_sold_out = result == "CLOSED" && is_closed_as_sold_out(at, &order.sale);
+        let reason = if is_sold_out { "SOLD_OUT" } else { result };
         let mut waiting = self.0.lock();
         let is_first = !waiting.contains_key(&name);
         let counted = waiting.entry(name.clone()).or_default();
         *counted.counts.entry((order.item.clone(), result.to_owned())).or_default() += 1;
-        if counted.rejections.len() < REJECTIONS_MAX && sale::is_announced(result) {
+        counted.closed_as_sold_out += u64::from(is_sold_out);
+        if counted.rejections.len() < REJECTIONS_MAX && sale::is_announced(reason) {
             counted.rejections.push(Rejection {
                 order: order.id.clone(),
                 item: order.item.clone(),
                 user: order.user.clone(),
                 units: order.units,
-                reason: result.to_owned(),
+                reason: reason.to_owned(),
                 at: at.partition.present().as_millis(),
             });
         }
@@ -70,18 +74,25 @@ impl Tallies {
     }
 }
 
+/// Returns whether a sale would still be open if it had not sold out.
+fn is_closed_as_sold_out(at: At<'_>, id: &str) -> bool {
+    let found = at.partition.find_local(|rows| sale::line_status(rows, at.namespace, id, "")).ok().flatten();
+    found.is_some_and(|found| found.sale.sold_out_at != 0 && at.partition.present().as_millis() < found.sale.closes_at)
+}
+
 /// Commits a sale's counts until a second passes without any. Uncommitted counts are lost if the node stops.
 async fn commit_counts(tallies: Tallies, partition: Replica, name: Name) {
     loop {
         tokio::time::sleep(COMMIT_INTERVAL).await;
-        let Some(Counted { counts, mut rejections }) = tallies.take(&name) else { return };
+        let Some(Counted { counts, mut rejections, closed_as_sold_out }) = tallies.take(&name) else { return };
         let found = partition.read_local(|rows| sale::line_status(rows, &name.0, &name.1, "")).ok().flatten();
         if found.is_none_or(|found| found.sale.rejection_topic.is_empty()) {
             rejections.clear();
         }
         let term = partition.group().leadership().borrow().term;
         let number = next_number(partition.present().as_millis());
-        let tally = Tally { sale: name.1.clone(), term, number, items: by_item(counts), rejections };
+        let tally =
+            Tally { sale: name.1.clone(), term, number, items: by_item(counts), rejections, closed_as_sold_out };
         for _ in 0..TRIES_MAX {
             let command = Command { kind: Some(Kind::Tally(tally.clone())) };
             match partition.commit_as::<Sales>(&name.0, command).await {
@@ -130,7 +141,7 @@ mod tests {
     fn a_sale_is_forgotten_after_a_quiet_second() {
         let (tallies, name) = (Tallies::default(), ("shop".to_owned(), "spring".to_owned()));
         let counts = Counts::from([(("a".to_owned(), "SOLD_OUT".to_owned()), 3)]);
-        let counted = || Counted { counts: counts.clone(), rejections: Vec::new() };
+        let counted = || Counted { counts: counts.clone(), ..Counted::default() };
         tallies.0.lock().insert(name.clone(), counted());
         assert_eq!([tallies.take(&name), tallies.take(&name)], [Some(counted()), None]);
         assert!(tallies.0.lock().is_empty());

@@ -14,11 +14,15 @@ pub(super) fn of_change(answer: &Answer) -> Vec<String> {
 
 fn of_item(item: &Item, former: &FormerDates) -> String {
     let change = match (former.starts_at, item.starts_at) {
+        _ if former.last_excluded_order != 0 => {
+            "its last dates stood for less than an hour, so only the tickets that were ordered in that time keep them"
+        }
         (before, now) if before == now => "its validity has changed, but no ticket expires earlier than before",
         (_, 0) => "its start was removed, so its tickets get their first refund step until it has a new one",
         (0, _) => "it now has a start, and a voucher that was bought without one can be cancelled as before",
         (before, now) if now < before => "it starts earlier, but its tickets keep their refunds and their validity",
-        _ => "it starts later, and so do the refund deadlines of its tickets, even if it is moved back",
+        _ if former.replaced_at == 0 => "it starts later, and so do the refund deadlines of its tickets, for good",
+        _ => "it starts later, and so do the refund deadlines of its tickets, unless you correct it within an hour",
     };
     let told = match item.topic.as_str() {
         "" => "the item has no topic for an event".to_owned(),

@@ -23,6 +23,9 @@ pub struct Known {
     pub zone_differences: u64,
     /// The alarm about each member whose client port has failed this node's latest probe.
     pub forwarding: BTreeMap<u64, String>,
+    /// The latest counts for this node's health report.
+    pub gifts_in_review: BTreeMap<String, u64>,
+    pub orders_in_review: BTreeMap<String, u64>,
 }
 
 #[derive(Default)]

@@ -105,3 +105,12 @@ fn members_hold_this_node_once() {
     assert!(config(&format!("[node]\nid = 3\n[cluster]\n{list}\n")).is_err());
     assert!(config("[cluster]\nmembers = [\"1=a:1/a:2\", \"1=b:1/b:2\"]\n").is_err());
 }
+
+#[test]
+fn the_seller_has_one_name_which_its_former_option_still_sets() {
+    let former = "[waiting_room]\nseller = \"Old\"\n";
+    assert_eq!(config(former).expect("allowed").seller_name, "Old");
+    assert_eq!(config(&format!("{former}[seller]\nname = \" New \"\n")).expect("allowed").seller_name, "New");
+    assert_rejected("[waiting_room]\nseller = \"two\\nlines\"\n", &["waiting_room.seller", "one line"]);
+    assert_rejected(&format!("[seller]\nname = \"{}\"\n", "가".repeat(61)), &["seller.name", "60"]);
+}

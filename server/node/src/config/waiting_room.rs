@@ -2,7 +2,6 @@
 
 use super::{Error, Values};
 
-const SELLER_CHARS_MAX: usize = 60;
 const URL_BYTES_MAX: usize = 2_048;
 
 /// `waiting_room.*`.
@@ -10,8 +9,6 @@ const URL_BYTES_MAX: usize = 2_048;
 pub struct WaitingRoomConfig {
     /// `waiting_room.return_urls`.
     pub return_urls: Vec<String>,
-    /// `waiting_room.seller`; empty if it is unset.
-    pub seller: String,
     /// `waiting_room.color`, as red, green and blue.
     pub color: [u8; 3],
 }
@@ -23,18 +20,12 @@ impl WaitingRoomConfig {
             let expected = format!("URLs without a query, such as \"https://tickets.example.com/buy\", not {wrong:?}");
             return Err(values.refuse("waiting_room.return_urls", expected));
         }
-        let seller = values.text("waiting_room.seller")?.trim().to_owned();
-        if seller.chars().count() > SELLER_CHARS_MAX || seller.contains(char::is_control) {
-            return Err(
-                values.refuse("waiting_room.seller", format!("one line of up to {SELLER_CHARS_MAX} characters"))
-            );
-        }
         let mut color = [0; 3];
         let text = values.text("waiting_room.color")?;
         if text.trim().strip_prefix('#').is_none_or(|digits| hex::decode_to_slice(digits, &mut color).is_err()) {
             return Err(values.refuse("waiting_room.color", "# and six hexadecimal digits, such as \"#0b6b4f\"".into()));
         }
-        Ok(WaitingRoomConfig { return_urls, seller, color })
+        Ok(WaitingRoomConfig { return_urls, color })
     }
 
     /// Returns whether `url` has the origin of a listed URL, and the same path or one below it.
@@ -112,7 +103,6 @@ mod tests {
     #[test]
     fn wrong_values_are_rejected_with_the_name_of_their_option() {
         assert_eq!(config("color=#FFd400").expect("valid").color, [0xff, 0xd4, 0]);
-        let long = format!("seller={}", "가".repeat(SELLER_CHARS_MAX + 1));
         for setting in [
             "color=red",
             "color=#fff",
@@ -120,8 +110,6 @@ mod tests {
             "return_urls=shop.example",
             "return_urls=https://*.example",
             "return_urls=https://shop.example/?a=1",
-            "seller=two\nlines",
-            &long,
         ] {
             let error = config(setting).expect_err(setting).to_string();
             assert!(error.contains(setting.split('=').next().expect("a key")), "{error}");

@@ -2,6 +2,7 @@
 //!
 //! - `forwarding` probes the client ports of the other nodes, and `applied` measures the lag of their replicas.
 //! - `open_parents` finds the parent triggers that were not closed.
+//! - `review` counts the gifts and orders that need manual review.
 //! - `watch` logs alarms and raises alerts. `episodes` finds the start and the end of each.
 
 pub mod alarms;
@@ -14,5 +15,6 @@ mod limits;
 pub mod open_parents;
 pub mod placement;
 pub mod report;
+pub mod review;
 pub mod warnings;
 pub(crate) mod watch;

@@ -49,8 +49,12 @@ impl Report {
         let drained = node.drained().contains(me);
         let mut alarms = alarms::own(node, &groups, &unreachable);
         alarms.truncate(ALARMS_MAX);
+        let gifts_in_review = node.reports().lock().gifts_in_review.clone();
+        let orders_in_review = node.reports().lock().orders_in_review.clone();
         Report {
             alarms,
+            gifts_in_review,
+            orders_in_review,
             replicas: replicas.collect(),
             unreachable,
             drained,

@@ -110,7 +110,7 @@ reasons! {
     QuotaExceeded = "QUOTA_EXCEEDED", ResourceExhausted;
     /// The voucher is for another sale, item or show; saleId, itemId and show name the voucher's own.
     WrongItem = "WRONG_ITEM", FailedPrecondition;
-    /// The voucher use with this request id was reversed, so nothing was spent; returnedAt has the time.
+    /// The use with this request id was reversed, so nothing was spent; returnedAt has the time.
     UseReturned = "USE_RETURNED", FailedPrecondition;
     /// The terms of the order allow only the seller to cancel it.
     NotCancellable = "NOT_CANCELLABLE", FailedPrecondition;

@@ -134,7 +134,9 @@ async fn show(Visit { house, token, language }: Visit) -> Response {
         "malformed" => Failure::BadRequest,
         _ => Failure::NotFound,
     };
-    let Some(gift) = rooms.gifts.get(token.as_str()) else { return respond(pages::failure(language, failure)) };
+    let Some(gift) = rooms.gifts.get(token.as_str()) else {
+        return respond(pages::failure("달빛 상점", language, failure));
+    };
     respond(pages::gift(&GiftView { language, nonce, ..gift.clone() }).unwrap())
 }
 
@@ -143,7 +145,7 @@ async fn accept(Visit { house, token, language }: Visit, body: Bytes) -> Respons
     let fresh = rooms.spend(&fields(&body));
     let nonce = rooms.nonce();
     let Some(gift) = rooms.gifts.get_mut(token.as_str()) else {
-        return respond(pages::failure(language, Failure::NotFound));
+        return respond(pages::failure("달빛 상점", language, Failure::NotFound));
     };
     if !fresh {
         let notice = Some(pages::Notice::Stale);
@@ -171,11 +173,14 @@ fn write(
     errors: Vec<FieldError>,
 ) -> Page {
     let nonce = rooms.nonce();
-    let Some(gift) = rooms.gifts.get(token) else { return pages::failure(language, Failure::NotFound) };
+    let Some(gift) = rooms.gifts.get(token) else {
+        return pages::failure("달빛 상점", language, Failure::NotFound);
+    };
     let text = |name: &str| typed.get(name).cloned().unwrap_or_default();
     let view = TransferView {
         token: token.into(),
         base: paths::BASE.into(),
+        seller: "달빛 상점".into(),
         language,
         product: gift.product.clone(),
         nonce,
@@ -191,7 +196,7 @@ async fn look(Visit { house, token, language }: Visit, body: Bytes) -> Response 
     let typed = fields(&body);
     let mut rooms = house.rooms();
     let Some(gift) = rooms.gifts.get(token.as_str()) else {
-        return respond(pages::failure(language, Failure::NotFound));
+        return respond(pages::failure("달빛 상점", language, Failure::NotFound));
     };
     let product = gift.product.clone();
     if typed.contains_key(paths::EDIT) {
@@ -212,7 +217,19 @@ async fn look(Visit { house, token, language }: Visit, body: Bytes) -> Response 
     }
     let (name, contact, nonce) = (name.into(), contact.into(), rooms.nonce());
     let base = paths::BASE.into();
-    respond(pages::confirm_transfer(&ConfirmView { token, base, language, product, nonce, name, contact }).unwrap())
+    respond(
+        pages::confirm_transfer(&ConfirmView {
+            token,
+            base,
+            seller: "달빛 상점".into(),
+            language,
+            product,
+            nonce,
+            name,
+            contact,
+        })
+        .unwrap(),
+    )
 }
 
 async fn transfer(Visit { house, token, language }: Visit, body: Bytes) -> Response {
@@ -253,6 +270,7 @@ fn one(token: &'static str, state: GiftState) -> GiftView {
     let mut gift = GiftView {
         token: token.into(),
         base: paths::BASE.into(),
+        seller: "달빛 상점".into(),
         language: Language::Korean,
         zone: "Asia/Seoul".into(),
         now: NOW,

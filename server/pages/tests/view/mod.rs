@@ -21,6 +21,7 @@ pub fn with(state: GiftState) -> GiftView {
     GiftView {
         token: TOKEN.into(),
         base: pages::paths::BASE.into(),
+        seller: "달빛 <상점>".into(),
         language: Language::Korean,
         zone: "Asia/Seoul".into(),
         // 30 days before the expiry.

@@ -22,8 +22,12 @@ use crate::selectors;
 const EMPTY: &[(&str, &str)] = &[
     ("bosingak_wheel_recount_seconds", "a coarse slot is counted when its time comes near, hours ahead"),
     ("bosingak_raft_checkpoint_seconds", "a checkpoint is made after five minutes or many bytes"),
+    ("bosingak_gifts_attention", "no gift needs manual review"),
     ("bosingak_orders_attention", "no order waits for a human"),
     ("bosingak_unserved_triggers", "every topic has an executor; faults.rs has one without"),
+    ("bosingak_topic_no_executor_triggers", "the same"),
+    ("bosingak_topic_past_target_seconds", "no trigger is late"),
+    ("bosingak_topic_in_flight_triggers", "jobs end at once"),
     ("bosingak_verdict_problems", "the verdict has no problem; faults.rs has some"),
     ("bosingak_gifts_total", "there are no gifts; tonight.rs has some"),
     ("bosingak_certificate_remaining_seconds", "this cluster has no TLS"),

@@ -1,4 +1,4 @@
-//! Asks before sold tickets get a later start or expiry. Their buyers keep it, so a mistyped date cannot be corrected.
+//! Asks before sold tickets get a later start or expiry. Their buyers keep it once it has stood for an hour.
 
 use prost_types::Timestamp;
 use proto::sale::v1::{Item, Sale};
@@ -16,7 +16,7 @@ pub(super) fn ask(confirm: Confirm, format: Format, before: &Sale, after: &Sale)
     if found.is_empty() || !confirm.is_interactive(format) {
         return Ok(());
     }
-    confirm.ask(&format!("extending the refunds or the validity of sold tickets ({})", found.join("; ")))
+    confirm.ask(&format!("after an hour, extending the refunds or the validity of sold tickets ({})", found.join("; ")))
 }
 
 fn find(before: &Sale, after: &Sale) -> Vec<String> {

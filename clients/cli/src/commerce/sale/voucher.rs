@@ -26,7 +26,7 @@ pub enum Verb {
     Get,
     /// Uses a voucher, or spends a part of a gift card. Reads its code from standard input.
     Use(UseOptions),
-    /// Undoes a use of a voucher. Reads its code from standard input.
+    /// Undoes a use of a voucher or a gift. Reads its code from standard input.
     Return {
         /// The id of the use (default: the newest use). A gift card needs this or --number.
         #[arg(long)]

@@ -17,6 +17,7 @@ pub fn status(node: u64) -> StatusResponse {
         cluster: "demo".into(),
         cluster_id: String::new(),
         erased_data: Vec::new(),
+        review_alarms: Vec::new(),
         node,
         version: "0.1.0".into(),
         nodes: (1..=3)

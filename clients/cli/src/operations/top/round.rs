@@ -333,7 +333,7 @@ impl Round {
 
     fn alarms(&self) -> Vec<String> {
         let mut alarms: Vec<String> = Vec::new();
-        for alarm in self.statuses().flat_map(|status| &status.alarms) {
+        for alarm in self.statuses().flat_map(|status| status.alarms.iter().chain(&status.review_alarms)) {
             if !alarms.contains(alarm) {
                 alarms.push(alarm.clone());
             }

@@ -29,6 +29,7 @@ impl ClusterService for Fake {
             cluster: "demo".into(),
             cluster_id: String::new(),
             erased_data: Vec::new(),
+            review_alarms: vec!["orders need manual review".into()],
             node: 1,
             version: "0.1.0".into(),
             nodes: vec![node(1, true), node(2, true), node(3, false)],

@@ -34,7 +34,7 @@ impl FromRequest<Pages> for Form {
         let is_form = kind.eq_ignore_ascii_case("application/x-www-form-urlencoded");
         let body = Bytes::from_request(request, state).await.ok().filter(|_| is_form);
         let form = body.and_then(|body| serde_html_form::from_bytes(&body).ok());
-        form.ok_or_else(|| super::failure(language, Failure::BadRequest))
+        form.ok_or_else(|| super::failure(state.seller(), language, Failure::BadRequest))
     }
 }
 
@@ -113,6 +113,7 @@ fn form(
     visit.answer(pages::transfer(&TransferView {
         token: visit.link.clone(),
         base: visit.base.clone(),
+        seller: visit.seller.clone(),
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
         nonce: opened.nonce.clone(),
@@ -153,6 +154,7 @@ pub(super) async fn look(State(pages): State<Pages>, visit: Visit, given: Form) 
     visit.answer(pages::confirm_transfer(&ConfirmView {
         token: visit.link.clone(),
         base: visit.base.clone(),
+        seller: visit.seller.clone(),
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
         nonce: opened.nonce,

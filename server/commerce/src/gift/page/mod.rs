@@ -92,7 +92,11 @@ async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Re
                 );
             }
             let retry_after_s = u32::try_from(wait.as_millis().div_ceil(1_000)).unwrap_or(u32::MAX).max(1);
-            return failure(language(request.uri(), headers), Failure::TooManyRequests { retry_after_s });
+            return failure(
+                pages.seller(),
+                language(request.uri(), headers),
+                Failure::TooManyRequests { retry_after_s },
+            );
         }
     }
     next.run(request).await
@@ -104,6 +108,7 @@ struct Visit {
     link: String,
     /// The prefix of the links in the response.
     base: String,
+    seller: String,
     language: Language,
 }
 
@@ -117,7 +122,7 @@ impl Visit {
     }
 
     fn fails(&self, why: Failure) -> Response {
-        failure(self.language, why)
+        failure(&self.seller, self.language, why)
     }
 
     /// Redirects to the gift's page.
@@ -161,8 +166,13 @@ impl FromRequestParts<Pages> for Visit {
             plain && (1..=LINK_CHARS_MAX).contains(&link.len())
         };
         match link.ok().map(|axum::extract::Path(link)| input::link::token(&link)).filter(fits) {
-            Some(link) => Ok(Visit { link, base: paths::base_from(parts.uri.path()), language }),
-            None => Err(failure(language, Failure::NotFound)),
+            Some(link) => Ok(Visit {
+                link,
+                base: paths::base_from(parts.uri.path()),
+                seller: state.seller().to_owned(),
+                language,
+            }),
+            None => Err(failure(state.seller(), language, Failure::NotFound)),
         }
     }
 }
@@ -185,18 +195,22 @@ pub(crate) fn respond(page: Page) -> Response {
     response.body(Body::from(page.body)).unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 
-fn failure(language: Language, why: Failure) -> Response {
-    respond(pages::failure(language, why))
+fn failure(seller: &str, language: Language, why: Failure) -> Response {
+    respond(pages::failure(seller, language, why))
 }
 
 /// Responds to an unsupported method with an error page, status 405 and `Allow`. This happens, for example, when a user
 /// reopens the URL of a POST.
-async fn no_such_verb(uri: Uri, headers: HeaderMap) -> Response {
-    let page = Page { status: 405, ..pages::failure(language(&uri, &headers), Failure::BadRequest) };
+async fn no_such_verb(State(state): State<Pages>, uri: Uri, headers: HeaderMap) -> Response {
+    let page = Page { status: 405, ..pages::failure(state.seller(), language(&uri, &headers), Failure::BadRequest) };
     respond(page)
 }
 
 impl Pages {
+    fn seller(&self) -> &str {
+        &self.gifts.node.config().seller_name
+    }
+
     /// Makes the same call that gRPC and HTTP/JSON serve, with the usual timeout.
     async fn call<R: Asked>(&self, message: R) -> Result<R::Response, Problem>
     where

@@ -23,6 +23,7 @@ pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, notice: Option<N
     GiftView {
         token: visit.link.clone(),
         base: visit.base.clone(),
+        seller: visit.seller.clone(),
         language: visit.language,
         zone: zone.filter(|zone| !zone.is_empty()).unwrap_or_else(|| ZONE.to_owned()),
         now: opened.now.as_ref().map_or(0, millis),
@@ -101,7 +102,12 @@ mod tests {
     }
 
     fn shown(opened: v1::OpenGiftResponse) -> GiftView {
-        let visit = Visit { link: "AAAAAAAAAAAAAAAAAAAAAAAA".into(), base: "./".into(), language: Language::English };
+        let visit = Visit {
+            link: "AAAAAAAAAAAAAAAAAAAAAAAA".into(),
+            base: "./".into(),
+            seller: String::new(),
+            language: Language::English,
+        };
         gift(&visit, opened, None)
     }
 

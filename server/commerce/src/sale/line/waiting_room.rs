@@ -22,8 +22,8 @@ struct Room {
     renderer: WaitingRoom,
 }
 
-pub(crate) fn router(config: &WaitingRoomConfig) -> Router {
-    let room = Room { config: config.clone(), renderer: WaitingRoom::new(&config.seller, config.color) };
+pub(crate) fn router(config: &WaitingRoomConfig, seller: &str) -> Router {
+    let room = Room { config: config.clone(), renderer: WaitingRoom::new(seller, config.color) };
     Router::new().route(PATH, get(show)).route(&format!("{PATH}/"), get(show)).with_state(Arc::new(room))
 }
 

@@ -1,12 +1,13 @@
 //! Reads, uses and returns vouchers by their codes.
 
 pub(crate) mod codes;
+mod gift_return;
 pub(crate) mod lists;
 pub(super) mod reissue;
 
 use bytes::Bytes;
 use domain::sale::{self, Answer, Kind, ReturnVoucher, UseVoucher};
-use domain::{Answered, Detail, Refusal};
+use domain::{Answered, Detail, Reason, Refusal};
 use node::error::{Error, not_found};
 use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
 use node::validate::Violations;
@@ -49,14 +50,19 @@ impl SaleHandler {
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
         let Answered { answer, replayed, log_index, time } = self.sale(at, kind).await?;
         if answer.is_use_unknown {
-            let text = "the voucher has no such use; if it arrives later, it will be rejected";
-            let details = [Detail::text("state", "ISSUED"), Detail::text("remembered", true)];
-            let refusal = Refusal::named("WRONG_STATE", text, details);
-            return Err(Error::Domain { partition: at.partition.number(), refusal });
+            return Err(no_such_use(at, true));
         }
         let receipt = convert::receipt(at.partition.number(), &Answered { answer: (), replayed, log_index, time });
         Ok((self.shown_voucher(at, answer, code)?, receipt, replayed))
     }
+}
+
+/// Returns the error for the return of an unknown use. Only one that was named by its id is remembered.
+fn no_such_use(at: At<'_>, is_remembered: bool) -> Error {
+    let outlook = if is_remembered { "; if it arrives later, it will be rejected" } else { "" };
+    let details = [Detail::text("state", "ISSUED"), Detail::text("remembered", is_remembered)];
+    let refusal = Refusal::named("WRONG_STATE", format!("the voucher has no such use{outlook}"), details);
+    Error::Domain { partition: at.partition.number(), refusal }
 }
 
 impl Lead<v1::GetVoucherRequest> for SaleHandler {
@@ -120,8 +126,15 @@ impl Lead<v1::ReturnVoucherRequest> for SaleHandler {
         let request = v.request_id("use_id", &message.use_id);
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
-        let command = Kind::ReturnVoucher(ReturnVoucher { code: code.clone(), request, shop_key, number });
-        let (shown, receipt, replayed) = self.change_voucher(at, command, &code).await?;
+        let command = ReturnVoucher { code: code.clone(), request, shop_key, number };
+        let (shown, receipt, replayed) =
+            match self.change_voucher(at, Kind::ReturnVoucher(command.clone()), &code).await {
+                // The uses of a gift have no numbers.
+                Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::NotFound && number == 0 => {
+                    return self.return_gift(at, &message.code, command).await;
+                }
+                result => result?,
+            };
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = shown;
         Ok(v1::ReturnVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
     }

@@ -65,6 +65,12 @@ pub struct Report {
     /// The partitions whose replica has halted.
     #[prost(uint32, repeated, tag = "78")]
     pub halted: Vec<u32>,
+    /// The gifts that need manual review in the partitions that it leads, by namespace.
+    #[prost(btree_map = "string, uint64", tag = "86")]
+    pub gifts_in_review: BTreeMap<String, u64>,
+    /// The same for orders.
+    #[prost(btree_map = "string, uint64", tag = "87")]
+    pub orders_in_review: BTreeMap<String, u64>,
 }
 
 /// One partition on the reporting node.

@@ -1,4 +1,4 @@
-//! Limits the rows that a shop key can add to a voucher. Needs feature level 4.
+//! The rules that gifts and vouchers share for the uses of a code, and for their returns.
 //!
 //! Every request id of a use or a return is remembered, so their number is limited for each code and shop. A shop that
 //! has reached a limit can no longer use the code. A return that overtakes its use then needs no row, because that use
@@ -10,15 +10,40 @@ use scheduler::upgrade::LEVEL_0_4;
 use sha2::{Digest, Sha256};
 
 use crate::base::context::Context;
-use crate::base::keys;
 use crate::base::refusal::{Detail, Refusal};
-use crate::sale::command::ShopKey;
-use crate::sale::read::Voucher as Found;
 
 /// The number of returns, of known and unknown uses together, after which a shop can no longer use a code.
 const RETURNS_MAX: u32 = 100;
 /// The most uses. Only a gift card that is spent in tiny parts has that many.
 const USES_MAX: u32 = 10_000;
+
+/// An API key of the role `shop`.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ShopKey {
+    /// The id of the key.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// The shop that the key is bound to; empty: none.
+    #[prost(string, tag = "2")]
+    pub shop: String,
+}
+
+impl ShopKey {
+    /// Returns whether a use by this key id and shop is that of this key, or of the shop that it is bound to.
+    pub(crate) fn owns(&self, key_id: &str, shop: &str) -> bool {
+        key_id == self.id || (!self.shop.is_empty() && self.shop == shop)
+    }
+}
+
+/// Returns the rejection of a shop key that returns the use of another shop.
+pub(crate) fn not_own() -> Refusal {
+    Refusal::named("PERMISSION_DENIED", "a shop key can return only the uses of its own key or shop", [])
+}
+
+pub(crate) fn use_returned(at: u64) -> Refusal {
+    let text = "the use with this request id was returned: a new use needs a new id";
+    Refusal::named("USE_RETURNED", text, [Detail::at("returnedAt", at)])
+}
 
 /// The calls of one shop with one code. A key that is bound to no shop counts as a shop of its own.
 pub(crate) struct Allowance {
@@ -36,16 +61,21 @@ struct Calls {
 }
 
 impl Allowance {
-    pub fn of(cx: &Context, found: &Found, caller: Option<&ShopKey>) -> Result<Self, DomainError> {
+    /// Reads the counts for the hash of a code. `request_key` returns the key of a request id of the code's record.
+    pub fn of(
+        cx: &Context,
+        code: &[u8],
+        caller: Option<&ShopKey>,
+        request_key: impl FnOnce(&[u8]) -> Vec<u8>,
+    ) -> Result<Self, DomainError> {
         let Some(caller) = caller.filter(|_| cx.level() >= LEVEL_0_4) else {
             return Ok(Allowance { key: None, calls: Calls::default() });
         };
         let id = if caller.shop.is_empty() { caller.id.clone() } else { String::new() };
         let shop = ShopKey { id, shop: caller.shop.clone() }.encode_to_vec();
-        let code = found.voucher().code.as_ref().map(|code| &code.hash[..]).unwrap_or_default();
         // The digest is longer than a request id, so both fit into one table.
         let digest = Sha256::new().chain_update(code).chain_update(shop).finalize();
-        let key = keys::voucher_request(cx.namespace(), &found.order.subject(), found.place as u32, &digest);
+        let key = request_key(&digest);
         Ok(Allowance { calls: cx.get("calls of a shop", &key)?.unwrap_or_default(), key: Some(key) })
     }
 
@@ -53,14 +83,12 @@ impl Allowance {
         self.calls.returns >= RETURNS_MAX || self.calls.uses >= USES_MAX
     }
 
-    /// Counts a new use, or rejects it.
-    pub fn count_use(mut self, cx: &mut Context) -> Result<(), DomainError> {
+    /// Counts a new use, or rejects it with the advice `remedy`.
+    pub fn count_use(mut self, cx: &mut Context, remedy: &str) -> Result<(), DomainError> {
         if self.is_spent() {
             let Calls { uses, returns } = self.calls;
-            let text = format!(
-                "this shop has reached its limit for the code (uses: {uses}, returns: {returns}): \
-                 support can give the voucher a new code"
-            );
+            let text =
+                format!("this shop has reached its limit for the code (uses: {uses}, returns: {returns}): {remedy}");
             let details = [Detail::text("uses", uses), Detail::text("returns", returns)];
             return Err(Refusal::named("LIMIT_REACHED", text, details).into());
         }

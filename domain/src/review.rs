@@ -1,0 +1,33 @@
+//! Counts the gifts and orders that need manual review.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use scheduler::store::{Read, StoreError};
+
+use crate::base::keys;
+
+/// A list of records that need manual review.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReviewList {
+    Gifts,
+    Orders,
+}
+
+impl ReviewList {
+    /// Counts its records by namespace. Stops at `max` in total.
+    pub fn count(self, rows: &dyn Read, max: usize) -> Result<BTreeMap<String, u64>, StoreError> {
+        let table = match self {
+            ReviewList::Gifts => keys::ATTENTION,
+            ReviewList::Orders => keys::ORDER_ATTENTION,
+        };
+        let mut counts = BTreeMap::new();
+        let mut seen = 0;
+        rows.scan(&[table], &[table + 1], &mut |key, _| {
+            *counts.entry(keys::namespace_of(key)).or_default() += 1;
+            seen += 1;
+            if seen >= max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        Ok(counts)
+    }
+}
