@@ -48,7 +48,7 @@ class Account:
     def secret(self, key: str) -> str:
         return Path(self.folder, self.settings[key]).read_text("utf-8-sig").strip()
 
-    def request(self, path: str, headers: dict[str, str], body: Json | None) -> Any:
+    def request(self, path: str, headers: dict[str, str], body: Json | None, may_reject: bool = False) -> Any:
         request = Request(self.base_url + path, None if body is None else json.dumps(body).encode())
         for name, value in (headers | {"Content-Type": "application/json"}).items():
             request.add_unredirected_header(name, value)
@@ -58,6 +58,8 @@ class Account:
             with urlopen(request, timeout=60, context=context) as response:
                 return json.load(response)
         except HTTPError as error:
+            if may_reject and error.code < 500:
+                return json.load(error)
             fail(f"{path.partition('?')[0]}: HTTP {error.code}: {error.read().decode(errors='replace')}")
 
 
@@ -202,7 +204,15 @@ def toss_refunds(arguments: argparse.Namespace) -> str:
                 fail(f"{path}: the balance is {found} won instead of {balance}")
 
     capture = {"paymentKey": arguments.payment_key, "orderId": arguments.order_id, "amount": PAYMENT_WON}
+    status = toss.request(payment, authorization, None)["status"]
+    if status != "IN_PROGRESS":
+        fail(f"the authorized payment is {status} instead of IN_PROGRESS")
     post_twice("/v1/payments/confirm", capture, PAYMENT_WON)
+    time.sleep(3)
+    new_key = authorization | {"Idempotency-Key": f"{run}-again"}
+    code = toss.request("/v1/payments/confirm", new_key, capture, may_reject=True).get("code", "a success")
+    if code not in ("ALREADY_PROCESSED_PAYMENT", "ALREADY_COMPLETED_PAYMENT", "NOT_FOUND_PAYMENT_SESSION"):
+        fail(f"a second capture with a new idempotency key got {code} instead of ALREADY_PROCESSED_PAYMENT")
     refund = {"cancelReason": "test", "refundableAmount": PAYMENT_WON, "cancelAmount": 300}
     post_twice(f"{payment}/cancel", refund, PAYMENT_WON - 300)
     post_twice(f"{payment}/cancel", {"cancelReason": "test", "refundableAmount": PAYMENT_WON - 300}, 0)

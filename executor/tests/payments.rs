@@ -235,7 +235,7 @@ async fn a_refund_is_refused_only_when_the_money_is_still_there() {
         let outcome = shop.cancel(&cancel(code)).await;
         assert!(matches!(&outcome, CancelOutcome::Unknown { error } if error.contains(code)), "{outcome:?}");
     }
-    for code in ["MAINTAINED_METHOD", "EXCEED_MAX_REFUND_AMOUNT"] {
+    for code in ["MAINTAINED_METHOD", "EXCEED_MAX_REFUND_AMOUNT", "EXCEED_CANCEL_LIMIT"] {
         shop.switch(Switch::new(NAME, Mode::Fail(Failure::new(403, code))).reach(Reach::Next(1))).await;
         let outcome = shop.cancel(&cancel(code)).await;
         assert!(matches!(outcome, CancelOutcome::Later { .. }), "{code}: {outcome:?}");

@@ -72,7 +72,7 @@ impl State {
             State::PendingPayment => &[State::Reserved, State::Cancelled, State::Failed],
             State::Reserved => &[State::Sending, State::Cancelled, State::Failed],
             State::Sending => &[State::Sent, State::Failed, State::SendUnknown],
-            State::SendUnknown => &[State::Sent, State::Failed],
+            State::SendUnknown => &[State::Sent, State::Failed, State::Sending],
             State::Sent => &[State::Accepted, State::Expired, State::Cancelled],
             State::Accepted => &[State::Used, State::Expired, State::Cancelled],
             State::Expired | State::Cancelled | State::Failed => &[State::Refunded],

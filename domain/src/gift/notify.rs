@@ -15,6 +15,16 @@ pub(super) fn send(cx: &mut Context, gift: &Gift, news: News) -> Result<bool, Do
 
 /// Works like [`send`], but skips the channels in `failed`.
 pub(super) fn send_except(cx: &mut Context, gift: &Gift, news: News, failed: &[Channel]) -> Result<bool, DomainError> {
+    send_on(cx, gift, news, |channels| channels.retain(|channel| !failed.contains(channel)))
+}
+
+/// Works like [`send`], after `arrange` has changed the addressee's channels or their order.
+pub(super) fn send_on(
+    cx: &mut Context,
+    gift: &Gift,
+    news: News,
+    arrange: impl FnOnce(&mut Vec<Channel>),
+) -> Result<bool, DomainError> {
     // The notification would keep personal data that `save` is about to erase.
     if gift.erased && gift.has_ended() && news != News::Attention {
         return Ok(false);
@@ -31,7 +41,7 @@ pub(super) fn send_except(cx: &mut Context, gift: &Gift, news: News, failed: &[C
         _ => Some(gift.sender().clone()),
     };
     let mut channels = to.as_ref().map_or(vec![Channel::Operator], Party::news_channels);
-    channels.retain(|channel| !failed.contains(channel));
+    arrange(&mut channels);
     let product = gift.product();
     let notice = Notice {
         gift: gift.id.clone(),

@@ -32,7 +32,7 @@ fn taken_for(level: u32, recipient: Party) -> World {
 
 fn resolve_send(found: Found) -> Kind {
     let (provider_id, by) = ("m-1".into(), "provider".into());
-    Kind::ResolveSend(ResolveSend { gift: "g1".into(), found: found.into(), provider_id, by })
+    Kind::ResolveSend(ResolveSend { gift: "g1".into(), found: found.into(), provider_id, by, ..Default::default() })
 }
 
 /// Fails if no delivery check runs, its result is ignored, or an undelivered gift is not marked for review.
@@ -56,6 +56,28 @@ fn an_undelivered_message_uses_the_next_channel_and_then_needs_manual_review() {
     }
     assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![News::Attention]));
     assert!(world.gift("g1").trouble.contains("reached nobody"));
+}
+
+#[test]
+fn a_failure_of_the_account_costs_no_channel_for_a_day() {
+    let Kind::ResolveSend(report) = resolve_send(Found::NotSent) else { unreachable!() };
+    let report = Kind::ResolveSend(ResolveSend { account: true, ..report });
+    let both = [Channel::Kakao, Channel::Sms];
+    for (level, expected) in [
+        (LEVEL_0_4, vec![vec![Channel::Sms]]),
+        (FEATURE_LEVEL, vec![vec![Channel::Sms, Channel::Kakao], both.into(), both.into()]),
+    ] {
+        let mut world = taken_for(level, mistyped());
+        for channels in expected {
+            world.ask(report.clone()).expect("applied");
+            let news = world.notify();
+            assert_eq!(news.notice().channels().collect::<Vec<_>>(), channels);
+            world.done(&news, Some(told(&news, channels[0].into(), true)));
+            world.pass(10 * HOUR);
+        }
+        world.ask(report.clone()).expect("applied");
+        assert_eq!(world.told(), [News::Attention]);
+    }
 }
 
 #[test]

@@ -19,7 +19,13 @@ fn unknown(round: u32) -> Kind {
 }
 
 fn resolve(found: Found, by: &str) -> Kind {
-    Kind::ResolveSend(ResolveSend { gift: "g1".into(), found: found.into(), provider_id: "m-9".into(), by: by.into() })
+    Kind::ResolveSend(ResolveSend {
+        gift: "g1".into(),
+        found: found.into(),
+        provider_id: "m-9".into(),
+        by: by.into(),
+        ..Default::default()
+    })
 }
 
 fn refused(channel: Channel) -> Attempt {

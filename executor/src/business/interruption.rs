@@ -14,7 +14,8 @@ use crate::outcome::{INTERRUPTED, Outcome};
 /// How long an interrupted handler waits for the response to a call that is in flight.
 const RESPONSE_WAIT: Duration = Duration::from_secs(2);
 
-/// The progress of one handler, as far as an interruption needs it.
+/// The progress of one handler, as far as an interruption needs it. Clones share it.
+#[derive(Clone)]
 pub(super) struct Stage(watch::Sender<State>);
 
 enum State {

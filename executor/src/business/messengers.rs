@@ -11,7 +11,9 @@ use tokio::time::Instant;
 use super::waiting_list::WaitingList;
 use crate::metrics;
 use crate::providers::address::Address;
-use crate::providers::message::{self, FindOutcome, Idempotency, Message, MessageProvider, Search, SendOutcome};
+use crate::providers::message::{
+    self, DeliveryStatus, FindOutcome, Idempotency, Message, MessageProvider, Search, SendOutcome,
+};
 use crate::providers::pace::Pace;
 use crate::providers::slack::Slack;
 
@@ -242,8 +244,8 @@ impl Messenger {
     }
 
     /// Returns the delivery status of an accepted message. Such lookups are batched, so `rate_per_s` does not apply.
-    pub(super) async fn result(&self, provider_id: &str) -> FindOutcome {
-        self.provider.result(provider_id).await
+    pub(super) async fn delivery_status(&self, provider_id: &str) -> DeliveryStatus {
+        self.provider.delivery_status(provider_id).await
     }
 
     /// Returns whether a rejection with this code affects all messages until an operator fixes the account.

@@ -109,6 +109,11 @@ pub trait MessageProvider: Send + Sync + 'static {
         Box::pin(std::future::ready(FindOutcome::NotFound))
     }
 
+    /// Returns the [`result`](Self::result) of an accepted message, with the cause of a failure.
+    fn delivery_status<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, DeliveryStatus> {
+        Box::pin(async move { self.result(provider_id).await.into() })
+    }
+
     /// Returns whether this code of [`SendOutcome::Rejected`] is about the account, for example an empty balance, a
     /// wrong key or an unregistered sender. The provider then rejects all messages until an operator fixes the account.
     fn is_about_account(&self, code: &str) -> bool {
@@ -315,6 +320,22 @@ pub enum FindOutcome {
         /// A description for operators.
         reason: String,
     },
+}
+
+/// The status of a message that a provider has accepted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeliveryStatus {
+    /// The result of the lookup.
+    pub outcome: FindOutcome,
+    /// The delivery failed because of the account or the provider, so the channel may still reach the recipient.
+    pub is_account_failure: bool,
+}
+
+impl From<FindOutcome> for DeliveryStatus {
+    fn from(outcome: FindOutcome) -> Self {
+        DeliveryStatus { outcome, is_account_failure: false }
+    }
 }
 
 /// The error for a message that fails validation.

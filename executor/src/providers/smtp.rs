@@ -48,8 +48,6 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 const CONTENT_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// The time limit for connecting, and for waiting for a free connection. A handler that waits cannot do other work.
 const CONNECT_WAIT_MAX: Duration = Duration::from_secs(30);
-/// The least number of messages that use or wait for a connection, so that none idles between two jobs.
-const CONCURRENCY_MIN: usize = 16;
 
 /// The encryption of the connection to the relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -218,7 +216,7 @@ impl MessageProvider for Smtp {
     }
 
     fn concurrency(&self) -> usize {
-        (2 * self.0.connections_max).max(CONCURRENCY_MIN)
+        self.0.connections_max
     }
 
     fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome> {

@@ -75,7 +75,21 @@ async fn a_queued_message_has_failed_only_if_its_group_has() {
     let failed: Sent = result(&world.send("failed", 1, 1).await);
     retry(check(&world, Channel::Kakao, &queued.provider_id, 1).await);
     let found: SendFound = result(&check(&world, Channel::Kakao, &failed.provider_id, 1).await);
-    assert_eq!(found.kind(), Kind::NotSent);
+    assert_eq!((found.kind(), found.account), (Kind::NotSent, true));
+}
+
+#[tokio::test]
+async fn a_delivery_check_tells_a_failure_of_the_account_from_a_wrong_number() {
+    for (code, is_about_account) in [("2230", true), ("2024", true), ("3104", false)] {
+        // Only Korean has a template for KakaoTalk.
+        for language in ["ko", "en"] {
+            let world = World::with_gift_for(Party { language: language.into(), ..phone_only() }).await;
+            world.fakes.solapi().end_with(PHONE, "", code, false).expect("a result");
+            let sent: Sent = result(&world.send("g", 1, 1).await);
+            let found: SendFound = result(&check(&world, sent.channel(), &sent.provider_id, 1).await);
+            assert_eq!((found.kind(), found.account), (Kind::NotSent, is_about_account), "{code} {language}");
+        }
+    }
 }
 
 /// A report of the kind "unknown" starts a manual review if it has the message's id.

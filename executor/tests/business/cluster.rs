@@ -13,8 +13,8 @@ use proto::gift::v1::gift_delivery_service_server::{GiftDeliveryService, GiftDel
 use proto::gift::v1::lost_sends::Keys;
 use proto::gift::v1::{
     BatchBeginSendRequest, BatchBeginSendResponse, BatchBeginSendResult, BeginSendRequest, BeginSendResponse, Channel,
-    GetLinkRequest, GetLinkResponse, LostSends, Party, Rejection, SendLater, SendUnknown, Sent,
-    batch_begin_send_result,
+    GetLinkRequest, GetLinkResponse, LostSends, Party, Rejection, ReportMailRequest, ReportMailResponse, SendLater,
+    SendUnknown, Sent, batch_begin_send_result,
 };
 use proto::product::v1::Product;
 use tokio::net::TcpListener;
@@ -74,6 +74,8 @@ pub struct Gift {
     pub on_old_node: bool,
     /// The nonces of the requests that got a turn.
     pub nonces: Vec<u64>,
+    /// The direct reports on e-mails, which the fake does not apply.
+    pub mail_reports: Vec<ReportMailRequest>,
 }
 
 impl Cluster {
@@ -105,6 +107,7 @@ impl Cluster {
             numbered: true,
             on_old_node: false,
             nonces: vec![],
+            mail_reports: vec![],
         };
         self.gifts.gifts.lock().insert(id.to_owned(), gift);
     }
@@ -339,6 +342,12 @@ impl GiftDeliveryService for Gifts {
         }
         self.together.fetch_max(results.len(), Ordering::Relaxed);
         Ok(Response::new(BatchBeginSendResponse { results }))
+    }
+
+    async fn report_mail(&self, request: Request<ReportMailRequest>) -> Result<Response<ReportMailResponse>, Status> {
+        let report = request.into_inner();
+        self.gifts.lock().get_mut(&report.gift_id).ok_or_else(|| Status::not_found("gift"))?.mail_reports.push(report);
+        Ok(Response::new(ReportMailResponse {}))
     }
 
     async fn get_link(&self, request: Request<GetLinkRequest>) -> Result<Response<GetLinkResponse>, Status> {

@@ -10,6 +10,7 @@ mod crashes;
 mod finds;
 mod foreign;
 mod gifts;
+mod lost_leases;
 mod notifications;
 mod payments;
 mod races;

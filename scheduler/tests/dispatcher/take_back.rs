@@ -1,7 +1,8 @@
 //! Work that never started goes back without using an attempt.
 
 use scheduler::dispatcher::{Config, Delivery, Done, Hello, SessionId, Verdict};
-use scheduler::lane::Class;
+use scheduler::lane::{Class, LaneId};
+use scheduler::record::Progress;
 
 use super::world::{World, held, ids, nothing, of, release};
 
@@ -82,6 +83,26 @@ fn a_release_does_not_lift_the_doubt_of_a_lost_stream_or_an_earlier_leader() {
         let session = w.open_with(hello).session;
         let delivered = of(&w.poll(), session);
         assert_eq!(in_doubt(&release_all(&mut w, session, &delivered)), ["a"]);
+    }
+}
+
+#[test]
+fn work_is_inherited_until_this_leader_has_a_doubt_of_its_own() {
+    let mut w = backlog();
+    let session = w.open("e", "shop", &["send"], 5);
+    assert!(!of(&w.poll(), session)[0].is_inherited(None));
+    w.new_term();
+    w.wait(500);
+    let session = w.open("e", "shop", &["send"], 5);
+    let mut delivered = of(&w.poll(), session);
+    w.report(session, &[delivered.remove(3)], Done::Release { no_effect: false });
+    let again = release_all(&mut w, session, &delivered);
+    let inherited: Vec<bool> = again.iter().map(|delivery| delivery.is_inherited(None)).collect();
+    assert_eq!(inherited, [true, true, true, false, true]);
+
+    let retry = Delivery { lane: LaneId::new(again[0].lane.topic(), Class::Retry), ..again[0].clone() };
+    for no_effect in [false, true] {
+        assert_eq!(retry.is_inherited(Some(&Progress { no_effect, ..Progress::default() })), no_effect);
     }
 }
 

@@ -179,7 +179,7 @@ fn check_scope(caller: &Caller, served: &Served, message: &Bytes) -> Result<(), 
     }
     match served.call.name {
         "GetLink" => caller.check_any_topic(NEED_LINKS)?,
-        "BeginSend" => caller.check_any_topic(&[GIFT_SEND])?,
+        "BeginSend" | "ReportMail" => caller.check_any_topic(&[GIFT_SEND])?,
         "BatchBeginSend" => {
             caller.check_any_topic(&[GIFT_SEND])?;
             // The handler rejects a message that cannot be decoded.

@@ -225,6 +225,12 @@ impl<P> World<P> {
         Ok(executor.kill()?)
     }
 
+    /// Sends a signal to an executor, for example to suspend it.
+    pub fn signal_executor(&mut self, name: &str, signal: i32) -> Result<()> {
+        let executor = self.executors.iter_mut().find(|executor| executor.name() == name);
+        Ok(executor.with_context(|| format!("no executor {name}"))?.signal(signal)?)
+    }
+
     /// Waits until every executor is connected to every partition.
     pub async fn at_work(&self) -> Result<()> {
         wait::until("connection of all executors", AT_WORK_WITHIN, || self.absent())

@@ -4,18 +4,21 @@
 //! An undelivered message is sent again as a notification on the next channel. If no channel is left, the gift needs
 //! manual review. So does a gift whose message is still pending or unknown at the last check. Once the link
 //! has [arrived](super::arrival), only a resend still goes on to the next channel, and nothing needs review.
+//!
+//! A failure because of the account costs no channel: the link is sent again, for up to a day.
 
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
-use scheduler::upgrade::LEVEL_0_4;
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
 use crate::base::business::Answered;
 use crate::base::context::Context;
 use crate::base::triggers::{self, Planned, Purpose};
 use crate::notification::{self, Channel, Fate, News, Notification, Told};
 
+use super::send::OUTAGE_MAX;
 use super::{arrival, undelivered};
 use crate::gift::{Found, Gift, ResolveSend, SendWork, State, add_event, load, notify, save};
 
@@ -118,6 +121,11 @@ pub(crate) fn apply_report(
         save(cx, &mut gift)?;
         return Ok(Answered::now(gift));
     }
+    let failed_last = |channels: &mut Vec<Channel>| channels.sort_by_key(|channel| failed.contains(channel));
+    if wait_for_account(cx, &mut gift, command) && notify::send_on(cx, &gift, news, failed_last)? {
+        save(cx, &mut gift)?;
+        return Ok(Answered::now(gift));
+    }
     let goes_on = gift.is_valid_at(cx.now()) && notify::send_except(cx, &gift, news, &failed)?;
     let what =
         if goes_on { "its message reached nobody, the next channel is tried" } else { "its message reached nobody" };
@@ -127,6 +135,23 @@ pub(crate) fn apply_report(
         gift = undelivered::mark(cx, &gift.id)?;
     }
     Ok(Answered::now(gift))
+}
+
+/// Records a failure of the account as an outage. Returns whether the gift keeps its channels.
+fn wait_for_account(cx: &Context, gift: &mut Gift, report: &ResolveSend) -> bool {
+    if cx.level() < LEVEL_0_5 || !report.account || !gift.is_valid_at(cx.now()) {
+        return false;
+    }
+    let now = cx.now().as_millis();
+    let sending = gift.sending.get_or_insert_default();
+    let waited_ms = now.saturating_sub(sending.waiting_since);
+    // A message gets its report within about a day, so an older outage has ended.
+    if sending.waiting_since == 0 || waited_ms > 3 * OUTAGE_MAX.as_millis() {
+        sending.waiting_since = now;
+        add_event(cx, gift, "a provider is down, it waits");
+        return true;
+    }
+    waited_ms <= OUTAGE_MAX.as_millis()
 }
 
 /// Records that the holder has the link, if the delivered message contained the current one.

@@ -3,6 +3,7 @@
 pub(crate) mod arrival;
 pub(crate) mod channels;
 pub(crate) mod delivery_reports;
+pub(crate) mod evidence;
 pub(crate) mod outcomes;
 pub(crate) mod redirect;
 pub(crate) mod send;

@@ -17,7 +17,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::planted::{self, Bug};
 use scheduler::time::{Delay, Timestamp};
-use scheduler::upgrade::LEVEL_0_4;
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
 use crate::base::business::Answered;
 use crate::base::context::Context;
@@ -30,7 +30,7 @@ use crate::notification::{Channel, News};
 use crate::product;
 
 use super::channels::passed_over;
-use super::delivery_reports;
+use super::{delivery_reports, evidence};
 use crate::gift::record::Attempt;
 use crate::gift::reserve::plan_send;
 use crate::gift::{
@@ -45,7 +45,7 @@ const RETRY_AFTER: Delay = Delay::from_secs(5);
 /// The pause between attempts during a provider outage.
 const OUTAGE_PAUSE: Delay = Delay::from_secs(30);
 /// How long a gift waits for a provider that is down.
-const OUTAGE_MAX: Delay = Delay::from_secs(24 * 3_600);
+pub(super) const OUTAGE_MAX: Delay = Delay::from_secs(24 * 3_600);
 /// The longest validity of a gifticon, including the rest of the day of sending in any time zone.
 const VALID_MAX: Delay = Delay::from_days(product::VALID_DAYS_MAX as u64 + 2);
 /// The delay before the provider is asked whether a message was sent.
@@ -124,6 +124,9 @@ pub(crate) fn begin_send(cx: &mut Context, command: BeginSend) -> Result<Answere
     let begun = begun.unwrap_or(Attempt { channel: channel.into(), at: cx.now().as_millis(), ..Attempt::default() });
     let begun_at = begun.at;
     sending.begun = Some(begun);
+    if cx.level() >= LEVEL_0_5 {
+        sending.first_nonce = if resumed { sending.nonce_of_attempt() } else { 0 };
+    }
     (sending.nonce, sending.was_resumed) = (nonce, resumed && nonce != 0);
     if cx.has_level_0_2() {
         sending.turns = sending.turns.saturating_add(1);
@@ -245,7 +248,12 @@ pub(crate) fn sent(cx: &mut Context, command: Sent) -> Result<Answered<Gift>, Do
     }
 }
 
-fn has_arrived(cx: &mut Context, gift: &mut Gift, channel: Channel, provider_id: String) -> Result<(), DomainError> {
+pub(super) fn has_arrived(
+    cx: &mut Context,
+    gift: &mut Gift,
+    channel: Channel,
+    provider_id: String,
+) -> Result<(), DomainError> {
     let (at, provider_id) = (cx.now().as_millis(), cut(provider_id, 128));
     let attempt = Attempt { channel: channel.into(), at, provider_id, ..Attempt::default() };
     let sending = gift.sending.get_or_insert_default();
@@ -355,6 +363,9 @@ fn mark_unknown(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
 
 pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<Answered<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
+    if cx.level() >= LEVEL_0_5 && command.nonce != 0 {
+        return evidence::mail_reported(cx, gift, command);
+    }
     if gift.state() != State::SendUnknown {
         let wanted = if command.found() == Found::Sent { State::Sent } else { State::Failed };
         // A provider's report may be about the delivery of an accepted message. An operator gets an error.

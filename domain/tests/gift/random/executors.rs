@@ -214,7 +214,13 @@ impl Run {
             holder.repeats += usize::from(found == Found::NotSent);
             holder.is_proven |= found == Found::Sent && can_prove;
         }
-        Kind::ResolveSend(ResolveSend { gift: id.into(), found: found.into(), provider_id, by: "provider".into() })
+        Kind::ResolveSend(ResolveSend {
+            gift: id.into(),
+            found: found.into(),
+            provider_id,
+            by: "provider".into(),
+            ..Default::default()
+        })
     }
 
     fn notify(&mut self, work: &Work, id: &str) {

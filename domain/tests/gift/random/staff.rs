@@ -97,7 +97,13 @@ impl Run {
             let request = self.request();
             if state == State::SendUnknown as i32 {
                 let found = if self.case(&id).first.is_some() { Found::Sent } else { Found::NotSent }.into();
-                let command = ResolveSend { gift: id.clone(), found, provider_id: String::new(), by: "lee".into() };
+                let command = ResolveSend {
+                    gift: id.clone(),
+                    found,
+                    provider_id: String::new(),
+                    by: "lee".into(),
+                    ..Default::default()
+                };
                 self.ask(&id, Kind::ResolveSend(command)).expect("resolved");
             } else if state == State::PendingPayment as i32 {
                 let won = *self.case(&id).captured_won.get_or_insert(0);

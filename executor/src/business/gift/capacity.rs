@@ -87,7 +87,9 @@ impl Capacity {
     pub(super) fn new(messengers: &Messengers, concurrency: Option<usize>) -> Self {
         let gate = |channels: &'static [Channel]| {
             let default = messengers.concurrency(channels)?;
-            Some(Gate::new(channels, concurrency.unwrap_or(default)))
+            let size = concurrency.unwrap_or(default);
+            // A crash would leave an e-mail in doubt that has its turn and still waits for a connection.
+            Some(Gate::new(channels, if channels == MAIL { size.min(default) } else { size }))
         };
         Capacity([PHONE, MAIL].into_iter().filter_map(gate).collect())
     }

@@ -7,7 +7,7 @@ use proto::gift::v1::{Channel, GetLinkRequest, SendFound, SendWork, send_found::
 
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::message::FindOutcome;
+use crate::providers::message::{DeliveryStatus, FindOutcome};
 
 use super::turns;
 use crate::business::messengers::Messengers;
@@ -48,10 +48,11 @@ impl FindGift {
     }
 
     async fn result(&self, delivery: &Delivery, work: &SendWork) -> Outcome {
-        let response = match self.messengers.lookup_on(work.channel()) {
-            Some(provider) => provider.result(&work.provider_id).await,
+        let DeliveryStatus { outcome: response, is_account_failure } = match self.messengers.lookup_on(work.channel()) {
+            Some(provider) => provider.delivery_status(&work.provider_id).await,
             None => {
                 FindOutcome::CannotTell { reason: format!("this executor has no provider for {:?}", work.channel()) }
+                    .into()
             }
         };
         let open = match response {
@@ -69,7 +70,14 @@ impl FindGift {
         };
         // This provider never reports results. Without the message's id, the report starts no manual review.
         let provider_id = if response == FindOutcome::NotFound { String::new() } else { work.provider_id.clone() };
-        SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id }.report()
+        if is_account_failure {
+            tracing::warn!(
+                gift = work.gift,
+                provider_id,
+                "not delivered: check the account's balance, quota and sender"
+            );
+        }
+        SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: is_account_failure }.report()
     }
 
     async fn find(self, delivery: Delivery) -> Result<Outcome, Outcome> {
@@ -80,8 +88,9 @@ impl FindGift {
         let (namespace, gift_id) = (delivery.namespace().to_owned(), work.gift.clone());
         let request = GetLinkRequest { namespace, gift_id, holder: 0 };
         let about = self.client.get_link(request).await.map_err(|error| report::refused(&delivery, &error))?;
-        let found =
-            |kind: Kind, provider_id| SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id }.report();
+        let found = |kind: Kind, provider_id| {
+            SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: false }.report()
+        };
         let retry_until = |attempts_max: u32, error: String| match delivery.attempt() < attempts_max {
             true => Err(report::wait(&delivery, None, error)),
             false => Ok(found(Kind::Unspecified, String::new())),

@@ -30,10 +30,15 @@ pub(super) fn listed_within(settle: Duration) -> Duration {
     validity(settle).saturating_add(settle)
 }
 
+/// Returns the nonce for a new request. If that is 0, a retry is merely resumed.
+pub(super) fn nonce() -> u64 {
+    rand::generate(&SystemRandom::new()).map_or(0, |random| u64::from_le_bytes(random.expose()))
+}
+
 /// A client that batches requests for turns. Clones share the batches.
 #[derive(Clone)]
 pub(super) struct Turns {
-    client: Client,
+    pub(super) client: Client,
     /// One queue for each node.
     queues: Arc<Mutex<HashMap<String, Arc<Queue>>>>,
 }
@@ -52,9 +57,6 @@ impl Turns {
     /// Requests a turn like [`Client::begin_send`]. Also returns a time at which the turn had not been granted yet,
     /// or was still the newest.
     pub(super) async fn begin_send(&self, request: BeginSendRequest) -> Result<(BeginSendResponse, Instant), Error> {
-        // Without a nonce, a retry is merely resumed.
-        let nonce = rand::generate(&SystemRandom::new()).map_or(0, |random| u64::from_le_bytes(random.expose()));
-        let request = BeginSendRequest { nonce, ..request };
         let queue = {
             let endpoint = self.client.endpoint_of(&request.namespace, &request.gift_id);
             let mut queues = self.queues.lock();

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::TAG_FIELD;
-use super::status::{Progress, QUEUED, is_about_account, progress_of, was_accepted};
+use super::status::{Progress, QUEUED, is_about_account, progress_of, server_error, was_accepted};
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
 use crate::providers::message::{THROTTLED, sanitize};
@@ -30,7 +30,8 @@ pub(super) struct StoredMessage {
     pub(super) status_code: Option<String>,
     pub(super) custom_fields: Option<BTreeMap<String, Value>>,
     kakao_options: Option<Value>,
-    to: Option<String>,
+    /// A number, or an array of numbers.
+    to: Value,
     date_created: Option<String>,
     group_id: Option<String>,
 }
@@ -38,6 +39,17 @@ pub(super) struct StoredMessage {
 impl StoredMessage {
     pub(super) fn progress(&self) -> Progress {
         self.status_code.as_deref().map_or(Progress::Open, progress_of)
+    }
+
+    /// Returns whether it failed because of the account or of SOLAPI, and nothing replaces it.
+    fn is_account_failure(&self) -> bool {
+        let code = self.status_code.as_deref().unwrap_or_default();
+        !self.is_replaced() && (is_about_account(code) || server_error(code))
+    }
+
+    /// Returns the recipient's number. The messages of this adapter have only one.
+    fn number(&self) -> Option<&str> {
+        self.to.get(0).unwrap_or(&self.to).as_str()
     }
 
     fn tag(&self) -> Option<Tag> {
@@ -76,6 +88,8 @@ pub(super) struct Page {
 pub(super) enum Status<'a> {
     /// The message has this status.
     Is(Progress),
+    /// It failed because of the account or of SOLAPI.
+    AccountFailure,
     /// It has not left SOLAPI, and never will if this group has failed.
     Queued { group: &'a str },
     /// It failed, and SOLAPI sends a text message instead, with this number and tag and no earlier than `since`.
@@ -93,7 +107,7 @@ pub(super) struct Found {
     pub(super) is_kakao: bool,
     /// Its group, while it has not left SOLAPI.
     pub(super) queued_in: Option<String>,
-    /// It failed because of the account, and nothing replaces it.
+    /// It failed because of the account or of SOLAPI, and nothing replaces it.
     pub(super) is_account_failure: bool,
 }
 
@@ -101,8 +115,9 @@ impl Page {
     /// Returns the status of the message with this id, or `None` if it is not listed.
     pub(super) fn result_of(&self, id: &str) -> Option<Status<'_>> {
         let message = self.message_list.get(id)?;
-        Some(match (&message.to, message.tag(), message.created()) {
+        Some(match (message.number(), message.tag(), message.created()) {
             (Some(to), Some(tag), Some(since)) if message.is_replaced() => Status::Replaced { to, tag, since },
+            _ if message.is_account_failure() => Status::AccountFailure,
             _ => message.queued_in().map_or(Status::Is(message.progress()), |group| Status::Queued { group }),
         })
     }
@@ -110,15 +125,14 @@ impl Page {
     /// Returns the messages that have a tag.
     pub(super) fn tagged(&self) -> impl Iterator<Item = (Tag, Found)> {
         self.message_list.iter().filter_map(|(id, message)| {
-            let is_replaced = message.is_replaced();
             let found = Found {
                 progress: message.progress(),
                 message_id: message.message_id.clone().unwrap_or_else(|| id.clone()),
-                is_replaced,
+                is_replaced: message.is_replaced(),
                 is_text: matches!(message.kind.as_deref(), Some("SMS" | "LMS")),
                 is_kakao: message.kind.as_deref() == Some("ATA"),
                 queued_in: message.queued_in().map(str::to_owned),
-                is_account_failure: !is_replaced && message.status_code.as_deref().is_some_and(is_about_account),
+                is_account_failure: message.is_account_failure(),
             };
             Some((message.tag()?, found))
         })
@@ -210,6 +224,16 @@ mod tests {
         let alone = r#"{"type":"ATA","statusCode":"3104","customFields":{"bosingakTag":"a"},
                         "kakaoOptions":{"disableSms":true}}"#;
         assert_eq!(listed(&[alone.to_owned()], 0xa), Some(("M0".into(), Some(false))));
+    }
+
+    /// Other programs may use the account, and one unreadable message would fail every search.
+    #[test]
+    fn the_recipient_may_be_an_array() {
+        let body =
+            r#"{"messageList":{"M0":{"to":["0101","0102"]},"M1":{"to":[]},"M2":{"to":null},"M3":{"to":"0103"}}}"#;
+        let page = read_page(&answer(200, None, body), &to()).expect("a page");
+        let numbers: Vec<_> = page.message_list.values().map(StoredMessage::number).collect();
+        assert_eq!(numbers, [Some("0101"), None, None, Some("0103")]);
     }
 
     /// Fails if a number counts as unreachable while a text message to it is pending.

@@ -9,7 +9,9 @@ use super::batch::CONCURRENCY;
 use super::responses::Fallback;
 use super::{Kakao, Sms, status};
 use crate::providers::address::Address;
-use crate::providers::message::{Channel, FindOutcome, Idempotency, Message, MessageProvider, Search, SendOutcome};
+use crate::providers::message::{
+    Channel, DeliveryStatus, FindOutcome, Idempotency, Message, MessageProvider, Search, SendOutcome,
+};
 
 /// Implements the trait for a type that has an `account` and a method `prepare`.
 macro_rules! message_provider {
@@ -67,6 +69,10 @@ macro_rules! message_provider {
             }
 
             fn result<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, FindOutcome> {
+                Box::pin(async move { self.account.result(provider_id).await.outcome })
+            }
+
+            fn delivery_status<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, DeliveryStatus> {
                 Box::pin(self.account.result(provider_id))
             }
 

@@ -13,25 +13,25 @@ use super::status::Progress;
 use super::{Solapi, responses};
 use crate::providers::address::Address;
 use crate::providers::batching::{Batcher, Waiting};
-use crate::providers::message::FindOutcome;
+use crate::providers::message::{DeliveryStatus, FindOutcome};
 
 /// The maximum number of message ids in one call. They are part of its URL.
 pub(super) const IDS_MAX: usize = 100;
 
 /// The message ids that wait for the next call.
-pub(super) type Lookups = Batcher<String, FindOutcome>;
+pub(super) type Lookups = Batcher<String, DeliveryStatus>;
 
 impl Solapi {
     /// Returns the status of the message with this id. For a failed AlimTalk, it is the status of the text message that
     /// replaces it.
-    pub(super) async fn result(&self, provider_id: &str) -> FindOutcome {
+    pub(super) async fn result(&self, provider_id: &str) -> DeliveryStatus {
         let account = self.clone();
         let outcome = self.0.lookups.submit(provider_id.to_owned(), move |batch| account.clone().answer(batch)).await;
-        outcome.unwrap_or_else(|| FindOutcome::CannotTell { reason: "the call was cut off".to_owned() })
+        outcome.unwrap_or_else(|| FindOutcome::CannotTell { reason: "the call was cut off".to_owned() }.into())
     }
 
     /// Answers a batch that has waited for the pace.
-    async fn answer(self, lookups: Vec<Waiting<String, FindOutcome>>) {
+    async fn answer(self, lookups: Vec<Waiting<String, DeliveryStatus>>) {
         let ids: serde_json::Value = lookups.iter().map(|lookup| lookup.item.as_str()).collect();
         let (ids, limit) = (ids.to_string(), lookups.len().to_string());
         let answer = self.read_now(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
@@ -41,9 +41,8 @@ impl Solapi {
         for Waiting { item, answer } in lookups {
             let outcome = match &page {
                 Ok(page) => match page.result_of(&item) {
-                    Some(list::Status::Is(progress)) => {
-                        FindOutcome::Found { provider_id: item, delivered: progress.delivered() }
-                    }
+                    Some(list::Status::Is(progress)) => found(item, progress, false),
+                    Some(list::Status::AccountFailure) => found(item, Progress::Failed, true),
                     Some(list::Status::Queued { group }) => {
                         queued.entry(group).or_default().push((item, answer));
                         continue;
@@ -52,17 +51,17 @@ impl Solapi {
                         replaced.push((item, answer, (to, tag, since)));
                         continue;
                     }
-                    None => FindOutcome::CannotTell { reason: "SOLAPI does not list the message".to_owned() },
+                    None => FindOutcome::CannotTell { reason: "SOLAPI does not list the message".to_owned() }.into(),
                 },
-                Err(reason) => FindOutcome::CannotTell { reason: reason.clone() },
+                Err(reason) => FindOutcome::CannotTell { reason: reason.clone() }.into(),
             };
             // A caller that has stopped waiting will ask again.
             let _ = answer.send(outcome);
         }
         for (group, messages) in queued {
-            let delivered = self.has_group_failed(group).await.then_some(false);
+            let progress = if self.has_group_failed(group).await { Progress::Failed } else { Progress::Open };
             for (provider_id, answer) in messages {
-                let _ = answer.send(FindOutcome::Found { provider_id, delivered });
+                let _ = answer.send(found(provider_id, progress, true));
             }
         }
         // These need a search, and come last so that they delay no other lookup.
@@ -80,14 +79,20 @@ impl Solapi {
     }
 
     /// Returns the status of the text message that SOLAPI sends instead of a failed AlimTalk.
-    async fn replacement(&self, provider_id: String, to: &str, tag: Tag, since: SystemTime) -> FindOutcome {
+    async fn replacement(&self, provider_id: String, to: &str, tag: Tag, since: SystemTime) -> DeliveryStatus {
         let wanted = Wanted::new(vec![tag], since, Instant::now());
         match self.listed(wanted, to, &Address::listed_phone(to)).await {
             Ok(listed) => {
-                let progress = list::combined_status(listed).map(|(_, progress)| progress);
-                FindOutcome::Found { provider_id, delivered: progress.and_then(Progress::delivered) }
+                let is_about_account = listed.iter().any(|message| message.is_account_failure);
+                let progress = list::combined_status(listed).map_or(Progress::Open, |(_, progress)| progress);
+                found(provider_id, progress, is_about_account)
             }
-            Err(reason) => FindOutcome::CannotTell { reason },
+            Err(reason) => FindOutcome::CannotTell { reason }.into(),
         }
     }
+}
+
+fn found(provider_id: String, progress: Progress, is_about_account: bool) -> DeliveryStatus {
+    let outcome = FindOutcome::Found { provider_id, delivered: progress.delivered() };
+    DeliveryStatus { outcome, is_account_failure: is_about_account && progress == Progress::Failed }
 }

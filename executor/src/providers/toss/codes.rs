@@ -179,10 +179,10 @@ const CONFIRM_PROCESSED: [&str; 6] = [
 
 const CANCEL_DONE: [&str; 2] = ["ALREADY_CANCELED_PAYMENT", "ALREADY_REFUND_PAYMENT"];
 
-const CANCEL_REFUSED: [&str; 15] = [
+/// Permanent rejections of this payment or this request. A code about the merchant never belongs here.
+const CANCEL_REFUSED: [&str; 14] = [
     "INVALID_REFUND_ACCOUNT_INFO",
     "EXCEED_CANCEL_AMOUNT_DISCOUNT_AMOUNT",
-    "EXCEED_CANCEL_LIMIT",
     "INVALID_REQUEST",
     "INVALID_REFUND_ACCOUNT_NUMBER",
     "INVALID_BANK",
@@ -198,9 +198,14 @@ const CANCEL_REFUSED: [&str; 15] = [
     "NOT_CANCELABLE_AMOUNT",
 ];
 
-/// Temporary rejections like those of a confirmation, and the merchant's daily refund limit.
-const CANCEL_LATER: [&str; 4] =
-    ["FORBIDDEN_CONSECUTIVE_REQUEST", "NOT_AVAILABLE_BANK", "MAINTAINED_METHOD", "EXCEED_MAX_REFUND_AMOUNT"];
+/// Temporary rejections like those of a confirmation, and the merchant's limits on refunds.
+const CANCEL_LATER: [&str; 5] = [
+    "FORBIDDEN_CONSECUTIVE_REQUEST",
+    "NOT_AVAILABLE_BANK",
+    "MAINTAINED_METHOD",
+    "EXCEED_MAX_REFUND_AMOUNT",
+    "EXCEED_CANCEL_LIMIT",
+];
 
 const CANCEL_UNKNOWN: [&str; 11] = [
     "PROVIDER_ERROR",

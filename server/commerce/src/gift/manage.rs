@@ -134,6 +134,7 @@ impl Lead<v1::ResolveGiftRequest> for GiftHandler {
             found: found.into(),
             provider_id: String::new(),
             by,
+            ..Default::default()
         });
         let reply = at.partition.commit(at.namespace, command).await?;
         Ok(v1::ResolveGiftResponse { gift: reply.gift.map(convert::shown) })

@@ -80,9 +80,10 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
     let is_wanted = match caller {
         // An executor that was given an operator's key would write two entries for each gift, and a waiting
         // client for every few seconds.
-        _ if caller.is_operator() => {
-            !matches!(declared.name, "ListAudit" | "PreviewBulk" | "BeginSend" | "BatchBeginSend" | "Wait")
-        }
+        _ if caller.is_operator() => !matches!(
+            declared.name,
+            "ListAudit" | "PreviewBulk" | "BeginSend" | "BatchBeginSend" | "ReportMail" | "Wait"
+        ),
         // An import reads each of its triggers first.
         _ if caller.is_staff() => !matches!(declared.name, "Get" | "Wait" | "PreviewBulk"),
         Caller::Node(_) => false,

@@ -53,8 +53,9 @@ fn command_of(result: &Any) -> Result<Kind, String> {
                 v1::send_found::Kind::Sent => Found::Sent,
                 v1::send_found::Kind::NotSent => Found::NotSent,
             };
-            let v1::SendFound { gift, provider_id, .. } = found;
-            Kind::ResolveSend(ResolveSend { gift, found: kind.into(), provider_id, by: "provider".to_owned() })
+            let v1::SendFound { gift, provider_id, account, .. } = found;
+            let by = "provider".to_owned();
+            Kind::ResolveSend(ResolveSend { gift, found: kind.into(), provider_id, by, account, nonce: 0 })
         }
         "bosingak.notification.v1.Told" => {
             let notification::Told { gift, channel, provider_id, moot } = read(result)?;

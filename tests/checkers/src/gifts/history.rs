@@ -95,7 +95,9 @@ impl State {
     /// Returns whether `later` is reachable from this state.
     #[must_use]
     pub fn may_become(self, later: State) -> bool {
-        self == later || self.next().iter().any(|next| next.may_become(later))
+        // This transition is not in the table, because it closes a cycle.
+        let is_sent_again = self == State::SendUnknown && later == State::Sending;
+        self == later || is_sent_again || self.next().iter().any(|next| next.may_become(later))
     }
 
     /// Returns whether the gift was sent to the recipient and has not expired.

@@ -1,6 +1,6 @@
 //! End-to-end tests of gifts and sales: real nodes (most on a virtual clock), gift executors and fake providers.
 //!
-//! - Gifts: `story`, `faults`, `demo`.
+//! - Gifts: `story`, `faults`, `late_executor`, `demo`.
 //! - Sales and payments: `sales`, `checkout`, `compare`.
 //! - The CLI: `cli`, `sales_cli`, `import`, and `released` for compatibility with releases.
 //! - Operations: `console`, `migrate`, `proxy`, `restore`, `scrub`.
@@ -12,6 +12,7 @@ mod console;
 mod demo;
 mod faults;
 mod import;
+mod late_executor;
 mod migrate;
 mod proxy;
 mod released;

@@ -1,4 +1,4 @@
-//! Starts a send attempt (a turn) of a gift that is not prepared, and tells executors a gift's link.
+//! Starts a send attempt (a turn) of a gift that is not prepared, and serves the other calls of executors.
 
 use domain::Kind;
 use domain::gift::{self, Attempt, Draw, Gift, Turn};
@@ -9,6 +9,7 @@ use proto::gift::v1;
 use rpc::calls::{At, Lead};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_0_5;
 
 use super::turn_request;
 use crate::collisions;
@@ -127,6 +128,28 @@ pub(crate) fn granted(namespace: &str, gift: Gift, turn: &Turn, link: String) ->
         expires_at: Some(moment(Timestamp::from_millis(gift.expires_at))),
         recipient: Some(people::shown(gift.recipient.unwrap_or_default())),
         message: gift.message,
+    }
+}
+
+impl Lead<v1::ReportMailRequest> for GiftHandler {
+    async fn lead(&self, at: At<'_>, message: v1::ReportMailRequest) -> Result<v1::ReportMailResponse, Error> {
+        check_id(&message.gift_id)?;
+        if message.nonce == 0 {
+            return Err(Error::invalid("nonce", "expected the nonce of a turn, got 0"));
+        }
+        // An error would make executors repeat the report of every e-mail until the upgrade is finished.
+        if at.partition.writes_at() >= LEVEL_0_5 {
+            let found = if message.sent { gift::Found::Sent } else { gift::Found::NotSent };
+            let report = gift::ResolveSend {
+                gift: message.gift_id,
+                found: found.into(),
+                provider_id: message.provider_id,
+                nonce: message.nonce,
+                ..Default::default()
+            };
+            at.partition.commit(at.namespace, Kind::ResolveSend(report)).await?;
+        }
+        Ok(v1::ReportMailResponse {})
     }
 }
 

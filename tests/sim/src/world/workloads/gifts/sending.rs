@@ -386,7 +386,13 @@ impl Finding {
 
     fn found(&self, found: Found) -> Next {
         let (gift, by) = (self.work.gift.clone(), "provider".to_owned());
-        Next::report(Kind::ResolveSend(ResolveSend { gift, found: found.into(), provider_id: String::new(), by }))
+        Next::report(Kind::ResolveSend(ResolveSend {
+            gift,
+            found: found.into(),
+            provider_id: String::new(),
+            by,
+            ..Default::default()
+        }))
     }
 }
 
