@@ -79,6 +79,8 @@ pub struct Gifts {
     pub lateness: Times,
     /// The times from the due time until the gift was SENT in the log.
     pub sent_after: Times,
+    /// The times from a gift's message until its sender was notified.
+    pub notified_after: Times,
     /// The descriptions of violations.
     pub findings: Vec<String>,
     /// The due time by the machine's clock. While it is unknown, every gift message counts as early.
@@ -174,6 +176,9 @@ impl Gifts {
             let is_repeated = std::mem::replace(is_notified, true);
             *count += u64::from(!is_repeated);
             self.progress.notified_twice += u64::from(is_repeated);
+            if let Some((sent_us, _)) = fate.messages.first().filter(|_| template == SENT && !is_repeated) {
+                self.notified_after.add_us(at_us - sent_us);
+            }
             return;
         }
         fate.early |= self.due_us.is_none_or(|due_us| at_us < due_us);

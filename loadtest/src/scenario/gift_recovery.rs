@@ -14,6 +14,8 @@ use crate::report::{Report, grouped};
 const COUNT: u64 = 20_000;
 /// The time limit from midnight, with a killed leader.
 const FAILOVER_WITHIN_S: f64 = 60.0;
+/// The time limit from a gift's message to the notification of its sender, with a killed leader.
+const NOTIFIED_WITHIN_S: f64 = 30.0;
 /// The time limit from the loss of the nodes.
 const RESTORE_WITHIN_S: f64 = 300.0;
 
@@ -28,6 +30,12 @@ pub async fn failover(run: &Run) -> anyhow::Result<Report> {
     record_fault(run, &world, &mut report, midnight_ms, &format!("node {leader} was killed"));
     let ended_s = finish(run, &world, &mut report).await?;
     limit(&mut report, "all_sent_after_midnight_s", ended_s, FAILOVER_WITHIN_S);
+    let oracle = world.gifts.lock();
+    let slowest_s = oracle.notified_after.percentiles().max / 1e3;
+    limit(&mut report, "slowest_notification_after_its_gift_s", slowest_s, NOTIFIED_WITHIN_S);
+    if let missing @ 1.. = oracle.progress.arrived.saturating_sub(oracle.progress.notified_sent) {
+        report.findings.push(format!("{missing} senders were not notified"));
+    }
     Ok(report)
 }
 
@@ -92,7 +100,7 @@ async fn finish(run: &Run, world: &World, report: &mut Report) -> anyhow::Result
 fn limit(report: &mut Report, field: &str, took_s: f64, limit_s: f64) {
     report.add(field, took_s);
     if report.count <= COUNT && took_s > limit_s {
-        report.findings.push(format!("sending all gifts took {took_s:.1} s, more than {limit_s} s"));
+        report.findings.push(format!("{field} is {took_s:.1}, more than {limit_s}"));
     }
 }
 

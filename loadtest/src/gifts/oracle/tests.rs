@@ -65,6 +65,7 @@ impl Gifts {
 #[test]
 fn a_correct_run_has_no_findings() {
     let mut gifts = good();
+    assert!((199.0..202.0).contains(&gifts.notified_after.percentiles().max));
     let tally = gifts.tally();
     assert_eq!(tally, Tally { ok: 10, ..Tally::default() });
     assert_eq!((gifts.outstanding(), gifts.unsettled()), (0, Vec::new()));
