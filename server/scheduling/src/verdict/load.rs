@@ -10,14 +10,11 @@ use prost::Message;
 use proto::v1::Pause;
 use scheduler::command::TopicSettings;
 
-use super::AHEAD_MS;
 use super::part::{Cell, Name, Part, TopicPart};
 use crate::series::coming::Alike;
 
 /// The most occurrences that are calculated. Series with the same dates count once.
 const DATES_MAX: usize = 4_000_000;
-/// The occurrences are counted by second up to this many cells in all topics, and otherwise by minute.
-const CELLS_MAX: usize = 100_000;
 /// The most cells into which a rate limit spreads the follow-on work of one cell.
 const PIECES_MAX: u64 = 600;
 
@@ -92,8 +89,6 @@ pub(super) fn night(
     }
     let followers = add_follow_on(&mut topics, now);
 
-    let cells_max =
-        CELLS_MAX / topics.values().filter(|parts| parts.iter().any(|it| !it.series.is_empty())).count().max(1);
     let (mut loads, mut room) = (BTreeMap::new(), DATES_MAX);
     for (name, parts) in topics {
         let (mut load, series) = sum(parts);
@@ -102,7 +97,7 @@ pub(super) fn night(
             room = room.saturating_sub(found.len());
             Some(found)
         };
-        add_series(&mut load, series, &mut dates, now, cells_max);
+        add_series(&mut load, series, &mut dates, now);
         // The sort is stable, so it merges the sorted cells of the partitions.
         load.cells.sort_by_key(|cell| (cell.from, cell.to));
         load.cells.dedup_by(|next, cell| {
@@ -153,37 +148,26 @@ fn sum(parts: Vec<TopicPart>) -> (Load, Vec<Alike>) {
     (load, series.into_values().collect())
 }
 
-fn add_series(
-    load: &mut Load,
-    series: Vec<Alike>,
-    dates: &mut impl FnMut(&Series) -> Option<Vec<u64>>,
-    now: u64,
-    cells_max: usize,
-) {
-    // Dates are whole seconds. A table of all seconds is faster than a map for series that run often.
-    let (mut seconds, mut used) = (Vec::new(), Vec::new());
+/// Adds the occurrences of series, with one cell for each minute.
+fn add_series(load: &mut Load, series: Vec<Alike>, dates: &mut impl FnMut(&Series) -> Option<Vec<u64>>, now: u64) {
+    let mut minutes = BTreeMap::new();
     for Alike { series, count, owed } in series {
         let found = dates(&series);
         load.lacks_dates |= found.is_none();
         load.cells.extend((owed > 0).then_some(Cell { from: now, to: now, sure: 0, more: owed }));
-        seconds.resize((AHEAD_MS / 1_000) as usize + 1, [0; 2]);
-        let may_skip = series.settings.overlap() != Overlap::Allow;
         for (number, at) in found.into_iter().flatten().enumerate() {
-            let (second, is_repeat) = ((at / 1_000 - now / 1_000) as usize, may_skip && number > 0);
-            if seconds[second] == [0; 2] {
-                used.push(second);
+            let cell = minutes.entry(at / 60_000).or_insert(Cell { from: at, ..Cell::default() });
+            cell.from = cell.from.min(at);
+            cell.to = cell.to.max(at);
+            if number > 0 && series.settings.overlap() != Overlap::Allow {
+                cell.more += count;
+                load.repeats += count;
+            } else {
+                cell.sure += count;
             }
-            seconds[second][usize::from(is_repeat)] += count;
-            load.repeats += if is_repeat { count } else { 0 };
         }
     }
-    used.sort_unstable();
-    let width = if used.len() > cells_max { 60 } else { 1 };
-    for group in used.chunk_by(|one, next| one / width == next / width) {
-        let at = |second: usize| (now / 1_000 + second as u64) * 1_000;
-        let sum = |kind: usize| group.iter().map(|second| seconds[*second][kind]).sum();
-        load.cells.push(Cell { from: at(group[0]), to: at(group[group.len() - 1]), sure: sum(0), more: sum(1) });
-    }
+    load.cells.extend(minutes.into_values());
 }
 
 /// Adds the work that other work creates when it is done, as fast as the rate limit of that work allows. Returns the

@@ -39,8 +39,10 @@ pub(super) fn judge(night: &Night) -> GetVerdictResponse {
     let mut verdict =
         GetVerdictResponse { as_of: moment(night.now), until: moment(night.now + AHEAD_MS), ..Default::default() };
     let topics: Vec<_> = night.loads.iter().map(|(name, load)| Judged::new(night, name, load)).collect();
-    for group in groups(&topics) {
-        for (topic, crowded) in group.iter().zip(crowded(&group, night.now)) {
+    let groups = groups(&topics);
+    let mut largest = Vec::new();
+    for group in &groups {
+        for (topic, crowded) in group.iter().zip(crowded(group, night.now)) {
             for (is_sure, mut finding) in topic.findings(crowded) {
                 finding.text = text::of(&finding, is_sure);
                 match finding.kind() {
@@ -53,7 +55,7 @@ pub(super) fn judge(night: &Night) -> GetVerdictResponse {
             if !topic.load.follows_gifts {
                 let mut bursts = topic.bursts();
                 bursts.sort_by_key(|(_, count, _)| Reverse(*count));
-                verdict.peaks.extend(bursts.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|it| topic.peak(it, &group)));
+                largest.extend(bursts.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|burst| (burst, topic, group)));
             }
         }
     }
@@ -64,8 +66,8 @@ pub(super) fn judge(night: &Night) -> GetVerdictResponse {
     for findings in [&mut verdict.problems, &mut verdict.doubts] {
         findings.sort_by_key(|finding| finding.at.map(|at| at.seconds));
     }
-    verdict.peaks.sort_by_key(|peak| Reverse(peak.count));
-    verdict.peaks.truncate(PEAKS_MAX);
+    largest.sort_by_key(|((_, count, _), ..)| Reverse(*count));
+    verdict.peaks = largest.into_iter().take(PEAKS_MAX).map(|(burst, topic, group)| topic.peak(burst, group)).collect();
     verdict.peaks.sort_by_key(|peak| peak.start.map(|at| at.seconds));
     verdict.set_readiness(match (verdict.problems.is_empty(), verdict.doubts.is_empty()) {
         (false, _) => Readiness::NotReady,

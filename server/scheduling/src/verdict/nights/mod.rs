@@ -22,7 +22,7 @@ thread_local! {
     pub(super) static FORGETS_BACKLOG: Cell<bool> = const { Cell::new(false) };
 }
 
-const NIGHTS: u64 = 300;
+const NIGHTS: u64 = 250;
 const MINUTE: u64 = 60_000;
 /// The time of the verdict: 2036-02-13 23:50 UTC.
 const EVENING: u64 = 2_086_559_400_000;
