@@ -198,9 +198,9 @@ pub enum LinkProblem {
     UnknownDependency,
     #[error("is not found: schedule a parent before its children")]
     UnknownParent,
-    #[error("was cancelled, aborted or dropped: set ignore_failed_dependencies to run anyway")]
+    #[error("was cancelled, aborted or dropped: restart it first, or set ignore_failed_dependencies in a new trigger")]
     FailedDependency,
-    #[error("is not a parent: schedule it with `children`")]
+    #[error("is not a parent: schedule another trigger with `children`, and use its id")]
     NotParent,
     #[error("accepts no more children: it has ended, or it is closed and all its children have ended")]
     FinishedParent,

@@ -18,7 +18,7 @@ fn dependency() -> Dependency {
 }
 
 fn dependents() -> Vec<Dependent> {
-    vec![Dependent { id: "d".into(), first_generation: 4_099 }]
+    vec![Dependent { id: "d".into(), first_generation: 4_099, relinked_generation: 0 }]
 }
 
 fn row<T: Message + Default + Debug + PartialEq>(golden: &mut Golden, name: &str, value: T) {
@@ -85,11 +85,21 @@ pub(super) fn old_tables(golden: &mut Golden) {
         concurrency: concurrency(),
         key_due: 5_000,
         limit_generation: 4_098,
+        relinked_generation: 0,
     };
     let linked = ("c".to_owned(), Trigger { links: Some(Box::new(links)), blocked_ms: 700, ..Trigger::default() });
     golden.value("trigger-linked", linked, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
-    let history = History { output: Bytes::from_static(b"\x00\xff42"), error: "the dependency a was dropped".into() };
+    let history = History {
+        output: Bytes::from_static(b"\x00\xff42"),
+        error: "the dependency a was dropped".into(),
+        ..History::default()
+    };
     golden.value("history-with-output", history, |row| encode_history("c", row), |kept| decode_history(&kept).unwrap());
+    let child = History { parent: "p".into(), ..History::default() };
+    golden.value("history-of-child", child, |row| encode_history("c", row), |kept| decode_history(&kept).unwrap());
+    let mut relinked = links::TriggerLinks { relinked_generation: 4_100, ..Default::default() };
+    relinked.dependents.push(relinked.as_dependent("d"));
+    row(golden, "links-relinked", relinked);
     let record = IdRecord {
         stage: Stage::Blocked,
         lane: LaneId::new(TopicId(7), Class::Blocked),

@@ -20,6 +20,7 @@ use crate::time::{Delay, Timestamp};
 
 use super::Stop;
 use super::campaigns::{Count, Recount};
+use super::links::Work;
 
 /// The context of the entry that is being applied.
 pub(crate) struct ApplyContext<'s, 'o> {
@@ -33,6 +34,9 @@ pub(crate) struct ApplyContext<'s, 'o> {
     effects: &'s mut Vec<Effect>,
     /// The moves of linked triggers that follow the entry's commands, in order.
     pub(super) follow_ups: VecDeque<FollowUp>,
+    /// The number of follow-ups whose results have been passed on between the commands, and the work of that.
+    pub(super) passed_on: usize,
+    pub(super) early_work: Work,
     /// The changes to the counts of campaigns, which are written at the end of the entry.
     pub(super) recounts: Vec<Recount>,
     /// The place within the entry that a generation created now gets. `reserved` places must stay free for the
@@ -48,6 +52,7 @@ pub(crate) struct Savepoint {
     topics: usize,
     effects: usize,
     follow_ups: usize,
+    passed_on: usize,
     recounts: usize,
     next_place: usize,
 }
@@ -79,6 +84,8 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
             level,
             effects,
             follow_ups,
+            passed_on: 0,
+            early_work: Work::default(),
             recounts: Vec::new(),
             place: 0,
             next_place: 0,
@@ -120,6 +127,7 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
             topics: self.topics.savepoint(),
             effects: self.effects.len(),
             follow_ups: self.follow_ups.len(),
+            passed_on: self.passed_on,
             recounts: self.recounts.len(),
             next_place: self.next_place,
         }
@@ -130,6 +138,7 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         self.topics.rollback(savepoint.topics);
         self.effects.truncate(savepoint.effects);
         self.follow_ups.truncate(savepoint.follow_ups);
+        self.passed_on = savepoint.passed_on;
         self.recounts.truncate(savepoint.recounts);
         self.next_place = savepoint.next_place;
     }
@@ -255,9 +264,9 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         mut record: IdRecord,
         lane: LaneId,
         receipt: &Receipt,
-        history: &History,
+        mut history: History,
     ) -> Result<(), StoreError> {
-        self.end_links(id, &record, receipt.outcome, &history.output)?;
+        self.end_links(id, &record, receipt.outcome, &mut history)?;
         self.recount_stored(&record, Some(Count::ended(receipt.outcome)))?;
         self.remove_row(record.lane, record.position);
         let position = Position { due: receipt.due, generation: receipt.generation };
@@ -271,7 +280,7 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
         record.visible_until = visible_until;
         record.tail.ended = Some(StoredReceipt::from(receipt));
         self.put_id(hash, &record);
-        self.put_history(hash, encode_history(id, history), lane, position, visible_until);
+        self.put_history(hash, encode_history(id, &history), lane, position, visible_until);
         Ok(())
     }
 

@@ -3,19 +3,22 @@
 use crate::command::RetryPolicy;
 use crate::lane::Generation;
 use crate::time::Delay;
+use crate::upgrade::LEVEL_0_5;
 
 /// Bounds how long the 1,000 snoozes of a trigger can last, so that work that is always throttled ends.
 const THROTTLE_STEPS_MAX: u32 = 6;
 
-/// Returns a trigger's retry policy, with unset fields taken from its topic.
-pub fn effective(trigger: Option<&RetryPolicy>, topic: &RetryPolicy) -> RetryPolicy {
+/// Returns a trigger's retry policy, with unset fields taken from its topic. The topic's maximum never shortens the
+/// trigger's own initial backoff.
+pub fn effective(trigger: Option<&RetryPolicy>, topic: &RetryPolicy, level: u32) -> RetryPolicy {
     let Some(own) = trigger else { return *topic };
     let or = |own: u64, topic: u64| if own == 0 { topic } else { own };
     let or_short = |own: u32, topic: u32| if own == 0 { topic } else { own };
+    let least_max_ms = if level >= LEVEL_0_5 { own.initial_backoff_ms } else { 0 };
     RetryPolicy {
         max_attempts: or_short(own.max_attempts, topic.max_attempts),
         initial_backoff_ms: or(own.initial_backoff_ms, topic.initial_backoff_ms),
-        max_backoff_ms: or(own.max_backoff_ms, topic.max_backoff_ms),
+        max_backoff_ms: or(own.max_backoff_ms, topic.max_backoff_ms.max(least_max_ms)),
         multiplier_percent: or_short(own.multiplier_percent, topic.multiplier_percent),
         jitter_percent_plus_one: or_short(own.jitter_percent_plus_one, topic.jitter_percent_plus_one),
     }
@@ -91,8 +94,22 @@ mod tests {
     fn unset_fields_of_a_trigger_come_from_its_topic() {
         let own = RetryPolicy { max_attempts: 2, jitter_percent_plus_one: 1, ..RetryPolicy::default() };
         let topic = RetryPolicy { jitter_percent_plus_one: 51, ..PLAIN };
-        assert_eq!(effective(Some(&own), &topic), RetryPolicy { max_attempts: 2, ..PLAIN });
-        assert_eq!(effective(None, &topic), topic);
+        assert_eq!(effective(Some(&own), &topic, LEVEL_0_5), RetryPolicy { max_attempts: 2, ..PLAIN });
+        assert_eq!(effective(None, &topic, LEVEL_0_5), topic);
+    }
+
+    #[test]
+    fn an_explicit_backoff_beats_that_of_the_topic() {
+        for (initial_backoff_ms, max_backoff_ms, level, expected_ms) in [
+            (3_600_000, 0, LEVEL_0_5, 3_600_000),
+            (3_600_000, 0, LEVEL_0_5 - 1, 60_000),
+            (3_600_000, 5_000, LEVEL_0_5, 5_000),
+            (0, 10, LEVEL_0_5, 10),
+        ] {
+            let own = RetryPolicy { initial_backoff_ms, max_backoff_ms, ..RetryPolicy::default() };
+            let delay = backoff(&effective(Some(&own), &PLAIN, level), Generation::new(7, 0), 1);
+            assert_eq!(delay.as_millis(), expected_ms, "{own:?} at level {level}");
+        }
     }
 
     proptest! {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::command::run_codec::{self, Item};
-use crate::command::{Clear, CompleteRun, RaiseFloor, Release};
+use crate::command::{Clear, Complete, CompleteRun, RaiseFloor, Release, Report};
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::planted::{self, Bug};
@@ -15,7 +15,7 @@ use crate::reply::{Effect, Fired, Refusal, Reply};
 use crate::state::trigger_state::{self, FireRecords};
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use crate::upgrade::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5};
 
 use super::{ApplyContext, Stop, check};
 
@@ -67,7 +67,8 @@ impl ApplyContext<'_, '_> {
         self.reserve_effects(2 * candidates.len());
 
         let mut fire_records = FireRecords::new(lane);
-        let mut accepted = 0i64;
+        let mut merged = Vec::with_capacity(candidates.len());
+        let mut linked = self.links_at(lane, candidates.iter().map(|success| success.position))?;
         let entries: Vec<_> = candidates.chunk_by(|one, next| origin(one) == origin(next)).collect();
         let completed = self.completed_at(lane, &entries)?;
         let mut ids = ids.into_iter();
@@ -83,6 +84,14 @@ impl ApplyContext<'_, '_> {
                     rejected.push(position);
                     continue;
                 };
+                if let Some(links) = linked.remove(&position) {
+                    // Lists find the children of a parent by their history rows, which a run does not have.
+                    if !links.parent.is_empty() && self.level >= LEVEL_0_5 {
+                        self.complete(single_success(&namespace, &id, success), None)?;
+                        continue;
+                    }
+                    self.end_links_in_run(lane, &id, *links)?;
+                }
                 let fired = fire_records.at(self.overlay, position)?;
                 if last.is_none_or(|(before, _)| before != fired) {
                     // Only a rate-limited lane has further groups.
@@ -104,7 +113,7 @@ impl ApplyContext<'_, '_> {
                     group.push(position.generation, &id, success.executor, counter, *counter_before);
                     *counter_before = counter;
                 }
-                accepted += 1;
+                merged.push(position);
             }
             if run.groups.len() > groups_before {
                 self.overlay.put(&keys::run(lane, due, scheduling, self.index), run.encode());
@@ -118,18 +127,14 @@ impl ApplyContext<'_, '_> {
                 }
             }
         }
+        let accepted = merged.len() as i64;
         if accepted > 0 {
             self.overlay.add(&keys::live(lane), -accepted);
             self.overlay.add(&keys::done(lane), accepted);
         }
         rejected.sort_unstable();
-        let positions = candidates.iter().map(|success| success.position);
-        let positions = positions.filter(|position| rejected.binary_search(position).is_err());
         if !self.cache.without_campaigns(lane.topic()) {
-            self.recount_run(lane, positions.clone())?;
-        }
-        if !self.cache.without_links(lane.topic()) {
-            self.end_links_of_run(lane, positions)?;
+            self.recount_run(lane, merged.into_iter())?;
         }
         Ok(Reply::RunDecided { rejected })
     }
@@ -273,6 +278,18 @@ impl ApplyContext<'_, '_> {
             self.cache.record_release(lane);
         }
     }
+}
+
+fn single_success(namespace: &str, id: &str, success: &Item<'_>) -> Complete {
+    let report = Report {
+        namespace: namespace.to_owned(),
+        id: id.to_owned(),
+        generation: success.position.generation.number(),
+        token: Some(success.token),
+        attempt: 1,
+        executor: success.executor.to_owned(),
+    };
+    Complete { report: Some(report), ..Complete::default() }
 }
 
 fn position(due: u64, generation: u64) -> Position {

@@ -4,6 +4,7 @@ use crate::command::Label;
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::record::error_group;
+use crate::record::links::PARENT_LABEL;
 use crate::reply::Outcome;
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
@@ -24,11 +25,11 @@ pub struct ListQuery {
     pub topic: Option<String>,
     /// An empty list matches every state. `Fired` also matches `Retrying`.
     pub states: Vec<Outcome>,
-    /// Inclusive.
+    /// Inclusive. The range is compared with the requested due time, if the view has one.
     pub due_from: Option<Timestamp>,
     /// Exclusive.
     pub due_to: Option<Timestamp>,
-    /// Labels that must all be present with these values. Ended triggers have no labels.
+    /// Labels that must all be present with these values. Ended triggers match only the label of their parent.
     pub labels: Vec<Label>,
     /// Matches only triggers in a blocked lane.
     pub blocked: bool,
@@ -124,10 +125,14 @@ impl ListQuery {
 
     /// Returns whether a trigger meets the conditions. Namespace and topic are not checked.
     pub fn matches(&self, view: &TriggerView) -> bool {
-        let labelled = |label: &Label| view.content.as_ref().is_some_and(|content| content.labels.contains(label));
+        let labelled = |label: &Label| match &view.content {
+            Some(content) => content.labels.contains(label),
+            None => label.key == PARENT_LABEL && !label.value.is_empty() && label.value == view.former_parent,
+        };
+        let due = view.requested_due.unwrap_or(view.due);
         self.has_state(view.state)
-            && self.due_from.is_none_or(|from| view.due >= from)
-            && self.due_to.is_none_or(|to| view.due < to)
+            && self.due_from.is_none_or(|from| due >= from)
+            && self.due_to.is_none_or(|to| due < to)
             && self.labels.iter().all(labelled)
             && (!self.blocked || view.lane.class() == Class::Blocked)
             && self.dead_letters.as_ref().is_none_or(|filter| filter.matches(view))

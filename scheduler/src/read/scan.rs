@@ -8,16 +8,17 @@ use bytes::Bytes;
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
+use crate::record::links::PARENT_LABEL;
 use crate::record::{IdRecord, Lane, Run, Topic, corrupt, decode_history, decode_trigger, trigger_id};
 use crate::reply::Outcome;
 use crate::state::topics::Topics;
 use crate::state::trigger_state::{self, FireRecords};
 use crate::store::{Read, StoreError};
-use crate::time::Timestamp;
+use crate::time::{Delay, Timestamp};
 
 use super::dispatch::{completed, positions_of};
 use super::list::ListQuery;
-use super::view::{TriggerView, assemble};
+use super::view::{TriggerView, assemble, get};
 use super::{lane_counts, status};
 
 /// The most rows that are read from each table at a time.
@@ -41,6 +42,8 @@ pub(super) struct Scan<'a> {
     pub live: u64,
     /// Whether triggers that have ended can match.
     pub ended: bool,
+    /// Ended triggers with an earlier due time or an earlier generation do not match.
+    oldest_ended: Position,
     query: &'a ListQuery,
     topic: &'a Topic,
     watermark: Timestamp,
@@ -70,16 +73,33 @@ pub(super) fn start_of(due: Timestamp) -> Position {
     Position { due, ..Position::MIN }
 }
 
+/// Returns the least due time and generation of the ended triggers that can match, or `None` if none can. The children
+/// of a parent are in its partition, and are newer than it.
+fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>, StoreError> {
+    Ok(match &query.labels[..] {
+        _ if !ENDED.iter().any(|state| query.has_state(*state)) => None,
+        [] => Some(Position::MIN),
+        [label] if label.key == PARENT_LABEL => get(store, &query.namespace, &label.value)?.map(|parent| {
+            let first = parent.content.and_then(|content| content.links).map_or(0, |links| links.first_generation);
+            Position { due: parent.created, generation: Generation::from_number(first) }
+        }),
+        _ => None,
+    })
+}
+
 impl<'a> Scan<'a> {
     /// Returns a scan of each lane in which triggers may match.
     pub fn all(store: &dyn Read, topics: &'a Topics, query: &'a ListQuery) -> Result<Vec<Scan<'a>>, StoreError> {
         let watermark = status(store)?.watermark();
         let (from, to) = (Position::MIN, start_of(Timestamp::MAX));
+        let oldest = oldest_ended(store, query)?;
+        let ended = oldest.is_some();
+        let oldest_ended = oldest.unwrap_or(Position::MIN);
         let mut scans = Vec::new();
         for topic in topics.iter().filter(|topic| topic.namespace == query.namespace) {
             if query.topic.as_ref().is_none_or(|name| *name == topic.name) {
                 for lane in Class::ALL.map(|class| topic.lane(class)) {
-                    let whole = Scan { topic, lane, watermark, from, to, live: 0, ended: false, query, size: 0 };
+                    let whole = Scan { topic, lane, watermark, from, to, live: 0, ended, oldest_ended, query, size: 0 };
                     scans.extend(whole.narrowed(store)?);
                 }
             }
@@ -100,10 +120,12 @@ impl<'a> Scan<'a> {
             Class::Blocked => scheduled,
         };
         self.live = if has_live { lane_counts(store, self.lane)?.0 } else { 0 };
-        self.ended = class.is_first_attempt() && query.labels.is_empty() && ENDED.iter().any(|it| query.has_state(*it));
+        self.ended &= class.is_first_attempt();
+        // A row can lie after its requested time, up to the millisecond after the watermark.
+        let delayed_end = self.watermark.after(Delay::from_millis(2));
         let (from, to) = match &query.dead_letters {
             Some(filter) => (filter.died_from, filter.died_to),
-            None if self.is_in_due_order() => (query.due_from, query.due_to),
+            None if self.is_in_due_order() => (query.due_from, query.due_to.map(|to| to.max(delayed_end))),
             None => (None, None),
         };
         (self.from, self.to) = (from.map_or(self.from, start_of), to.map_or(self.to, start_of));
@@ -138,8 +160,15 @@ impl<'a> Scan<'a> {
         (self.from.max(from), self.to.min(to))
     }
 
+    /// Returns the part of the range in which ended triggers can match, if there is one.
+    fn ended_range(&self) -> Option<(Position, Position)> {
+        let from = self.from.max(self.oldest_ended);
+        let to = self.query.due_to.map_or(self.to, start_of).min(self.to);
+        (self.ended && from < to).then_some((from, to))
+    }
+
     fn has_runs(&self) -> bool {
-        self.ended && self.query.has_state(Outcome::Completed)
+        self.query.labels.is_empty() && self.query.has_state(Outcome::Completed)
     }
 
     /// Skips to the first row, by reading only keys. Returns false if there is none.
@@ -155,11 +184,11 @@ impl<'a> Scan<'a> {
         if self.live > 0 && from < to {
             store.scan(&keys::due(lane, from), &keys::due(lane, to), &mut visit)?;
         }
-        if self.ended && self.from < self.to {
-            store.scan(&keys::history(lane, self.from), &keys::history(lane, self.to), &mut visit)?;
+        if let Some((from, to)) = self.ended_range() {
+            store.scan(&keys::history(lane, from), &keys::history(lane, to), &mut visit)?;
         }
-        if self.has_runs() && self.from < self.to {
-            store.scan(&keys::run_from(lane, self.from), &keys::run_from(lane, self.to), &mut visit)?;
+        if let Some((from, to)) = self.ended_range().filter(|_| self.has_runs()) {
+            store.scan(&keys::run_from(lane, from), &keys::run_from(lane, to), &mut visit)?;
         }
         self.from = self.from.max(first);
         Ok(self.from < self.to)
@@ -180,13 +209,12 @@ impl<'a> Scan<'a> {
             found.extend(open.map(|(position, value)| (position, Found::Row(value))));
             ends.extend(end);
         }
-        if self.has_runs() && self.from < self.to {
-            ends.extend(self.read_runs(store, &mut found)?);
+        if let Some((_, to)) = self.ended_range().filter(|_| self.has_runs()) {
+            ends.extend(self.read_runs(store, to, &mut found)?);
         }
-        if self.ended && self.from < self.to {
+        if let Some((from, to)) = self.ended_range() {
             // A history row at the position of a run's trigger means that the id was restarted, so it is read last.
-            let (ended, end) =
-                self.read_keyed(store, &keys::history(lane, self.from), &keys::history(lane, self.to))?;
+            let (ended, end) = self.read_keyed(store, &keys::history(lane, from), &keys::history(lane, to))?;
             found.extend(ended.into_iter().map(|(position, value)| (position, Found::Ended(value))));
             ends.extend(end);
         }
@@ -231,6 +259,7 @@ impl<'a> Scan<'a> {
     fn read_runs(
         &self,
         store: &dyn Read,
+        to: Position,
         found: &mut BTreeMap<Position, Found>,
     ) -> Result<Option<Position>, StoreError> {
         let (mut count, mut last, mut end) = (0, None, Ok(None));
@@ -247,7 +276,7 @@ impl<'a> Scan<'a> {
             }
             Ok(None)
         };
-        store.scan(&keys::run_from(self.lane, self.from), &keys::run_from(self.lane, self.to), &mut |key, value| {
+        store.scan(&keys::run_from(self.lane, self.from), &keys::run_from(self.lane, to), &mut |key, value| {
             end = read(key, value);
             if matches!(end, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
@@ -285,6 +314,7 @@ impl<'a> Scan<'a> {
                     (id.ok_or_else(|| corrupt("run"))?, trigger_state::run_receipt(position, completing, &run)?);
                 assemble(topic, id, lane, position, Timestamp::MIN, None, receipt).map(Some)
             }
+            Found::Ended(_) if position.generation < self.oldest_ended.generation => Ok(None),
             Found::Ended(value) => {
                 let id = trigger_id(&value)?;
                 let Some(record) = store.get(&keys::id(IdHash::of(&topic.namespace, id)))? else { return Ok(None) };

@@ -40,9 +40,9 @@ pub fn total(
     let needs_rows =
         !query.labels.is_empty() || query.dead_letters.as_ref().is_some_and(|it| *it != Default::default());
     let (scheduled, fired) = (query.has_state(Outcome::Scheduled), query.has_state(Outcome::Fired));
-    // Whole minutes in the future have counters, and none of their triggers has fired.
+    // Whole minutes in the future have counters, and none of their triggers has fired or was delayed by links.
     let earliest =
-        status(store)?.watermark().after(Delay::from_millis(1)).max(query.due_from.unwrap_or(Timestamp::MIN));
+        status(store)?.watermark().after(Delay::from_millis(2)).max(query.due_from.unwrap_or(Timestamp::MIN));
     let first = keys::minute_of(earliest.after(Delay::from_millis(59_999)));
     let end = keys::minute_of(query.due_to.unwrap_or(Timestamp::MAX));
     let (mut sum, mut scans, mut counted) = (Total::default(), Vec::new(), BTreeSet::new());

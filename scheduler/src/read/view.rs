@@ -50,6 +50,8 @@ pub struct TriggerView {
     pub receipt: Receipt,
     /// The output of a completed trigger. It may be sealed.
     pub output: Bytes,
+    /// The parent of a child that has ended. Otherwise empty.
+    pub former_parent: String,
     /// Set if it is in the blocked lane.
     pub blocked: Option<Obstacles>,
     /// Set for a parent that has not ended.
@@ -74,7 +76,7 @@ impl TriggerView {
 
     /// Adds the content of its history row.
     pub(super) fn with_history(self, history: History) -> Self {
-        TriggerView { output: history.output, last_error: history.error, ..self }
+        TriggerView { output: history.output, last_error: history.error, former_parent: history.parent, ..self }
     }
 }
 
@@ -198,6 +200,7 @@ pub(super) fn assemble(
         content,
         receipt,
         output: Bytes::new(),
+        former_parent: String::new(),
         blocked: None,
         child_counts: None,
         blocks_others: false,

@@ -16,6 +16,9 @@ use crate::time::Timestamp;
 use super::receipt::{numbered_outcome, outcome_number};
 use super::{FORMAT, corrupt, strip_format};
 
+/// The label that the server adds to a child, with the id of its parent.
+pub const PARENT_LABEL: &str = "parent";
+
 /// The links in a trigger's row. If the trigger has only dependents, the other fields may be unset.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TriggerLinks {
@@ -49,9 +52,18 @@ pub struct TriggerLinks {
     /// The generation whose request set the limit of its key.
     #[prost(uint64, tag = "11")]
     pub limit_generation: u64,
+    /// The later generation that last looked up its parent and dependencies, or 0. Since feature level 5.
+    #[prost(uint64, tag = "12")]
+    pub relinked_generation: u64,
 }
 
 impl TriggerLinks {
+    /// Returns the entry for this trigger in the rows of its dependencies.
+    pub fn as_dependent(&self, id: &str) -> Dependent {
+        let TriggerLinks { first_generation, relinked_generation, .. } = *self;
+        Dependent { id: id.to_owned(), first_generation, relinked_generation }
+    }
+
     /// Returns whether it waits for a dependency or for children. It joins its key only afterwards.
     pub fn waits_for_triggers(&self) -> bool {
         self.dependencies.iter().any(Dependency::is_awaited) || self.waits_for_children()
@@ -119,6 +131,9 @@ pub struct Dependent {
     pub id: String,
     #[prost(uint64, tag = "2")]
     pub first_generation: u64,
+    /// As in [`TriggerLinks`]. A result that is on its way does not reach a trigger that was relinked since.
+    #[prost(uint64, tag = "3")]
+    pub relinked_generation: u64,
 }
 
 /// The row of a parent that accepts children. It is deleted when the counts become final, or the parent ends.
@@ -137,9 +152,9 @@ pub struct Parent {
 }
 
 impl Parent {
-    /// Returns whether it counts this trigger. A child of an earlier parent with the same id is older than this one.
+    /// Returns whether it counts this trigger. A child of an earlier parent with the same id was linked before it.
     pub fn has_child(&self, child: &TriggerLinks) -> bool {
-        child.parent == self.id && child.first_generation > self.first_generation
+        child.parent == self.id && child.first_generation.max(child.relinked_generation) > self.first_generation
     }
 }
 

@@ -134,7 +134,7 @@ impl ApplyContext<'_, '_> {
         self.go_on(namespace, blocked)
     }
 
-    fn parent(&self, namespace: &str, id: &str) -> Result<Option<Parent>, StoreError> {
+    pub(super) fn parent(&self, namespace: &str, id: &str) -> Result<Option<Parent>, StoreError> {
         links::get(self.overlay, &keys::children(IdHash::of(namespace, id)))
     }
 

@@ -5,15 +5,18 @@
 
 use std::ops::ControlFlow;
 
+use crate::command::Schedule;
 use crate::keys::{self, IdHash};
 use crate::lane::Position;
 use crate::machine::ApplyContext;
+use crate::machine::context::Found;
 use crate::planted::{self, Bug};
 use crate::record::links::{self, Key, Member, Moves, Queued, TriggerLinks};
 use crate::record::{Stage, corrupt};
 use crate::state::trigger_state::TriggerState;
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
+use crate::upgrade::LEVEL_0_5;
 
 use super::follow_up::Work;
 
@@ -40,7 +43,7 @@ impl ApplyContext<'_, '_> {
         let Some(concurrency) = &links.concurrency else { return Ok(true) };
         let mut key = self.open_key(namespace, &concurrency.key)?;
         let first_generation = links.first_generation;
-        // A strict dead letter has kept its slot, and is now requeued.
+        // A strict dead letter has kept its slot, and is now requeued or restarted.
         if let Some(holder) = key.row.holders.iter_mut().find(|holder| holder.first_generation == first_generation) {
             holder.has_fired = true;
             self.store_key(key);
@@ -64,6 +67,42 @@ impl ApplyContext<'_, '_> {
         }
         self.store_key(key);
         Ok(holds)
+    }
+
+    /// Returns the links of a dead letter that has a slot for its restart.
+    pub(in crate::machine) fn strict_dead_letter(
+        &self,
+        found: &Found,
+    ) -> Result<Option<Box<TriggerLinks>>, StoreError> {
+        if found.record.stage != Stage::Dead || self.level < LEVEL_0_5 {
+            return Ok(None);
+        }
+        Ok(self.links_of(&found.record)?.filter(|links| super::is_strict(links)))
+    }
+
+    /// Gives a restarted trigger the slot and the place that its strict dead letter has just left. One that waits for
+    /// other triggers gets neither, because those may need the slot.
+    pub(in crate::machine) fn inherit_slot(
+        &mut self,
+        command: &Schedule,
+        old: &TriggerLinks,
+        links: &mut TriggerLinks,
+        due: Timestamp,
+    ) -> Result<(), StoreError> {
+        let (Some(before), Some(concurrency)) = (&old.concurrency, &links.concurrency) else { return Ok(()) };
+        if before.key != concurrency.key || links.waits_for_triggers() {
+            return Ok(());
+        }
+        let first_generation = old.first_generation;
+        links.relinked_generation = std::mem::replace(&mut links.first_generation, first_generation);
+        links.key_due = if due > self.now { due.as_millis() } else { old.key_due };
+        let mut key = self.open_key(&command.namespace, &concurrency.key)?;
+        key.row.limit = concurrency.limit;
+        key.row.limit_generation = links.limit_generation;
+        key.hold(Member { id: command.id.clone(), due: links.key_due, first_generation, has_fired: true });
+        self.take_slots_back(&mut key, concurrency.limit as usize, Position::MIN)?;
+        self.store_key(key);
+        Ok(())
     }
 
     /// Takes a trigger in this stage out of its key, if it holds a slot or is queued.

@@ -41,8 +41,7 @@ impl ApplyContext<'_, '_> {
             }
             TriggerState::Dead if links.ignore_failed_dependencies => (Outcome::DeadLettered, Bytes::new()),
             _ => {
-                let dependent = Dependent { id: id.to_owned(), first_generation: links.first_generation };
-                self.add_dependent(namespace, &found, dependent, parent)?;
+                self.add_dependent(namespace, &found, links.as_dependent(id), parent)?;
                 return Ok(Dependency::awaited(on));
             }
         };
@@ -69,6 +68,9 @@ impl ApplyContext<'_, '_> {
             let expected = "expected children of the same parent or triggers that have ended, because this is a child";
             return Err(Refusal::Invalid { field: "depends_on", expected }.into());
         }
+        if dependent.relinked_generation > 0 {
+            links.dependents.retain(|earlier| earlier.id != dependent.id);
+        }
         if links.dependents.len() >= Links::DEPENDENTS_MAX {
             for earlier in std::mem::take(&mut links.dependents) {
                 if self.waiting_for(namespace, &id, &earlier)?.is_some() {
@@ -85,7 +87,7 @@ impl ApplyContext<'_, '_> {
     }
 
     /// Returns a dependent that still waits for the trigger `on`, with the index of that dependency.
-    fn waiting_for(
+    pub(super) fn waiting_for(
         &self,
         namespace: &str,
         on: &str,
@@ -93,7 +95,7 @@ impl ApplyContext<'_, '_> {
     ) -> Result<Option<(Blocked, usize)>, StoreError> {
         Ok(self.blocked(namespace, &dependent.id, dependent.first_generation)?.and_then(|blocked| {
             let at = blocked.links.awaited(on)?;
-            Some((blocked, at))
+            (blocked.links.relinked_generation == dependent.relinked_generation).then_some((blocked, at))
         }))
     }
 
@@ -143,7 +145,7 @@ impl ApplyContext<'_, '_> {
         };
         let history = History { error: format!("the dependency {on} was {ending}"), ..History::default() };
         let (lane, receipt) = (LaneId::new(record.lane.topic(), links.first_class()?), self.cancellation(&record));
-        self.end(hash, &id, record, lane, &receipt, &history)?;
+        self.end(hash, &id, record, lane, &receipt, history)?;
         self.changed(namespace, &id);
         Ok(())
     }

@@ -14,8 +14,8 @@ const MOVES_MAX: usize = 1_024;
 const BYTES_MAX: usize = 4 << 20;
 
 /// The work that the follow-ups of an entry have done.
-#[derive(Default)]
-pub(super) struct Work {
+#[derive(Clone, Copy, Default)]
+pub(in crate::machine) struct Work {
     moves: usize,
     bytes: usize,
 }
@@ -25,6 +25,10 @@ impl Work {
     pub fn add(&mut self, bytes: usize) {
         self.moves += 1;
         self.bytes += bytes;
+    }
+
+    fn has_room(&self) -> bool {
+        self.moves < MOVES_MAX && self.bytes < BYTES_MAX
     }
 }
 
@@ -38,10 +42,28 @@ impl ApplyContext<'_, '_> {
         }
     }
 
+    /// Passes on the results of the entry's earlier commands, so that the next one finds their dependents as it would
+    /// in a later entry. The follow-ups stay in the list, because a rejection of that command undoes the moves.
+    pub(in crate::machine) fn pass_results_on_early(&mut self) -> Result<(), StoreError> {
+        let mut work = self.early_work;
+        while let Some(next) = self.follow_ups.get(self.passed_on).filter(|_| work.has_room()).cloned() {
+            self.passed_on += 1;
+            match next.moves {
+                Some(Moves::Dependents(ending)) => self.move_dependents(&next.namespace, &ending, &mut work)?,
+                _ => work.add(0),
+            }
+        }
+        self.early_work = work;
+        Ok(())
+    }
+
     /// Runs this entry's share of the follow-ups, and stores the rest.
     pub(in crate::machine) fn follow_up(&mut self, meta: &mut Meta) -> Result<(), StoreError> {
+        let mut rest = self.follow_ups.split_off(self.passed_on);
+        self.follow_ups.retain(|early| !matches!(early.moves, Some(Moves::Dependents(_))));
+        self.follow_ups.append(&mut rest);
         let mut work = Work::default();
-        while work.moves < MOVES_MAX && work.bytes < BYTES_MAX {
+        while work.has_room() {
             let Some(FollowUp { namespace, moves }) = self.next_follow_up(meta)? else { return Ok(()) };
             let moves_before = work.moves;
             match moves.ok_or_else(|| corrupt("follow-up"))? {

@@ -4,14 +4,17 @@
 //! it would have without links, so firing still writes nothing.
 //!
 //! This file has the functions that commands call. They update counts and holders at once, in `children`,
-//! `concurrency` and `dependencies`. Other triggers are unblocked or cancelled only after the entry's commands, in
-//! `follow_up`, which bounds that work. `blocked` moves the rows.
+//! `concurrency` and `dependencies`. Other triggers are unblocked or cancelled later, in `follow_up`, which bounds that
+//! work. `blocked` moves the rows, and `rebind` renews the links of a replaced trigger.
 
 mod blocked;
 mod children;
 mod concurrency;
 mod dependencies;
 mod follow_up;
+mod rebind;
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
@@ -21,13 +24,14 @@ use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::planted::{self, Bug};
 use crate::read::sparse;
 use crate::record::links::{Dependency, TriggerLinks};
-use crate::record::{IdRecord, Stage, Trigger, corrupt, decode_links, trigger_id};
+use crate::record::{History, IdRecord, Stage, Trigger, corrupt, decode_links};
 use crate::reply::{Outcome, Refusal};
 use crate::store::{Read, StoreError};
-use crate::upgrade::LEVEL_0_4;
+use crate::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
 use super::{ApplyContext, Stop};
 use children::Child;
+pub(super) use follow_up::Work;
 
 /// The `key_due` of a trigger that takes the place of its next due time.
 const NO_PLACE: u64 = u64::MAX;
@@ -80,6 +84,9 @@ impl ApplyContext<'_, '_> {
         }
         let Some(mut links) = stored else { return Ok(None) };
         self.withdraw(record, &links)?;
+        if self.level >= LEVEL_0_5 {
+            self.rebind(&command.namespace, &command.id, &mut links)?;
+        }
         if given.concurrency.is_some() {
             (links.concurrency, links.limit_generation) = (given.concurrency, self.generation().number());
         }
@@ -146,7 +153,7 @@ impl ApplyContext<'_, '_> {
     /// Updates the links of a dead letter whose next generation is about to be inserted.
     pub(super) fn requeue_links(&mut self, lane: LaneId, links: &mut TriggerLinks) -> Result<(), StoreError> {
         self.count_linked(lane.topic(), -1);
-        if links.concurrency.is_some() && !is_strict(links) {
+        if links.concurrency.is_some() && !is_strict(links) && self.level < LEVEL_0_5 {
             links.key_due = NO_PLACE;
         }
         self.recount_child(&self.namespace_of(lane)?, links, Child::DeadLetter, Child::Pending)
@@ -159,35 +166,40 @@ impl ApplyContext<'_, '_> {
         id: &str,
         record: &IdRecord,
         outcome: Outcome,
-        output: &Bytes,
+        history: &mut History,
     ) -> Result<(), StoreError> {
         let Some(links) = self.links_of(record)? else { return Ok(()) };
         self.count_linked(record.lane.topic(), -1);
-        let result = Dependency::ended(id.to_owned(), outcome, output.clone());
+        if self.level >= LEVEL_0_5 {
+            history.parent.clone_from(&links.parent);
+        }
+        let result = Dependency::ended(id.to_owned(), outcome, history.output.clone());
         self.detach(&self.namespace_of(record.lane)?, *links, record.stage, result)
     }
 
-    /// Like [`end_links`](Self::end_links), for the successes of a run. The positions must be in order.
-    pub(super) fn end_links_of_run(
-        &mut self,
+    /// Returns the links in the rows at these positions, which must be in order. In a topic without links, it reads
+    /// nothing.
+    pub(super) fn links_at(
+        &self,
         lane: LaneId,
         positions: impl Iterator<Item = Position>,
-    ) -> Result<(), StoreError> {
-        let ranges: Vec<_> = positions.map(|at| (keys::due(lane, at), keys::due(lane, at.next()))).collect();
-        let mut linked = Vec::new();
-        sparse::visit(self.overlay, &ranges, |_, _, value| {
-            if let Some(links) = decode_links(value)? {
-                linked
-                    .push((Dependency::ended(trigger_id(value)?.to_owned(), Outcome::Completed, Bytes::new()), links));
-            }
-            Ok(())
-        })?;
-        // The cache may list a topic without links, so such a run must write nothing here.
-        if !linked.is_empty() {
-            self.count_linked(lane.topic(), -(linked.len() as i64));
+    ) -> Result<BTreeMap<Position, Box<TriggerLinks>>, StoreError> {
+        let mut linked = BTreeMap::new();
+        if !self.cache.without_links(lane.topic()) {
+            let ranges: Vec<_> = positions.map(|at| (keys::due(lane, at), keys::due(lane, at.next()))).collect();
+            sparse::visit(self.overlay, &ranges, |_, key, value| {
+                linked.extend(keys::position_of(key).zip(decode_links(value)?));
+                Ok(())
+            })?;
         }
-        let namespace = self.namespace_of(lane)?;
-        linked.into_iter().try_for_each(|(result, links)| self.detach(&namespace, *links, Stage::Live, result))
+        Ok(linked)
+    }
+
+    /// Like [`end_links`](Self::end_links), for a success in a run.
+    pub(super) fn end_links_in_run(&mut self, lane: LaneId, id: &str, links: TriggerLinks) -> Result<(), StoreError> {
+        self.count_linked(lane.topic(), -1);
+        let result = Dependency::ended(id.to_owned(), Outcome::Completed, Bytes::new());
+        self.detach(&self.namespace_of(lane)?, links, Stage::Live, result)
     }
 
     fn detach(

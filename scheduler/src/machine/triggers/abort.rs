@@ -47,7 +47,7 @@ impl ApplyContext<'_, '_> {
         if outcome == Outcome::Aborted {
             self.effect(Effect::Aborted { lane, position });
         }
-        self.end(found.hash, &command.id, record, first_lane, &receipt, &History::default())?;
+        self.end(found.hash, &command.id, record, first_lane, &receipt, History::default())?;
         self.changed(&command.namespace, &command.id);
         Ok(Reply::Decided(receipt))
     }

@@ -30,7 +30,7 @@ impl ApplyContext<'_, '_> {
         let receipt = self.cancellation(&record);
         self.remember(&mut record.tail, &command.request, RequestKind::Cancel, &receipt);
         let lane = self.unfired_lane(&record)?;
-        self.end(found.hash, &command.id, record, lane, &receipt, &History::default())?;
+        self.end(found.hash, &command.id, record, lane, &receipt, History::default())?;
         self.changed(&command.namespace, &command.id);
         Ok(Reply::Ended(receipt))
     }

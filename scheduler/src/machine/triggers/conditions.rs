@@ -68,6 +68,7 @@ impl ApplyContext<'_, '_> {
         let has_ended = matches!(found.state, TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended);
         let restarts = has_ended && command.if_exists() == IfExists::Restart && self.level >= LEVEL_0_3;
         let hash = found.hash;
+        let slot_holder = self.strict_dead_letter(&found)?;
         let mut record = if restarts { self.retire(&command.id, found)? } else { self.waiting(found)?.record };
         let due = self.resolve(when)?;
         let lane = LaneId::new(self.topic_named(&command.namespace, &command.topic, false)?, class);
@@ -77,6 +78,9 @@ impl ApplyContext<'_, '_> {
         } else {
             self.relink(&record, &mut command, &trigger.payload)?
         };
+        if let (Some(old), Some(links)) = (slot_holder, &mut trigger.links) {
+            self.inherit_slot(&command, &old, links, due.due)?;
+        }
         trigger.moved_plus_one = self.now.as_millis() + 1;
         let receipt = scheduled_receipt(Position { due: due.due, generation: self.generation() }, &trigger);
 

@@ -82,7 +82,7 @@ impl ApplyContext<'_, '_> {
         let died = trigger_state::progress_receipt(record.position, &progress, Outcome::DeadLettered);
         let receipt = Receipt { log_index: self.index, decided: self.now, ..died };
         self.remember(&mut record.tail, &command.request, RequestKind::Drop, &receipt);
-        self.end(found.hash, &id, record, lane, &receipt, &History::default())?;
+        self.end(found.hash, &id, record, lane, &receipt, History::default())?;
         self.changed(&command.namespace, &id);
         Ok(Reply::Ended(receipt))
     }

@@ -98,14 +98,7 @@ impl ApplyContext<'_, '_> {
             token: report.token,
         };
         self.overlay.add(&keys::done(first.lane), 1);
-        self.end(
-            found.hash,
-            &report.id,
-            found.record,
-            first.lane,
-            &receipt,
-            &History { output, error: String::new() },
-        )?;
+        self.end(found.hash, &report.id, found.record, first.lane, &receipt, History { output, ..History::default() })?;
         self.changed(&report.namespace, &report.id);
         Ok(Reply::Decided(receipt))
     }
@@ -125,7 +118,7 @@ impl ApplyContext<'_, '_> {
         attempted.expired_leases += u32::from(command.lease_expired && self.level >= LEVEL_0_3);
         let topic = self.topic_of(attempted.first.lane)?;
         let policy = topic.settings.retry.as_ref().ok_or_else(|| corrupt("topic"))?;
-        let policy = retry::effective(attempted.trigger.retry.as_ref(), policy);
+        let policy = retry::effective(attempted.trigger.retry.as_ref(), policy, self.level);
         let error = match (command.error.is_empty(), command.lease_expired) {
             (true, true) => "lease expired".to_owned(),
             _ => check::kept_error(command.error),

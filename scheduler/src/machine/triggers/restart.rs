@@ -1,7 +1,5 @@
 //! Restart: frees an id whose trigger has ended, so that a new trigger can take it before the retention is over.
 
-use bytes::Bytes;
-
 use crate::keys;
 use crate::record::{History, IdRecord, corrupt, encode_history};
 use crate::reply::Outcome;
@@ -19,7 +17,7 @@ impl ApplyContext<'_, '_> {
         let (lane, position) = (record.lane, record.position);
         match state {
             TriggerState::Dead => {
-                self.end_links(id, &record, Outcome::DeadLettered, &Bytes::new())?;
+                self.end_links(id, &record, Outcome::DeadLettered, &mut History::default())?;
                 self.recount_stored(&record, Some(Count::Dropped))?;
                 self.remove_row(lane, position);
             }

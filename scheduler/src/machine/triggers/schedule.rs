@@ -10,7 +10,7 @@ use crate::record::{IdRecord, Stage, Tail, Trigger, campaign};
 use crate::reply::{Refusal, Reply};
 use crate::state::trigger_state::{first_receipt, scheduled_receipt};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
+use crate::upgrade::{LEVEL_0_2, LEVEL_0_4, LEVEL_0_5};
 
 use crate::machine::campaigns::Count;
 use crate::machine::context::Found;
@@ -28,6 +28,9 @@ pub(crate) struct Due {
 impl ApplyContext<'_, '_> {
     /// Creates a trigger. A duplicate request gets the reply of the first one.
     pub(crate) fn schedule(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
+        if self.level >= LEVEL_0_5 && (command.links.is_some() || command.if_exists() == IfExists::Restart) {
+            self.pass_results_on_early()?;
+        }
         let found = self.lookup(hash)?;
         if command.if_exists != IfExists::Same as i32 && self.level >= LEVEL_0_2 {
             return self.schedule_if(found, command, hash);

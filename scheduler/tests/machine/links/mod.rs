@@ -4,12 +4,13 @@ mod examples;
 mod limits;
 mod model;
 mod random;
+mod repairs;
 
 use bytes::Bytes;
 use scheduler::command::*;
 use scheduler::keys;
 use scheduler::memory::MemoryStore;
-use scheduler::read::TriggerView;
+use scheduler::read::{ListQuery, TriggerView};
 use scheduler::record::default_settings;
 use scheduler::record::links::Dependency;
 use scheduler::reply::{LinkProblem, Outcome, Refusal, Reply};
@@ -92,6 +93,15 @@ impl Linked {
     fn fail(&mut self, id: &str) {
         self.all([Kind::Fail(Fail { report: self.report(id), error: "no".into() })]);
     }
+}
+
+/// Returns the sorted ids of the triggers that match.
+fn list(partition: &Partition, query: ListQuery) -> Vec<String> {
+    let query = ListQuery { namespace: NAMESPACE.into(), ..query };
+    let page = scheduler::read::list(&partition.store, &query, None).unwrap();
+    let mut ids: Vec<_> = page.items.into_iter().map(|view| view.id).collect();
+    ids.sort();
+    ids
 }
 
 fn assert_verified(store: &MemoryStore) {

@@ -31,6 +31,8 @@ pub struct Job {
     pub generation: Generation,
     pub state: State,
     pub links: Links,
+    /// The due time of its request, which may have been in the past.
+    pub requested_due: u64,
     pub own_due: u64,
     /// The due time of its first attempt.
     pub due: u64,
@@ -39,15 +41,17 @@ pub struct Job {
     pub cancelled_by: Option<String>,
     /// The job that each dependency names, and its result.
     pub dependencies: Vec<(usize, Dependency)>,
-    parent: Option<usize>,
+    pub parent: Option<usize>,
     closed: bool,
     final_counts: Option<ChildCounts>,
     /// Whether it holds a slot of its key or waits for one.
     in_key: bool,
     key_due: u64,
-    /// The request that set its limit.
+    /// Orders it among the jobs with the same `key_due`.
+    arrival: usize,
+    /// The request that set its limit and its links.
     limit_of: Generation,
-    /// It is a strict dead letter that was requeued.
+    /// It is a strict dead letter that was requeued or restarted.
     keeps_slot: bool,
 }
 
@@ -57,11 +61,10 @@ pub struct Topic {
     pub limited: bool,
 }
 
-/// A result that the jobs below `known` receive after the commands of the entry.
+/// A result that the dependents of a job have not received yet.
 #[derive(Clone)]
 struct News {
     job: usize,
-    known: usize,
     outcome: Outcome,
     is_final: bool,
 }
@@ -122,9 +125,16 @@ impl Model {
     pub fn schedule(&mut self, command: &Schedule, topic: usize, generation: Generation) -> Option<()> {
         let links = command.links.as_deref().cloned().unwrap_or_default();
         let Some(When::At(due)) = command.when else { unreachable!() };
+        if command.links.is_some() || command.if_exists() == IfExists::Restart {
+            self.pass_results_on();
+        }
+        let mut slot_holder = None;
         match self.find(&command.id).map(|old| (old, self.jobs[old].state, command.if_exists())) {
             None | Some((_, State::Ended(..), IfExists::Restart)) => {}
-            Some((old, State::Dead, IfExists::Restart)) => self.end(old, Outcome::DeadLettered),
+            Some((old, State::Dead, IfExists::Restart)) => {
+                slot_holder = Some(self.jobs[old].clone()).filter(|old| old.in_key);
+                self.end(old, Outcome::DeadLettered);
+            }
             Some((old, State::Blocked | State::Scheduled, IfExists::Replace | IfExists::Restart)) => {
                 let without_limit = |mut links: Links| {
                     links.concurrency.iter_mut().for_each(|key| key.limit = 0);
@@ -133,6 +143,7 @@ impl Model {
                 let job = &mut self.jobs[old];
                 (without_limit(links.clone()) == without_limit(job.links.clone())).then_some(())?;
                 (job.links, job.topic, job.priority, job.limit_of) = (links, topic, command.priority, generation);
+                self.relink(old)?;
                 self.move_to(old, due, generation);
                 return Some(());
             }
@@ -146,14 +157,7 @@ impl Model {
         for id in &links.depends_on {
             let other =
                 self.find(id).filter(|other| *id != command.id && dependencies.iter().all(|(it, _)| it != other))?;
-            let (job, ignores) = (&self.jobs[other], links.ignore_failed_dependencies);
-            let ended = |outcome| Dependency::ended(id.clone(), outcome, job.output.clone());
-            let result = match job.state {
-                State::Ended(outcome, _) => (outcome == Outcome::Completed || ignores).then(|| ended(outcome))?,
-                State::Dead if ignores => ended(Outcome::DeadLettered),
-                _ => (parent.is_none() || job.parent == parent).then(|| Dependency::awaited(id.clone()))?,
-            };
-            dependencies.push((other, result));
+            dependencies.push((other, self.result_for(&links, parent, other)?));
         }
         self.jobs.push(Job {
             id: command.id.clone(),
@@ -162,6 +166,7 @@ impl Model {
             generation,
             state: State::Blocked,
             links,
+            requested_due: 0,
             own_due: 0,
             due: 0,
             failed: 0,
@@ -173,46 +178,104 @@ impl Model {
             final_counts: None,
             in_key: false,
             key_due: u64::MAX,
+            arrival: self.jobs.len(),
             limit_of: generation,
             keeps_slot: false,
         });
-        self.move_to(self.jobs.len() - 1, due, generation);
+        let at = self.jobs.len() - 1;
+        let job = &mut self.jobs[at];
+        let key = |job: &Job| job.key().map(|key| key.key.clone());
+        if let Some(old) = slot_holder.filter(|old| key(old) == key(job) && !job.awaits_others()) {
+            job.arrival = old.arrival;
+            job.key_due = if due > self.now { due } else { old.key_due };
+            self.keep_slot(at, due, generation);
+            self.join_key(at);
+        } else {
+            self.move_to(at, due, generation);
+        }
         Some(())
     }
 
-    /// Gives a job a new due time and generation. It takes a slot at once only if no earlier job waits for one.
+    /// Returns the result that a job with these links gets from `other` now, or `None` if it may not depend on it.
+    fn result_for(&self, links: &Links, parent: Option<usize>, other: usize) -> Option<Dependency> {
+        let job = &self.jobs[other];
+        let ignores = links.ignore_failed_dependencies;
+        let ended = |outcome| Dependency::ended(job.id.clone(), outcome, job.output.clone());
+        match job.state {
+            State::Ended(outcome, _) => (outcome == Outcome::Completed || ignores).then(|| ended(outcome)),
+            State::Dead if ignores => Some(ended(Outcome::DeadLettered)),
+            _ => (parent.is_none() || job.parent == parent).then(|| Dependency::awaited(job.id.clone())),
+        }
+    }
+
+    /// Links a job to those that have the ids now. Returns `None` if that is not allowed.
+    fn relink(&mut self, at: usize) -> Option<()> {
+        let links = self.jobs[at].links.clone();
+        let parent = self.find(&links.parent).filter(|parent| self.jobs[*parent].awaits_children());
+        self.jobs[at].parent = parent.or(self.jobs[at].parent);
+        for (place, id) in links.depends_on.iter().enumerate() {
+            if let Some(other) = self.find(id) {
+                self.jobs[at].dependencies[place] = (other, self.result_for(&links, parent, other)?);
+            }
+        }
+        (!self.waits_for(at, at)).then_some(())
+    }
+
+    /// Returns whether a job waits for `target`, directly or through others.
+    fn waits_for(&self, at: usize, target: usize) -> bool {
+        let job = &self.jobs[at];
+        let dependencies = job.dependencies.iter().filter(|(_, result)| result.is_awaited()).map(|(other, _)| *other);
+        let children = (0..self.jobs.len()).filter(|it| job.awaits_children() && self.jobs[*it].parent == Some(at));
+        !job.has_ended() && dependencies.chain(children).any(|other| other == target || self.waits_for(other, target))
+    }
+
+    /// Gives a job a new due time and generation.
     pub fn move_to(&mut self, at: usize, due: u64, generation: Generation) {
         self.leave_key(at);
         let (now, job) = (self.now, &mut self.jobs[at]);
         job.key_due = if due > now { due } else { job.key_due.min(now) };
         (job.state, job.generation, job.own_due, job.due) = (State::Blocked, generation, due.max(now), due.max(now));
-        if job.awaits_others() {
+        job.requested_due = due;
+        self.go_on(at, now);
+    }
+
+    /// Unblocks a job that waits for no other. It takes a slot at once only if no earlier job waits for one.
+    fn go_on(&mut self, at: usize, earliest: u64) {
+        if self.jobs[at].awaits_others() {
             return;
         }
         self.join_key(at);
         let first_blocked = self.members(at).into_iter().find(|other| self.jobs[*other].state == State::Blocked);
         if first_blocked.is_none_or(|first| first == at) && self.deserves_slot(at) {
             self.jobs[at].state = State::Scheduled;
+            self.jobs[at].due = self.jobs[at].own_due.max(earliest);
         }
     }
 
     /// Like `move_to`, but a move into the past takes the job as far ahead in its key.
     pub fn shift_to(&mut self, at: usize, due: u64, generation: Generation) {
         let job = &mut self.jobs[at];
-        job.key_due -= job.own_due.saturating_sub(due);
+        job.key_due = job.key_due.saturating_sub(job.own_due.saturating_sub(due));
         self.move_to(at, due, generation);
     }
 
     pub fn requeue(&mut self, at: usize, generation: Generation) {
-        let (now, job) = (self.now, &mut self.jobs[at]);
-        job.failed = 0;
-        if job.in_key {
-            (job.state, job.generation, job.own_due, job.due) = (State::Scheduled, generation, now, now);
-            job.keeps_slot = true;
+        self.jobs[at].failed = 0;
+        if self.jobs[at].in_key {
+            self.keep_slot(at, self.now, generation);
         } else {
-            job.key_due = u64::MAX;
-            self.move_to(at, now, generation);
+            self.move_to(at, self.now, generation);
         }
+    }
+
+    fn keep_slot(&mut self, at: usize, due: u64, generation: Generation) {
+        let job = &mut self.jobs[at];
+        job.state = State::Scheduled;
+        job.generation = generation;
+        job.requested_due = due;
+        job.own_due = due.max(self.now);
+        job.due = job.own_due;
+        job.keeps_slot = true;
     }
 
     pub fn give_up(&mut self, at: usize) {
@@ -220,13 +283,13 @@ impl Model {
         if !self.jobs[at].key().is_some_and(|key| key.strict) {
             self.leave_key(at);
         }
-        self.news.push_back(News { job: at, known: self.jobs.len(), outcome: Outcome::DeadLettered, is_final: false });
+        self.news.push_back(News { job: at, outcome: Outcome::DeadLettered, is_final: false });
     }
 
     pub fn end(&mut self, at: usize, outcome: Outcome) {
         self.jobs[at].state = State::Ended(outcome, self.now);
         self.leave_key(at);
-        self.news.push_back(News { job: at, known: self.jobs.len(), outcome, is_final: true });
+        self.news.push_back(News { job: at, outcome, is_final: true });
     }
 
     /// Returns whether the command is accepted.
@@ -235,23 +298,30 @@ impl Model {
         self.jobs[at].links.children.is_some() || self.jobs[at].has_ended()
     }
 
-    /// Moves the other jobs after the commands of an entry.
-    pub fn settle(&mut self) {
-        while let Some(News { job: from, known, outcome, is_final }) = self.news.pop_front() {
+    fn pass_results_on(&mut self) {
+        while let Some(News { job: from, outcome, is_final }) = self.news.pop_front() {
             let (id, output) = (self.jobs[from].id.clone(), self.jobs[from].output.clone());
-            for at in 0..known {
+            let mut in_link_order: Vec<_> = (0..self.jobs.len()).collect();
+            in_link_order.sort_by_key(|at| self.jobs[*at].limit_of);
+            for at in in_link_order {
                 let job = &mut self.jobs[at];
                 let awaited = job.dependencies.iter_mut().find(|(other, result)| *other == from && result.is_awaited());
                 let (Some((_, result)), State::Blocked) = (awaited, job.state) else { continue };
                 if outcome == Outcome::Completed || job.links.ignore_failed_dependencies {
                     let output = if is_final { output.clone() } else { Bytes::new() };
                     *result = Dependency::ended(id.clone(), outcome, output);
+                    self.go_on(at, self.now + 1);
                 } else if is_final {
                     job.cancelled_by = Some(id.clone());
                     self.end(at, Outcome::Cancelled);
                 }
             }
         }
+    }
+
+    /// Moves the other jobs after the commands of an entry.
+    pub fn settle(&mut self) {
+        self.pass_results_on();
         for at in 0..self.jobs.len() {
             self.jobs[at].final_counts = self.counts(at).filter(|counts| counts.closed && counts.pending == 0);
             if self.jobs[at].state == State::Blocked && !self.jobs[at].in_key && !self.jobs[at].awaits_others() {
@@ -299,7 +369,7 @@ impl Model {
         let name = |at: usize| self.jobs[at].key().map(|key| &key.key);
         let mut members: Vec<_> =
             (0..self.jobs.len()).filter(|it| self.jobs[*it].in_key && name(*it) == name(at)).collect();
-        members.sort_by_key(|it| (self.jobs[*it].key_due, *it));
+        members.sort_by_key(|it| (self.jobs[*it].key_due, self.jobs[*it].arrival));
         members
     }
 

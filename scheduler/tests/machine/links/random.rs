@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use proptest::prelude::ProptestConfig;
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
 use scheduler::planted::{self, Bug};
+use scheduler::read::ListQuery;
+use scheduler::time::Timestamp;
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_4};
 
 use super::model::{ATTEMPTS_MAX, Job, Model, RETENTION_MS, State};
 use super::*;
@@ -15,8 +18,18 @@ const TAGS: [&str; 2] = ["{a}", "{b}"];
 const IDS_PER_TAG: usize = 12;
 const ENTRIES: usize = 120;
 
+/// A behaviour of release 0.4.0 that the comparison must reject.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Defect {
+    /// Level 4 keeps the old links of a replaced trigger.
+    StaleLinks,
+    /// A due range is compared with the time at which a trigger was unblocked.
+    FilterByDue,
+}
+
 #[derive(Default)]
 struct World {
+    defect: Option<Defect>,
     seed: u64,
     random: u64,
     model: Model,
@@ -101,7 +114,9 @@ impl World {
         let unfired = found.filter(|at| self.model.jobs[*at].is_unfired());
         let (kind, accepted) = match self.below(8) {
             0 if found.is_some() => (cancel(&id), unfired.map(|at| self.model.end(at, Outcome::Cancelled))),
-            1 if found.is_some() => (run_now(&id), unfired.map(|at| self.model.move_to(at, 0, generation))),
+            1 if found.is_some() => {
+                (run_now(&id), unfired.map(|at| self.model.move_to(at, self.model.now, generation)))
+            }
             2 if found.is_some() && due.is_multiple_of(2) => {
                 (shift(&id, due), unfired.map(|at| self.model.shift_to(at, due, generation)))
             }
@@ -146,6 +161,60 @@ impl World {
             }
         }
         (if kinds.len() == 1 { kinds.remove(0) } else { Kind::Transact(transact(kinds)) }, accepted)
+    }
+
+    /// Sends a waiting job and those that it names again, in one batch with RESTART.
+    fn resubmit(&mut self) {
+        let has_links = |job: &Job| !job.dependencies.is_empty() || job.parent.is_some();
+        let Some((last, job)) = self.pick(|job| job.is_unfired() && has_links(job)) else { return };
+        let batch: Vec<_> =
+            job.parent.into_iter().chain(job.dependencies.iter().map(|it| it.0)).chain([last]).collect();
+        self.entry(1, batch.len(), |world, number| {
+            let Job { id, links, .. } = world.model.jobs[batch[number]].clone();
+            let command = Schedule { if_exists: IfExists::Restart.into(), ..linked(&id, world.due(), links) };
+            let mut changed = world.model.clone();
+            let is_accepted = changed.schedule(&command, 0, world.generation()).is_some();
+            if is_accepted {
+                world.model = changed;
+            }
+            Some((Kind::Schedule(command), is_accepted))
+        });
+    }
+
+    /// Selects the pending jobs of a due range with a list, as a bulk change does, and aborts or shifts them together.
+    fn bulk_change(&mut self) {
+        let is_pending = |job: &Job| !job.has_ended() && job.state != State::Dead;
+        let Some((_, sample)) = self.pick(is_pending) else { return };
+        let range = sample.requested_due..sample.requested_due + 1 + self.below(3) as u64;
+        let mut query = ListQuery { states: vec![Outcome::Scheduled, Outcome::Fired], ..ListQuery::default() };
+        if self.defect != Some(Defect::FilterByDue) {
+            query.due_from = Some(Timestamp::from_millis(range.start));
+            query.due_to = Some(Timestamp::from_millis(range.end));
+        }
+        let mut listed = list(&self.partition, query);
+        if self.defect == Some(Defect::FilterByDue) {
+            listed.retain(|id| range.contains(&self.partition.get(id).unwrap().due.as_millis()));
+        }
+        assert_eq!(listed, self.ids_of(|job| is_pending(job) && range.contains(&job.requested_due)), "{}", self.seed);
+        let aborts = self.one_in(3);
+        let due = self.due();
+        self.entry(0, listed.len(), |world, number| {
+            let id = &listed[number];
+            let at = world.model.find(id)?;
+            let is_unfired = world.model.jobs[at].is_unfired();
+            if aborts {
+                world.model.end(at, if is_unfired { Outcome::Cancelled } else { Outcome::Aborted });
+                return Some((abort(id), true));
+            } else if is_unfired {
+                world.model.shift_to(at, due, world.generation());
+            }
+            Some((shift(id, due), is_unfired))
+        });
+    }
+
+    fn ids_of(&self, is_wanted: impl Fn(&Job) -> bool) -> Vec<String> {
+        let wanted = ids().filter(|id| self.model.find(id).is_some_and(|at| is_wanted(&self.model.jobs[at])));
+        Vec::from_iter(BTreeSet::from_iter(wanted))
     }
 
     fn report(&mut self, job: &Job) -> Option<Report> {
@@ -278,7 +347,10 @@ impl World {
         }
         let before = self.model.clone();
         self.model.settle();
-        let replies = self.partition.at(self.model.now, kinds.clone());
+        let level = if self.defect == Some(Defect::StaleLinks) { LEVEL_0_4 } else { FEATURE_LEVEL };
+        let entry = entry_at_level(level, self.model.now, kinds.clone());
+        let index = self.partition.machine.applied() + 1;
+        let replies = self.partition.apply_bytes(index, entry.clone()).unwrap().replies;
         let context = format!("seed {}, entry {}", self.seed, self.partition.machine.applied());
         let accepted = replies.iter().map(|reply| !matches!(reply, Reply::Refused(_) | Reply::Superseded));
         assert_eq!(accepted.collect::<Vec<_>>(), expected, "{context}: {kinds:#?}: {replies:#?}");
@@ -289,7 +361,7 @@ impl World {
         if self.one_in(3) {
             self.twin = Partition::of(self.twin.store.clone());
         }
-        assert_eq!(self.twin.at(self.model.now, kinds), replies, "{context}");
+        assert_eq!(self.twin.apply_bytes(index, entry).unwrap().replies, replies, "{context}");
         assert!(self.twin.store == self.partition.store, "{context}: the replicas differ");
     }
 
@@ -373,7 +445,11 @@ fn run_seed(seed: u64) -> BTreeSet<String> {
     for number in 1..=ENTRIES {
         let ms = if world.one_in(40) { 61_000 } else { [0, 0, 1, 1, 1, 3, 40, 1_000][world.below(8)] };
         let calls = [1, 2, 4, 10][world.below(4)];
-        world.entry(ms, calls, |world, _| world.command());
+        match world.below(10) {
+            0 => world.resubmit(),
+            1 => world.bulk_change(),
+            _ => world.entry(ms, calls, |world, _| world.command()),
+        }
         if number % 20 == 0 {
             world.check_split();
         }
@@ -399,5 +475,31 @@ fn the_comparison_finds_the_injected_bugs() {
         let is_found = (0..64).any(|seed| std::panic::catch_unwind(|| run_seed(seed)).is_err());
         planted::plant(None);
         assert!(is_found, "{bug:?}");
+    }
+}
+
+/// Repairs a workflow of two steps whose first has died, and then changes the second in bulk.
+fn repair(defect: Option<Defect>) {
+    let mut world = World { defect, ..World::default() };
+    world.entry(1_000, 2, |world, topic| Some((world.set_topic(topic, false, false), true)));
+    let steps = [schedule("{a}0", 1_000), linked("{a}1", 1_000, after("{a}0"))];
+    world.entry(0, 2, |world, step| {
+        world.model.schedule(&steps[step], 0, world.generation())?;
+        Some((Kind::Schedule(steps[step].clone()), true))
+    });
+    while world.model.jobs[0].state != State::Dead {
+        world.entry(5, 1, |world, _| Some((world.fail()?, true)));
+    }
+    world.resubmit();
+    world.entry(80_000, 1, |world, _| Some((world.complete()?, true)));
+    world.bulk_change();
+}
+
+#[test]
+fn the_comparison_finds_the_defects_of_release_0_4() {
+    repair(None);
+    for (defect, finding) in [(Defect::StaleLinks, "left: (Cancelled"), (Defect::FilterByDue, "left: []")] {
+        let message = std::panic::catch_unwind(|| repair(Some(defect))).unwrap_err().downcast::<String>().unwrap();
+        assert!(message.contains(finding), "{defect:?}: {message}");
     }
 }

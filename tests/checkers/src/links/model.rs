@@ -19,7 +19,7 @@ pub enum Stage {
     Waiting,
     /// It waits at most for its key and its due time.
     Ready,
-    /// It has fired, or was requeued with its slot.
+    /// It has fired, or was requeued or restarted with its slot.
     Started,
     Dead,
     Ended,
@@ -34,6 +34,8 @@ pub struct Linked {
     due_ms: i64,
     /// The due time that orders it in its key.
     place_ms: i64,
+    /// Orders it among the triggers with the same `place_ms`.
+    arrival: usize,
     /// The generation that its latest request created.
     requested: u64,
     /// Its state and output as a dependent sees them. The state is unspecified while it is pending.
@@ -86,6 +88,8 @@ struct Limit {
 /// The model. A trigger's number is its place in the order of arrival.
 #[derive(Debug, Default)]
 pub struct Model {
+    /// Whether the rules of feature level 5 apply to replacements, restarts and requeues.
+    pub has_level_5: bool,
     triggers: Vec<Linked>,
     by_id: BTreeMap<String, usize>,
     by_generation: BTreeMap<u64, usize>,
@@ -133,22 +137,22 @@ impl Model {
         if self.by_generation.contains_key(&generation) {
             return;
         }
+        let mut slot_holder = None;
         if let Some(&at) = self.by_id.get(&request.id) {
             if !matches!(self.triggers[at].stage, Stage::Dead | Stage::Ended) {
                 let (id, trigger) = (request.id.clone(), &mut self.triggers[at]);
                 (trigger.request, trigger.requested) = (request, generation);
+                if self.has_level_5 {
+                    self.link(at);
+                }
                 return self.reschedule(now_ms, &id, generation, due_ms);
             }
+            let key = request.concurrency.as_ref().map(|concurrency| &concurrency.key[..]);
+            slot_holder = (self.has_level_5 && key.is_some() && self.triggers[at].key() == key).then_some(at);
             self.situations.ids_reused += 1;
             self.drop_dead(self.triggers[at].generation);
         }
         let at = self.triggers.len();
-        let parent = self.by_id.get(&request.parent).copied().filter(|&parent| {
-            self.triggers[parent].stage == Stage::Waiting && self.triggers[parent].waits_for_children()
-        });
-        let known = request.depends_on.iter().filter_map(|id| self.by_id.get(id));
-        let dependencies = known.map(|&on| (on, self.received(on, &request))).collect::<Vec<_>>();
-        let is_valid = dependencies.len() == request.depends_on.len() && parent.is_some() != request.parent.is_empty();
         self.by_id.insert(request.id.clone(), at);
         self.by_generation.insert(generation, at);
         self.open.push(at);
@@ -159,21 +163,42 @@ impl Model {
             generation,
             due_ms,
             place_ms: due_ms,
+            arrival: at,
             requested: generation,
-            dependencies,
+            dependencies: Vec::new(),
             children: Vec::new(),
             is_closed: false,
             final_counts: None,
             was_queued: false,
         });
-        if let Some(parent) = parent {
-            self.situations.children_after_close += u64::from(self.triggers[parent].is_closed);
-            self.triggers[parent].children.push(at);
-        }
-        let is_valid = is_valid && !self.triggers[at].is_doomed();
+        let is_valid = self.link(at) && !self.triggers[at].is_doomed();
         self.require(is_valid, WAITS, at, || "was accepted with a dependency or parent that it cannot have".into());
         self.has_changed = true;
         self.go_on(at);
+        if let Some(old) = slot_holder.filter(|_| self.triggers[at].stage == Stage::Ready) {
+            self.triggers[at].stage = Stage::Started;
+            self.triggers[at].arrival = self.triggers[old].arrival;
+            if due_ms <= now_ms {
+                self.triggers[at].place_ms = self.triggers[old].place_ms;
+            }
+        }
+    }
+
+    /// Links a trigger to those that have the ids now. Returns whether all were found.
+    fn link(&mut self, at: usize) -> bool {
+        let request = &self.triggers[at].request;
+        let parent = self.by_id.get(&request.parent).copied().filter(|&parent| {
+            self.triggers[parent].stage == Stage::Waiting && self.triggers[parent].waits_for_children()
+        });
+        let known = request.depends_on.iter().filter_map(|id| self.by_id.get(id));
+        let dependencies = known.map(|&on| (on, self.received(on, request))).collect::<Vec<_>>();
+        let is_valid = dependencies.len() == request.depends_on.len() && parent.is_some() != request.parent.is_empty();
+        self.triggers[at].dependencies = dependencies;
+        if let Some(parent) = parent.filter(|&parent| !self.triggers[parent].children.contains(&at)) {
+            self.situations.children_after_close += u64::from(self.triggers[parent].is_closed);
+            self.triggers[parent].children.push(at);
+        }
+        is_valid
     }
 
     /// Records a reschedule, a run-now or a requeue.
@@ -183,7 +208,7 @@ impl Model {
         self.has_changed = true;
         let trigger = &mut self.triggers[at];
         let (stage, has_slot) = (trigger.stage, trigger.key().is_some());
-        let keeps_place = due_ms <= now_ms && (stage != Stage::Dead || has_slot);
+        let keeps_place = due_ms <= now_ms && (stage != Stage::Dead || has_slot || self.has_level_5);
         trigger.place_ms = if keeps_place { trigger.place_ms.min(due_ms) } else { due_ms };
         (trigger.generation, trigger.due_ms, trigger.was_queued) = (generation, due_ms, false);
         trigger.result.set_state(TriggerState::Unspecified);
@@ -272,16 +297,22 @@ impl Model {
         self.triggers[at].stage = Stage::Ready;
     }
 
-    /// Spreads cancellations, and then lets triggers go on. A dependent is newer than its dependencies, so one pass is
-    /// enough.
-    fn settle(&mut self) {
+    /// Spreads cancellations, and then lets dependents go on.
+    pub fn move_dependents(&mut self) {
+        let is_doomed = |trigger: &Linked| trigger.stage == Stage::Waiting && trigger.is_doomed();
+        while let Some(at) = self.open.iter().copied().find(|&at| is_doomed(&self.triggers[at])) {
+            self.situations.cancellations_spread += 1;
+            self.decide(self.triggers[at].generation, TriggerState::Cancelled, Vec::new());
+        }
         for at in self.open.clone() {
-            let trigger = &self.triggers[at];
-            if trigger.stage == Stage::Waiting && trigger.is_doomed() {
-                self.situations.cancellations_spread += 1;
-                self.decide(trigger.generation, TriggerState::Cancelled, Vec::new());
+            if self.triggers[at].stage == Stage::Waiting {
+                self.go_on(at);
             }
         }
+    }
+
+    fn settle(&mut self) {
+        self.move_dependents();
         for at in self.open.clone() {
             if self.triggers[at].stage == Stage::Waiting {
                 let counts = self.child_counts(&self.triggers[at]);
@@ -364,7 +395,7 @@ impl Model {
     fn check_key(&mut self, key: &str, limit: Limit, seen: &BTreeMap<usize, v1::Trigger>) {
         let members = seen.keys().copied().filter(|&at| self.triggers[at].key() == Some(key));
         let (queue, holders): (Vec<usize>, Vec<usize>) = members.partition(|at| seen[at].blocked.is_some());
-        let place = |model: &Self, at: usize| (model.triggers[at].place_ms, at);
+        let place = |model: &Self, at: usize| (model.triggers[at].place_ms, model.triggers[at].arrival);
         let ids: BTreeSet<&str> = holders.iter().map(|at| seen[at].id.as_str()).collect();
         let is_unfired = |model: &Self, at: usize| {
             model.triggers[at].stage == Stage::Ready && seen[&at].state() == TriggerState::Scheduled

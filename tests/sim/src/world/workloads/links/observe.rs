@@ -4,12 +4,13 @@ use bytes::Bytes;
 use checkers::{convert, links};
 use prost::Message as _;
 use proto::v1::{self, TriggerState};
-use scheduler::command::{Change, Entry, Kind, Requeue, Reschedule, RunNow, Schedule, Token, run_codec};
+use scheduler::command::{Change, Entry, IfExists, Kind, Requeue, Reschedule, RunNow, Schedule, Token, run_codec};
 use scheduler::machine::Applied;
 use scheduler::read;
 use scheduler::record::Trigger;
 use scheduler::reply::{ChildCounts, Outcome, Receipt, Reply};
 use scheduler::store::Read;
+use scheduler::upgrade::LEVEL_0_5;
 
 use super::{Links, PREFIX};
 use crate::world::wire;
@@ -22,6 +23,7 @@ impl Links {
             return;
         }
         self.seen = applied.index;
+        self.model.has_level_5 = applied.level >= LEVEL_0_5;
         let now_ms = applied.watermark.as_millis() as i64;
         let commands = Entry::decode(payload.clone()).unwrap_or_default().commands;
         for (kind, reply) in commands.into_iter().filter_map(|command| command.kind).zip(&applied.replies) {
@@ -32,6 +34,12 @@ impl Links {
 
     fn follow(&mut self, now_ms: i64, kind: Kind, reply: &Reply) {
         let numbers = |receipt: &Receipt| (receipt.generation.number(), receipt.due.as_millis() as i64);
+        if let (Kind::Schedule(command), Reply::Scheduled { .. } | Reply::Existed { .. }) = (&kind, reply)
+            && self.model.has_level_5
+            && (command.links.is_some() || command.if_exists() == IfExists::Restart)
+        {
+            self.model.move_dependents();
+        }
         match (kind, reply) {
             (Kind::Schedule(command), Reply::Scheduled { receipt, .. } | Reply::Existed { receipt, .. })
                 if command.id.starts_with(PREFIX) =>

@@ -1,0 +1,97 @@
+//! Workflows that are sent again, and dead letters that are corrected.
+
+use super::*;
+
+const DAY: u64 = 86_400_000;
+
+fn restart(id: &str, links: Links) -> Kind {
+    Kind::Schedule(Schedule { if_exists: IfExists::Restart.into(), ..linked(id, 0, links) })
+}
+
+fn tomorrow(id: &str, links: Links) -> Kind {
+    Kind::Schedule(linked(id, DAY, links))
+}
+
+#[test]
+fn a_batch_and_a_transaction_end_like_their_calls_one_by_one() {
+    let calls = vec![restart("charge", Links::default()), restart("ship", after("charge"))];
+    let singly = calls.iter().map(|call| vec![call.clone()]).collect();
+    for entries in [singly, vec![calls.clone()], vec![vec![Kind::Transact(transact(calls))]]] {
+        let mut linked = Linked::with([plain("charge"), new("ship", after("charge")), new("mail", after("ship"))]);
+        linked.fail("charge");
+        entries.into_iter().for_each(|commands| linked.all(commands));
+        assert_eq!(linked.states("charge ship mail"), "Fired Blocked Cancelled");
+        linked.complete("charge", "");
+        assert_eq!(linked.state("ship"), "Fired");
+    }
+}
+
+#[test]
+fn a_cancellation_that_is_still_spreading_misses_the_restarted_triggers() {
+    let step = |number: usize| match number {
+        0 => restart("0", Links::default()),
+        _ => restart(&number.to_string(), after(&(number - 1).to_string())),
+    };
+    let mut linked = Linked::with((0..1_100).map(step));
+    linked.fail("0");
+    linked.all((0..1_100).map(step));
+    assert_eq!((1..1_100).find(|number| linked.state(&number.to_string()) != "Blocked"), None);
+}
+
+#[test]
+fn a_restart_waits_for_the_new_dependency_and_keeps_its_dependents() {
+    let mut linked = Linked::with([plain("sum"), tomorrow("pay", after("sum")), new("log", after_any_end("pay"))]);
+    linked.complete("sum", "old");
+    linked.all([restart("sum", Links::default()), restart("pay", after("sum"))]);
+    linked.complete("sum", "new");
+    assert_eq!(linked.dependencies("pay")[0].output, "new");
+    assert_eq!(linked.states("pay log"), "Fired Blocked");
+}
+
+#[test]
+fn a_restart_cannot_make_a_cycle() {
+    let mut linked = Linked::with([plain("a"), tomorrow("b", after("a")), new("c", after("b"))]);
+    linked.complete("a", "");
+    linked.all([restart("a", after("c"))]);
+    assert_eq!(invalid_field(linked.refused(restart("b", after("a")))), "depends_on");
+
+    let below = |id: &str| Links { parent: id.into(), ..parent(false) };
+    linked.all([new("p", parent(false)), new("q", below("p")), cancel("p"), restart("p", below("q"))]);
+    assert_eq!(invalid_field(linked.refused(restart("q", below("p")))), "parent");
+}
+
+#[test]
+fn the_search_for_a_cycle_is_bounded() {
+    let mut linked = Linked::with([plain("a"), plain("b"), tomorrow("0", after("a"))]);
+    linked.complete("a", "");
+    let chain = (1..=1_001).map(|number| new(&number.to_string(), after(&(number - 1).to_string())));
+    linked.all(chain.chain([restart("a", after("b"))]));
+    assert_eq!(invalid_field(linked.refused(restart("0", after("a")))), "depends_on");
+    linked.all([cancel("0"), restart("0", after("a"))]);
+}
+
+#[test]
+fn a_corrected_dead_letter_keeps_its_place_in_a_strict_key() {
+    let mut linked = Linked::with(["a", "b"].map(|id| new(id, keyed("k", 1, true))));
+    linked.fail("a");
+    linked.all([pause(1, true), restart("a", keyed("k", 1, true))]);
+    linked.all([restart("a", keyed("k", 1, true)), pause(2, false)]);
+    assert_eq!(linked.states("a b"), "Fired Blocked");
+}
+
+#[test]
+fn a_parent_lists_its_ended_children_but_not_those_of_its_predecessor() {
+    let mut linked = Linked::with([new("p", parent(false)), new("old", child_of("p")), tomorrow("a", child_of("p"))]);
+    linked.all([cancel("p"), restart("p", parent(false)), plain("other")]);
+    linked.all(["a", "b", "c"].map(|id| restart(id, child_of("p"))));
+    ["old", "other", "a"].into_iter().for_each(|id| linked.complete(id, "1"));
+    let b = linked.get("b");
+    linked.all([run(b.lane.number(), &[b.position]), abort("c"), close("p")]);
+    assert_eq!(linked.get("p").child_counts.unwrap().completed, 2);
+    let children = |states| {
+        let labels = vec![Label { key: "parent".into(), value: "p".into() }];
+        list(&linked.partition, ListQuery { states, labels, ..ListQuery::default() })
+    };
+    assert_eq!(children(vec![Outcome::Completed]), ["a", "b"]);
+    assert_eq!(children(Vec::new()), ["a", "b", "c"]);
+}
