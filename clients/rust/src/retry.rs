@@ -11,7 +11,7 @@ use crate::error::{Error, Reason, Repeat};
 pub struct Backoff {
     /// The delay before the second attempt.
     pub initial: Duration,
-    /// The maximum delay.
+    /// The maximum delay. The default does not shorten a longer `initial`.
     pub max: Duration,
     /// The growth per attempt, in percent: 200 doubles the delay.
     pub multiplier_percent: u32,
@@ -28,14 +28,15 @@ impl Backoff {
     /// Returns the delay after `failures` consecutive failures (1 or more). `random` reduces it by up to half, so that
     /// callers that failed together do not retry together.
     pub fn delay(&self, failures: u32, random: u32) -> Duration {
-        let mut full = self.initial.min(self.max);
+        let max = if self.max == Backoff::default().max { self.max.max(self.initial) } else { self.max };
+        let mut full = self.initial.min(max);
         for _ in 1..failures {
-            if full >= self.max {
+            if full >= max {
                 break;
             }
             full = full.saturating_mul(self.multiplier_percent.max(100)) / 100;
         }
-        let full = full.min(self.max);
+        let full = full.min(max);
         full - full.mul_f64(f64::from(random) / f64::from(u32::MAX) / 2.0)
     }
 }
@@ -251,6 +252,13 @@ mod tests {
         let mut attempts = Attempts::new(Policy::default(), 100 * MS, repeatable);
         assert_eq!(attempts.begin(100 * MS), Some(Duration::from_secs(3)));
         attempts
+    }
+
+    #[test]
+    fn an_explicit_delay_beats_the_default_of_the_other() {
+        let slow = Backoff { initial: Duration::from_secs(5), ..Backoff::default() };
+        let fast = Backoff { max: Duration::from_millis(5), ..Backoff::default() };
+        assert_eq!([slow.delay(2, 0), fast.delay(1, 0)], [slow.initial, fast.max]);
     }
 
     #[test]

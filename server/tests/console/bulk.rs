@@ -89,3 +89,15 @@ async fn a_change_covers_only_the_state_the_error_and_the_time_of_its_list() {
     let ids: Vec<_> = left["triggers"].as_array().unwrap().iter().map(|it| it["id"].as_str().unwrap()).collect();
     assert!(ids.len() == 5 && !ids.iter().any(|id| id.starts_with("outage")), "{ids:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_counts_the_fired_work_and_leads_to_its_abort() {
+    let shop = Shop::start().await;
+    shop.schedule("mail", 3, json!({ "topic": "campaign.mail", "when": { "after": "0s" } })).await;
+    let cancel = "bulk?topic=campaign.mail&action=cancel";
+    let marketer = shop.person("marketer").await;
+    marketer.open(cancel).await.assert_shows(&["left alone: 3 triggers", "An operator can stop them"], &["Abort"]);
+    let operator = shop.person("operator").await;
+    let abort = operator.open(operator.open(cancel).await.href("Abort all")).await;
+    operator.submit(&abort.post_form("bulk").with("reason", "wrong")).await.assert_shows(&["Aborted 3 triggers"], &[]);
+}

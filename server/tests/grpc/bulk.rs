@@ -65,6 +65,7 @@ struct Bulk {
     request: v1::ApplyBulkRequest,
     counted: u64,
     kept: u64,
+    left_pending: u64,
 }
 
 impl Bulk {
@@ -78,15 +79,30 @@ impl Bulk {
         let change = Some(v1::BulkChange { action: action.into(), filter: Some(filter), by, earlier });
         let mut request = v1::PreviewBulkRequest { change: change.clone(), ..Default::default() };
         let (mut counted, mut kept) = (0, 0);
+        let mut left_pending = 0;
         loop {
             let page = client.preview_bulk(request.clone()).await.unwrap().into_inner();
             counted += page.topics.values().sum::<u64>();
             kept += page.kept;
+            left_pending += page.left_pending;
             if page.next_page_token.is_empty() {
                 let request = v1::ApplyBulkRequest { change, token: page.token, ..Default::default() };
-                return Bulk { client, request, counted, kept };
+                return Bulk { client, request, counted, kept, left_pending };
             }
             request.page_token = page.next_page_token;
+        }
+    }
+
+    /// Applies pages until one has changed triggers. A forwarded call returns after one page.
+    async fn apply_first_changes(&mut self) {
+        loop {
+            let mut request = tonic::Request::new(self.request.clone());
+            request.metadata_mut().insert("bosingak-forwarded", "1".parse().unwrap());
+            let page = self.client.apply_bulk(request).await.unwrap().into_inner();
+            self.request.page_token = page.next_page_token;
+            if page.changed > 0 || self.request.page_token.is_empty() {
+                return;
+            }
         }
     }
 
@@ -327,10 +343,7 @@ async fn a_trigger_that_is_blocked_behind_the_cursor_is_found() {
     schedule(one, 0..600, HOUR).await;
     schedule_all(&one.channel, [keyed("k", 1, 7_200)]).await;
     let mut cancel = Bulk::preview(one, BulkAction::Cancel, of_topic(TOPIC)).await;
-    // A forwarded call returns after one page.
-    let mut request = tonic::Request::new(cancel.request.clone());
-    request.metadata_mut().insert("bosingak-forwarded", "1".parse().unwrap());
-    cancel.request.page_token = cancel.client.apply_bulk(request).await.unwrap().into_inner().next_page_token;
+    cancel.apply_first_changes().await;
     schedule_all(&one.channel, [keyed("k", 2, 60)]).await;
     assert_eq!(cancel.apply().await, (101, Some(601)));
     let states = [one.get("{k}1").await.state(), one.get("{k}2").await.state()];
@@ -355,4 +368,64 @@ async fn a_trigger_that_is_unblocked_during_the_preview_is_counted_once() {
     let rest = v1::PreviewBulkRequest { page_token: first.next_page_token, ..preview };
     let rest = client.preview_bulk(rest).await.unwrap().into_inner();
     assert_eq!((first.topics[TOPIC], rest.topics[TOPIC]), (500, 99));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_abort_stops_the_work_that_a_cancellation_leaves() {
+    let one = &World::without_executors(|_| {}).await.one;
+    schedule(one, 0..4, Duration::ZERO).await;
+    schedule(one, 4..6, HOUR).await;
+    schedule_all(&one.channel, (0..3).map(|number| keyed("k", number, 0))).await;
+    let cancel = Bulk::preview(one, BulkAction::Cancel, of_topic(TOPIC)).await;
+    assert_eq!((cancel.counted, cancel.left_pending), (4, 5));
+    let mut abort = Bulk::preview(one, BulkAction::Abort, of_topic(TOPIC)).await;
+    assert_eq!((abort.counted, abort.left_pending), (9, 0));
+    schedule(one, 6..7, Duration::ZERO).await;
+    assert_eq!([abort.apply().await, abort.apply().await], [(9, Some(9)), (0, Some(9))]);
+    use v1::TriggerState::{Aborted, Cancelled, Fired};
+    for (id, state) in [("t0", Aborted), ("t4", Cancelled), ("t6", Fired), ("{k}0", Aborted), ("{k}1", Cancelled)] {
+        assert_eq!(one.get(id).await.state(), state, "{id}");
+    }
+    assert_eq!(one.get("t0").await.receipt.unwrap().execution(), v1::Execution::NeverDelivered);
+}
+
+/// Returns a job of the key `k`. The jobs alternate between two topics, beginning with the newer one.
+fn alternating(number: u64, after_s: u64) -> Value {
+    let mut job = keyed("k", number, after_s);
+    job["topic"] = ["push", TOPIC][number as usize % 2].into();
+    job
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_half_applied_shift_has_kept_the_order_of_a_key_with_two_topics() {
+    let one = &World::without_executors(|config| config.partitions = 1).await.one;
+    schedule_all(&one.channel, (0..600).map(|number| alternating(number, 3_600))).await;
+    for earlier in [true, false] {
+        let mut shift = Bulk::preview_shift(one, BulkAction::Shift, earlier, of_key("k")).await;
+        for _ in 0..2 {
+            shift.apply_first_changes().await;
+            let mut dues = Vec::new();
+            for number in [0, 1, 2, 450, 451, 598, 599] {
+                dues.push(one.get(&format!("{{k}}{number}")).await.due.unwrap().seconds);
+            }
+            assert!(dues.is_sorted() && dues[0] < dues[6], "earlier: {earlier}, {dues:?}");
+        }
+        assert_eq!(shift.apply().await.1, Some(600));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_requeue_keeps_the_order_of_a_key_with_two_topics() {
+    let world = start().await;
+    let one = &world.one;
+    pause(one, "push").await;
+    schedule_all(&one.channel, (0..3).map(|number| alternating(number, 0))).await;
+    while dead_letters(one).await.len() < 3 {
+        world.advance(1).await;
+        Bulk::preview(one, BulkAction::Skip, of_key("k")).await.apply().await;
+    }
+    // A job of this topic would fire at once if it were requeued first.
+    one.topics().resume_topic(v1::ResumeTopicRequest { name: TOPIC.into(), ..Default::default() }).await.unwrap();
+    assert_eq!(Bulk::preview(one, BulkAction::Requeue, of_key("k")).await.apply().await, (3, Some(3)));
+    assert_eq!(one.get("{k}2").await.blocked.unwrap().key_holders, ["{k}0"]);
 }

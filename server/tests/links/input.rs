@@ -103,6 +103,13 @@ async fn bad_links_are_rejected_by_every_call() {
         let refused = one.scheduler().schedule(request(fields)).await.unwrap_err();
         assert!(refused.message().contains("such as job-{o7}"), "{refused:?}");
     }
+    // The advice for several links names one tag, so following all of it is enough.
+    let with_key = |id: &str, key: &str| json!({ "id": id, "dependsOn": ["{o}a"], "concurrency": { "key": key } });
+    let refused = one.scheduler().schedule(request(with_key("x", "shop-3"))).await.unwrap_err();
+    let violations = refused.get_details_bad_request().unwrap().field_violations;
+    let advice: Vec<_> = violations.iter().map(|it| it.description.rsplit(' ').next().unwrap()).collect();
+    assert_eq!(advice, ["job-{o}", "shop-3-{o}"]);
+    schedule_all(&one.channel, [with_key(advice[0], advice[1])]).await;
     assert_eq!(summary(&close(one, "{o}a").await.unwrap_err()), "WRONG_STATE parent {o}a");
     assert_eq!(summary(&close(one, "{o}none").await.unwrap_err()), "NOT_FOUND");
     assert_eq!(summary(&close(one, "bosingak.x").await.unwrap_err()), "INVALID_FIELD id");

@@ -67,6 +67,7 @@ async fn a_diamond_passes_outputs_on(one: &One, http: &Http) {
     let shown = http.get(&format!("{TRIGGERS}/%7B1%7Dd")).await.json;
     assert_eq!([&shown["dependsOn"][1], &shown["dependencies"][1]["outputText"]], ["{1}c", "C"], "{shown}");
     let d = run(one, &["{1}d"]).await.remove(0);
+    assert_eq!(d.requested_due, last.due);
     let completed = TriggerState::Completed;
     assert_eq!(results(&d.dependencies), [("{1}b", completed, &b"B"[..]), ("{1}c", completed, b"C")]);
     assert_eq!((d.generation, d.attempt, one.get("{1}d").await.output), (last.generation, 1, "D".into()));

@@ -88,6 +88,8 @@ await check('the API limits marketers to their topics, and hides codes from supp
   assert.equal(await status('GET', 'triggers/points-expire-0001', undefined, 'marketer'), 403);
   const change = { action: 'cancel', filter: { labels: { source: 'app' } } };
   assert.equal(await status('POST', 'bulk/preview', { change }, 'marketer'), 403);
+  const abort = { action: 'abort', filter: { topic: trigger.topic } };
+  assert.equal(await status('POST', 'bulk/preview', { change: abort }, 'marketer'), 403);
   const path = 'sales/concert/orders/tickets-1';
   const { code } = (await api('GET', path)).vouchers[0];
   const hidden = [await api('GET', path, undefined, 'support'), await api('POST', 'vouchers/get', { code }, 'support')];

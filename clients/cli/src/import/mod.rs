@@ -181,9 +181,9 @@ async fn check<K: Kind>(
 
 /// Returns the reason why the key may not schedule in a topic. A preview needs the same right, and changes nothing.
 async fn denial(client: &Client, topic: &str) -> Result<Option<String>, Error> {
-    // No trigger is due in the first second of 1970.
-    let due_to = Some(prost_types::Timestamp { seconds: 1, nanos: 0 });
-    let filter = Some(TriggerFilter { topic: topic.to_owned(), due_to, ..Default::default() });
+    // No trigger is due in the year 3000.
+    let due_from = Some(prost_types::Timestamp { seconds: 32_503_680_000, nanos: 0 });
+    let filter = Some(TriggerFilter { topic: topic.to_owned(), due_from, ..Default::default() });
     let change = Some(BulkChange { action: BulkAction::Cancel.into(), filter, ..Default::default() });
     match client.send(PreviewBulkRequest { change, ..Default::default() }).await {
         Err(error) if error.reason() == Some(&Reason::PermissionDenied) => Ok(Some(error.to_string())),

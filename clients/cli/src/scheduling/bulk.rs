@@ -23,6 +23,11 @@ pub enum Verb {
     ///
     /// Debounced triggers, the timers of series, and the triggers of gifts and orders are left out.
     Cancel(Options),
+    /// Stops triggers, whether they wait, retry or run.
+    ///
+    /// Those that have not fired are cancelled, and running handlers are signalled. Debounced triggers, the timers of
+    /// series, and the triggers of gifts and orders are left out.
+    Abort(Options),
     /// Shifts the due time of triggers that have not fired.
     ///
     /// Pause their topic first if they must not fire meanwhile. Debounced triggers, the timers of series, and the
@@ -98,6 +103,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     };
     let (action, doing, done, by, options) = match verb {
         Verb::Cancel(options) => (BulkAction::Cancel, "cancelling", "cancelled", None, options),
+        Verb::Abort(options) => (BulkAction::Abort, "aborting", "aborted or cancelled", None, options),
         Verb::Shift { by, options } => (BulkAction::Shift, "shifting", "shifted", Some(by), options),
         Verb::Skip(options) => (BulkAction::Skip, "skipping", "skipped", None, options),
         Verb::Requeue(given) => (BulkAction::Requeue, "requeueing", "requeued", None, given.options),
@@ -168,7 +174,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     let mut parts = vec![format!("{total} {done}")];
     match action {
         BulkAction::Skip => parts.push(format!("{} are with executors", sum.outstanding)),
-        BulkAction::Requeue | BulkAction::Drop => {}
+        BulkAction::Abort | BulkAction::Requeue | BulkAction::Drop => {}
         _ => parts.push(format!("{} had fired", sum.fired)),
     }
     if let Some(count) = count {
@@ -244,20 +250,20 @@ fn show(
 
 /// Returns a line for each kind of matching trigger that the change leaves alone, with the way to change it.
 fn kept(action: BulkAction, preview: &PreviewBulkResponse) -> Vec<String> {
-    if action == BulkAction::Skip && preview.kept > 0 {
-        let blocked = plural(preview.kept, "blocked trigger");
-        return vec![format!("left alone: {blocked}; `bosingak trigger list --blocked` shows them")];
-    }
+    const ABORT: &str = "; to stop such work, use `bosingak bulk abort` with the same filter";
     let (debounced, series) = (preview.kept_debounced, preview.kept_series);
     let others = preview.kept.saturating_sub(debounced + series);
     let kinds = if takes_dead_letters(action) {
         vec![(others, "dead letter", " of gifts, orders, payments or series; use the commands of their owners")]
+    } else if action == BulkAction::Skip {
+        vec![(preview.kept, "blocked trigger", ABORT), (preview.left_pending, "future trigger", ABORT)]
     } else {
         let advice = match action {
             BulkAction::Shift => "; only a further `bosingak trigger debounce` moves one",
-            _ => "; `bosingak trigger list` shows the ids, and `bosingak trigger cancel ID` cancels one",
+            _ => "; `bosingak trigger list` shows the ids, and `bosingak trigger abort ID` stops one",
         };
         vec![
+            (preview.left_pending, "fired trigger", ABORT),
             (debounced, "debounced trigger", advice),
             (series, "series timer", "; `bosingak series pause ID` stops a series"),
             (
@@ -277,9 +283,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_skip_leaves_only_blocked_triggers() {
-        let lines = kept(BulkAction::Skip, &PreviewBulkResponse { kept: 2, ..Default::default() });
-        assert_eq!(lines, ["left alone: 2 blocked triggers; `bosingak trigger list --blocked` shows them"]);
+    fn work_that_will_still_run_is_counted_with_the_way_to_stop_it() {
+        for (action, blocked, left_pending, expected) in [
+            (BulkAction::Skip, 2, 0, "2 blocked triggers"),
+            (BulkAction::Skip, 0, 1, "1 future trigger"),
+            (BulkAction::Cancel, 0, 990, "990 fired triggers"),
+        ] {
+            let lines = kept(action, &PreviewBulkResponse { kept: blocked, left_pending, ..Default::default() });
+            assert!(
+                matches!(&lines[..], [line] if line.contains(expected) && line.contains("bulk abort")),
+                "{lines:?}"
+            );
+        }
     }
 
     #[test]

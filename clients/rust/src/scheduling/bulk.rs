@@ -21,6 +21,7 @@ impl Client {
             sum.kept += page.kept;
             sum.kept_debounced += page.kept_debounced;
             sum.kept_series += page.kept_series;
+            sum.left_pending += page.left_pending;
             sum.first.extend(page.first);
             sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             sum.first.truncate(SAMPLES_MAX);
@@ -66,6 +67,12 @@ impl Client {
     /// Drops the dead letters in the client's namespace that match a filter, and returns their number.
     pub async fn drop_dead_letters(&self, filter: TriggerFilter) -> Result<u64, Error> {
         self.preview_and_apply(BulkAction::Drop, filter).await
+    }
+
+    /// Stops the triggers in the client's namespace that match a filter, whether they wait, retry or run. Returns their
+    /// number.
+    pub async fn abort_matching(&self, filter: TriggerFilter) -> Result<u64, Error> {
+        self.preview_and_apply(BulkAction::Abort, filter).await
     }
 
     async fn preview_and_apply(&self, action: BulkAction, filter: TriggerFilter) -> Result<u64, Error> {

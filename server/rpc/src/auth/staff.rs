@@ -70,7 +70,11 @@ impl Caller {
 /// Rejects a request about triggers outside the caller's topics, or one that needs a right which it is denied.
 pub(crate) fn check_request(caller: &Caller, method: &str, request: &Bytes) -> Result<(), Error> {
     let check_bulk = |change: Option<BulkChange>| {
-        caller.check_campaign_topic(&change.and_then(|change| change.filter).unwrap_or_default().topic)
+        let change = change.unwrap_or_default();
+        if caller.role() == Some(Role::Marketer) && change.action() == proto::v1::BulkAction::Abort {
+            return Err(Error::Forbidden { why: "a marketer's key cannot abort triggers".into() });
+        }
+        caller.check_campaign_topic(&change.filter.unwrap_or_default().topic)
     };
     let check_in_full = || caller.check_right(Right::RefundsBeyondTerms, "ignore the terms of an order with in_full");
     match method {

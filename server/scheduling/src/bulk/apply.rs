@@ -9,6 +9,7 @@ use node::leadership::dispatch::Event;
 use node::partition::Replica;
 use proto::v1;
 use rpc::calls::Anywhere;
+use scheduler::command::Abort;
 use scheduler::dispatcher::Cause;
 use scheduler::read::{self, Cursor, TriggerView};
 use scheduler::reply::{Refusal, Reply};
@@ -90,7 +91,7 @@ impl BulkHandler {
             if at.pass() == Pass::Only && at.after.is_empty() && is_linked()? {
                 at.set_pass(Pass::First);
             }
-            let (answer, cursor) = self.change_page(plan, partition, &at).await?;
+            let (answer, cursor) = self.change_page(plan, partition, &mut at).await?;
             at.has_changed |= answer.changed > 0;
             if cursor.is_none() {
                 next_pass = at.pass().next(plan, at.has_changed, is_linked()?);
@@ -123,20 +124,26 @@ impl BulkHandler {
         &self,
         plan: &Plan,
         partition: &Replica,
-        at: &Token,
+        at: &mut Token,
     ) -> Result<(v1::ApplyBulkResponse, Option<Cursor>), Error> {
-        let (pass, query) = (at.pass(), at.pass().query(plan));
-        let page = partition.read(|rows| read::list(rows, &query, at.cursor())).await?;
+        let pass = at.pass();
+        let mut page = partition.read(|rows| pass.read_page(rows, plan, at.cursor())).await?;
+        if pass.goes_backwards(plan) {
+            if page.next.is_some() && at.postpone_page() {
+                return Ok((v1::ApplyBulkResponse::default(), page.next));
+            }
+            page.next = at.previous_page();
+        }
         let (mut answer, mark) = (v1::ApplyBulkResponse::default(), &at.marks[at.partition as usize]);
         let mut views = Vec::new();
         for view in page.items {
             match plan.judge(&view, mark) {
                 Verdict::Change if pass.includes(plan, &view) => views.push(view),
                 Verdict::Fired => answer.fired += u64::from(pass.counts_fired()),
-                Verdict::Change | Verdict::Keep | Verdict::Ignore => {}
+                Verdict::Change | Verdict::Keep | Verdict::Pending | Verdict::Ignore => {}
             }
         }
-        if plan.action == Action::Cancel && pass == Pass::First {
+        if plan.stops() && pass == Pass::First {
             views = partition.read_local(|rows| without_awaited(rows, plan, mark, views))?;
         }
         if plan.action == Action::Skip {
@@ -145,8 +152,9 @@ impl BulkHandler {
             views = views.into_iter().zip(held).filter_map(|(view, held)| (!held).then_some(view)).collect();
         }
         // A blocked trigger that has fired since is counted when the pass reaches its new lane.
-        let is_counted =
-            |view: &TriggerView| pass.counts_fired() && plan.action != Action::Skip && view.blocked.is_none();
+        let is_counted = |view: &TriggerView| {
+            pass.counts_fired() && !matches!(plan.action, Action::Skip | Action::Abort) && view.blocked.is_none()
+        };
         let counted: Vec<bool> = views.iter().map(is_counted).collect();
         for (reply, is_counted) in propose(plan, partition, pass, views).await?.into_iter().zip(counted) {
             match reply {
@@ -157,6 +165,7 @@ impl BulkHandler {
                 // A trigger that was to be skipped has been blocked since.
                 Reply::Refused(Refusal::Invalid { field: "generation", .. }) => {}
                 Reply::Refused(refusal) => return Err(Error::Refused { partition: at.partition, refusal }),
+                Reply::AlreadyDecided(_) => {}
                 _ => answer.changed += 1,
             }
         }
@@ -193,6 +202,9 @@ impl BulkHandler {
 
 /// Proposes the change of each trigger, and returns the replies in order.
 async fn propose(plan: &Plan, partition: &Replica, pass: Pass, views: Vec<TriggerView>) -> Result<Vec<Reply>, Error> {
+    if plan.action == Action::Abort && pass != Pass::First {
+        return futures::future::try_join_all(views.into_iter().map(|view| abort(partition, view))).await;
+    }
     if pass != Pass::Only && !views.is_empty() {
         // An entry unblocks triggers only after its commands, so none of these can release another.
         let mut commands = Commands::default();
@@ -207,4 +219,16 @@ async fn propose(plan: &Plan, partition: &Replica, pass: Pass, views: Vec<Trigge
         replies.push(awaited.answer().await?.reply);
     }
     Ok(replies)
+}
+
+/// Aborts a trigger through the dispatcher, so that its receipt shows whether it may have run.
+async fn abort(partition: &Replica, view: TriggerView) -> Result<Reply, Error> {
+    let TriggerView { namespace, id, generation, .. } = view;
+    let command = Abort { namespace, id, expected_generation: generation.number(), ..Abort::default() };
+    match crate::triggers::fired::abort(partition, command, generation).await {
+        Ok((receipt, true)) => Ok(Reply::Decided(receipt)),
+        Ok((receipt, false)) => Ok(Reply::AlreadyDecided(receipt)),
+        Err(Error::Refused { refusal, .. }) => Ok(Reply::Refused(refusal)),
+        Err(error) => Err(error),
+    }
 }

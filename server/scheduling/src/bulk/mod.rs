@@ -1,4 +1,4 @@
-//! BulkService: cancels, shifts or skips all triggers that match a filter, and requeues or drops dead letters.
+//! BulkService: cancels, aborts, shifts or skips all triggers that match a filter, and requeues or drops dead letters.
 //!
 //! Both calls go through the partitions in order, a page at a time, and each page runs on the partition's leader. The
 //! preview records the position of every log as a mark. The change affects only triggers that are older than those

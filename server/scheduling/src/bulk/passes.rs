@@ -3,16 +3,22 @@
 //! Changing one linked trigger can unblock another, which then fires before the change reaches it. So a first pass
 //! changes the triggers that others would release. Triggers also move between lanes, and so past the cursor, which the
 //! last passes make up for. No trigger is changed twice, because a change gives it a generation after the mark.
+//!
+//! The jobs of a key can start while the change runs. They keep their order, because the passes merge all topics by
+//! time: forwards if the change lets jobs start sooner, and otherwise backwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use scheduler::lane::Class;
-use scheduler::read::{self, ListQuery, Obstacles, TriggerView};
+use scheduler::lane::{Class, LaneId, Position};
+use scheduler::read::{self, Cursor, ListQuery, Obstacles, Page, TriggerView};
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
 
 use super::plan::{Action, Plan, Verdict};
 use super::token::Mark;
+
+/// The most rows that a page reads.
+const ROWS_MAX: usize = 20_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
@@ -34,9 +40,20 @@ impl Pass {
         matches!(self, Pass::Only | Pass::Main)
     }
 
-    pub fn query(self, plan: &Plan) -> ListQuery {
-        let blocked = plan.query.blocked || self == Pass::First && !plan.shifts_earlier();
-        ListQuery { blocked, ..plan.query.clone() }
+    pub fn goes_backwards(self, plan: &Plan) -> bool {
+        self == Pass::First && !plan.shifts_earlier()
+    }
+
+    pub fn read_page(self, rows: &dyn Read, plan: &Plan, after: Option<Cursor>) -> Result<Page, StoreError> {
+        let query = ListQuery { blocked: plan.query.blocked || self.goes_backwards(plan), ..plan.query.clone() };
+        if self == Pass::Only && plan.action != Action::Requeue {
+            return read::list(rows, &query, after);
+        }
+        // A cursor from a node of release 0.4.0 is in the order of lanes, so the pass begins again.
+        let after = after.filter(|after| after.lane == LaneId::default()).map(|after| after.position);
+        let mut page = read::list_by_time(rows, &query, after, ROWS_MAX)?;
+        page.items.sort_by_key(|view| Some(view.content.as_ref()?.links.as_ref()?.place()));
+        Ok(Page { items: page.items, next: page.next.map(cursor_in_time) })
     }
 
     pub fn includes(self, plan: &Plan, view: &TriggerView) -> bool {
@@ -46,13 +63,18 @@ impl Pass {
     /// Returns the pass that follows this one, given whether it has changed a trigger, and whether any is blocked now.
     pub fn next(self, plan: &Plan, has_changed: bool, has_blocked: bool) -> Option<Pass> {
         match self {
-            Pass::First if has_changed && has_blocked && plan.action == Action::Cancel => Some(Pass::First),
+            Pass::First if has_changed && has_blocked && plan.stops() => Some(Pass::First),
             Pass::First => Some(Pass::Main),
             Pass::Only => has_blocked.then_some(Pass::Repeat),
             Pass::Main => Some(Pass::Repeat),
             Pass::Repeat => has_changed.then_some(Pass::Repeat),
         }
     }
+}
+
+/// Returns the cursor of a list that merges all lanes.
+pub(super) fn cursor_in_time(position: Position) -> Cursor {
+    Cursor { lane: LaneId::default(), position }
 }
 
 /// Removes the triggers of a page that a selected trigger outside it waits for, directly or through others. Cancelling
@@ -97,7 +119,7 @@ pub(super) fn without_awaited(
 pub(super) fn needs_passes(rows: &dyn Read, plan: &Plan) -> Result<bool, StoreError> {
     let ListQuery { namespace, topic: name, .. } = &plan.query;
     let is_wanted = |topic: &Topic| topic.namespace == *namespace && name.as_ref().is_none_or(|it| *it == topic.name);
-    Ok(matches!(plan.action, Action::Cancel | Action::Shift(_)) && has_blocked(rows, is_wanted)?)
+    Ok(matches!(plan.action, Action::Cancel | Action::Abort | Action::Shift(_)) && has_blocked(rows, is_wanted)?)
 }
 
 /// Returns whether one of the wanted topics has a blocked trigger.

@@ -6,7 +6,7 @@ use node::validate::{RESERVED, Violations};
 use node::wire::{Range, delay_of};
 use prost::Message;
 use proto::v1;
-use scheduler::command::{self, Cancel, Kind, Requeue, Reschedule, Skip, When};
+use scheduler::command::{self, Abort, Cancel, Kind, Requeue, Reschedule, Skip, When};
 use scheduler::lane::Class;
 use scheduler::machine::HORIZON;
 use scheduler::read::{ListQuery, TriggerView};
@@ -25,6 +25,7 @@ const DEBOUNCE_TIMER: &str = "bosingak.debounce-timer.";
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Cancel,
+    Abort,
     /// Moves the due time by this many milliseconds.
     Shift(i64),
     Skip,
@@ -41,6 +42,8 @@ pub(super) enum Verdict {
     Keep,
     /// It fired after the preview.
     Fired,
+    /// It will still run, because the action does not apply to its state. An abort would stop it.
+    Pending,
     Ignore,
 }
 
@@ -62,6 +65,7 @@ impl Plan {
         v.require(is_shift || change.by.is_none(), "by", || "expected only with the action SHIFT".into());
         let action = match change.action() {
             v1::BulkAction::Cancel => Action::Cancel,
+            v1::BulkAction::Abort => Action::Abort,
             v1::BulkAction::Skip => Action::Skip,
             v1::BulkAction::Requeue => Action::Requeue,
             v1::BulkAction::Drop => Action::Drop,
@@ -70,7 +74,7 @@ impl Plan {
                 Action::Shift(by.as_millis() as i64 * if change.earlier { -1 } else { 1 })
             }
             v1::BulkAction::Unspecified => {
-                return Err(Error::invalid("change.action", "expected CANCEL, SHIFT, SKIP, REQUEUE or DROP"));
+                return Err(Error::invalid("change.action", "expected CANCEL, ABORT, SHIFT, SKIP, REQUEUE or DROP"));
             }
         };
         let mut filter = change.filter.unwrap_or_default();
@@ -102,6 +106,11 @@ impl Plan {
         v.finish(Plan { action, query, digest })
     }
 
+    /// Returns whether the change ends triggers that others may wait for.
+    pub fn stops(&self) -> bool {
+        matches!(self.action, Action::Cancel | Action::Abort)
+    }
+
     pub fn shifts_earlier(&self) -> bool {
         matches!(self.action, Action::Shift(..0))
     }
@@ -109,7 +118,9 @@ impl Plan {
     /// Returns the states that a preview lists.
     pub fn previewed_states(&self) -> Vec<Outcome> {
         match self.action {
-            Action::Cancel | Action::Shift(_) | Action::Skip => vec![Outcome::Scheduled, Outcome::Fired],
+            Action::Cancel | Action::Abort | Action::Shift(_) | Action::Skip => {
+                vec![Outcome::Scheduled, Outcome::Fired]
+            }
             Action::Requeue | Action::Drop => vec![Outcome::DeadLettered],
         }
     }
@@ -124,11 +135,15 @@ impl Plan {
             Action::Skip if is_open && view.due.as_millis() <= mark.time && !view.topic.starts_with(RESERVED) => {
                 if view.lane.class() == Class::Blocked { Verdict::Keep } else { Verdict::Change }
             }
+            Action::Skip if is_open && !is_owned => Verdict::Pending,
             Action::Skip => Verdict::Ignore,
             _ if view.id.starts_with(DEBOUNCE_TIMER) => Verdict::Ignore,
-            _ if view.state == Outcome::Scheduled && is_owned => Verdict::Keep,
+            _ if is_open && is_owned => Verdict::Keep,
+            Action::Abort if is_open => Verdict::Change,
+            Action::Abort => Verdict::Ignore,
             _ if view.state == Outcome::Scheduled => Verdict::Change,
             _ if !is_owned && view.receipt.fired.is_some_and(|fired| fired.index > mark.index) => Verdict::Fired,
+            _ if is_open => Verdict::Pending,
             _ => Verdict::Ignore,
         }
     }
@@ -163,6 +178,7 @@ impl Plan {
         let (namespace, id, expected_generation) = (view.namespace, view.id, view.generation.number());
         match self.action {
             Action::Cancel => Kind::Cancel(Cancel { namespace, id, expected_generation, ..Cancel::default() }),
+            Action::Abort => Kind::Abort(Abort { namespace, id, expected_generation, ..Abort::default() }),
             Action::Shift(by) => {
                 let links = view.content.as_ref().and_then(|content| content.links.as_ref());
                 let is_shift = links.is_some_and(|links| links.concurrency.is_some());

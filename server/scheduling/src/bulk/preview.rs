@@ -29,6 +29,7 @@ impl Anywhere<v1::PreviewBulkRequest> for BulkHandler {
             sum.kept += page.kept;
             sum.kept_debounced += page.kept_debounced;
             sum.kept_series += page.kept_series;
+            sum.left_pending += page.left_pending;
             sum.first.extend(page.first);
             sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             sum.first.truncate(SAMPLES);
@@ -79,11 +80,12 @@ impl BulkHandler {
                 }
                 Verdict::Keep => {
                     answer.kept += 1;
-                    if matches!(plan.action, Action::Cancel | Action::Shift(_)) {
+                    if matches!(plan.action, Action::Cancel | Action::Abort | Action::Shift(_)) {
                         answer.kept_debounced += u64::from(view.id.starts_with(domain::debounce::PREFIX));
                         answer.kept_series += u64::from(view.topic == domain::series::TIMER_TOPIC);
                     }
                 }
+                Verdict::Pending => answer.left_pending += 1,
                 Verdict::Ignore => {}
             }
         }

@@ -3,11 +3,15 @@
 use bytes::Bytes;
 use node::error::Error;
 use prost::Message;
+use scheduler::lane::Position;
 use scheduler::read::Cursor;
 
-use super::passes::Pass;
+use super::passes::{Pass, cursor_in_time};
 use super::plan::Plan;
 use super::total::Tally;
+
+/// The most pages that a backward pass covers. A later pass changes the rest.
+const POSTPONED_MAX: usize = 2_048;
 
 /// The position of a partition's log at the time of the preview.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -50,6 +54,12 @@ pub(super) struct Token {
     /// The earliest creation time of the triggers that a preview has counted so far, in milliseconds.
     #[prost(uint64, optional, tag = "8")]
     pub oldest: Option<u64>,
+    /// The cursors of the pages that a backward pass has not changed yet.
+    #[prost(bytes = "bytes", repeated, tag = "9")]
+    pub postponed: Vec<Bytes>,
+    /// Whether a backward pass has found its last page.
+    #[prost(bool, tag = "10")]
+    pub is_returning: bool,
 }
 
 impl Token {
@@ -74,6 +84,22 @@ impl Token {
 
     pub fn cursor(&self) -> Option<Cursor> {
         Cursor::from_bytes(&self.after)
+    }
+
+    /// Remembers the current page for the way back, unless that has begun. Rows can only be read forwards.
+    pub fn postpone_page(&mut self) -> bool {
+        let postpones = !self.is_returning && self.postponed.len() < POSTPONED_MAX;
+        if postpones {
+            self.postponed.push(self.after.clone());
+        }
+        postpones
+    }
+
+    /// Returns the cursor of the page before the current one, in a backward pass.
+    pub fn previous_page(&mut self) -> Option<Cursor> {
+        let previous = self.postponed.pop();
+        self.is_returning = previous.is_some();
+        previous.map(|after| Cursor::from_bytes(&after).unwrap_or(cursor_in_time(Position::MIN)))
     }
 
     /// Returns the token of the next page, or an empty string after the last page.

@@ -57,13 +57,15 @@ impl Tally {
 }
 
 /// Returns the query of a recount. It is wider than the filter, because a change can remove labels and errors, move due
-/// times or unblock triggers.
+/// times or unblock triggers. An ended trigger also loses its requested due time.
 pub(super) fn recount_query(plan: &Plan) -> ListQuery {
-    let query = ListQuery { labels: Vec::new(), blocked: false, dead_letters: None, ..plan.query.clone() };
+    let query =
+        ListQuery { labels: Vec::new(), blocked: false, dead_letters: None, due_to: None, ..plan.query.clone() };
     match plan.action {
         Action::Cancel => ListQuery { states: vec![Outcome::Cancelled], ..query },
+        Action::Abort => ListQuery { states: vec![Outcome::Cancelled, Outcome::Aborted], ..query },
         Action::Skip | Action::Drop => ListQuery { states: vec![Outcome::DeadLettered], ..query },
-        Action::Shift(_) | Action::Requeue => ListQuery { states: Vec::new(), due_from: None, due_to: None, ..query },
+        Action::Shift(_) | Action::Requeue => ListQuery { states: Vec::new(), due_from: None, ..query },
     }
 }
 
@@ -77,9 +79,12 @@ pub(super) fn shows_change(plan: &Plan, view: &TriggerView, mark: &Mark) -> bool
     let was_moved_since = is_new_version
         && view.created.as_millis() <= mark.time
         && content.is_none_or(|content| content.moved_plus_one > 0);
+    // Only a trigger that was due when it ended can have had an earlier requested time.
+    let may_be_delayed = view.due.since(view.receipt.decided).as_millis() <= 1;
+    let has_ended_since = has_ended_since && (may_be_delayed || plan.query.due_to.is_none_or(|to| view.due < to));
     has_labels
         && match plan.action {
-            Action::Cancel => has_ended_since,
+            Action::Cancel | Action::Abort => has_ended_since,
             Action::Skip => has_ended_since && view.receipt.executor.is_empty(),
             Action::Drop => has_ended_since && view.lane.class() != Class::Dead,
             Action::Shift(_) | Action::Requeue => was_moved_since,

@@ -6,9 +6,9 @@ use node::replica::routing::tag;
 use node::validate::{ID_CHARS_MAX, LABELS_MAX, Violations, shown};
 use proto::v1;
 use scheduler::command::{Children, Concurrency, Links};
+use scheduler::record::links::PARENT_LABEL;
 
-/// The labels that the server adds, so that lists and bulk changes can select linked triggers.
-const PARENT_LABEL: &str = "parent";
+/// The label that the server adds, so that lists and bulk changes can select the triggers of a key.
 const KEY_LABEL: &str = "concurrency-key";
 
 /// Writes the defaults into a request with links, so that its fingerprint does not depend on whether it has them.
@@ -41,16 +41,13 @@ pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) 
     });
     let (id, parent) = (&request.id, &links.parent);
     let key = links.concurrency.as_ref().map_or("", |concurrency| &concurrency.key);
-    v.require(!id.is_empty(), "id", || {
-        let other = links.depends_on.iter().map(String::as_str).chain([parent.as_str(), key]).find(|it| !it.is_empty());
-        format!("expected an id for a trigger with links, such as {}, got none", example(other.unwrap_or_default()))
-    });
+    one_tag(v, id, &links, key);
     dependencies(v, id, &links);
     if !parent.is_empty() {
         other_trigger(v, "parent", id, parent);
     }
     if let Some(Concurrency { limit, .. }) = links.concurrency.as_ref().filter(|_| !key.is_empty()) {
-        same_tag(v, "concurrency.key", id, key);
+        v.id("concurrency.key", key);
         v.require(*limit <= Links::KEY_LIMIT_MAX, "concurrency.limit", || {
             format!("expected 1 to {}, got {limit}", Links::KEY_LIMIT_MAX)
         });
@@ -87,25 +84,42 @@ fn other_trigger(v: &mut Violations, field: &str, id: &str, other: &str) {
     v.require(other != id || id.is_empty(), field, || {
         "expected the id of another trigger, got the trigger's own".into()
     });
-    same_tag(v, field, id, other);
+    v.id(field, other);
 }
 
-/// Checks that `other` has the form of an id, and the tag of `id`. Only that puts both into one partition.
-fn same_tag(v: &mut Violations, field: &str, id: &str, other: &str) {
-    v.id(field, other);
-    v.require(id.is_empty() || other.is_empty() || tag(id) == tag(other), field, || {
-        let (own, found) = (shown(tag(id)), shown(tag(other)));
+/// Checks that the id and all links have one tag. Only that puts them into one partition.
+///
+/// All advice names the same tag. It is that of a linked trigger if there is one, because its id cannot change.
+fn one_tag(v: &mut Violations, id: &str, links: &Links, key: &str) {
+    let dependencies = links.depends_on.iter().take(Links::DEPENDENCIES_MAX).map(|other| ("depends_on", &other[..]));
+    let mut linked: Vec<_> = dependencies.chain([("parent", &links.parent[..]), ("concurrency.key", key)]).collect();
+    linked.retain(|(_, other)| !other.is_empty());
+    let (first_field, first) = linked.first().copied().unwrap_or_default();
+    v.require(!id.is_empty(), "id", || {
+        format!("expected an id for a trigger with links, such as {}, got none", example("job", first))
+    });
+    v.require(id.is_empty() || first.is_empty() || tag(id) == tag(first), first_field, || {
+        let [own, found] = [id, first].map(|it| shown(tag(it)));
         format!(
             "expected the tag of the trigger's id, {own}, got the tag {found}; a tag is the part in braces, so give \
              the trigger an id such as {}",
-            example(other)
+            example("job", first)
         )
     });
+    for (field, other) in linked.into_iter().filter(|(_, other)| tag(other) != tag(first)) {
+        let [wanted, found] = [first, other].map(|it| shown(tag(it)));
+        let advice = if field == "concurrency.key" { "use a key" } else { "schedule that trigger with an id" };
+        let example = example(&other.replace(['{', '}'], ""), first);
+        v.push(field, format!("expected one tag in all links, {wanted}, got {found}; {advice} such as {example}"));
+    }
 }
 
-/// Returns a valid id with the tag of `other`, or a general example if there is none.
-fn example(other: &str) -> String {
-    let id = format!("job-{{{}}}", tag(other));
+/// Returns another valid id with the tag of `other`, or a general example if there is none.
+fn example(name: &str, other: &str) -> String {
+    let mut id = format!("{name}-{{{}}}", tag(other));
+    if id == other {
+        id += "-2";
+    }
     let is_valid = tag(&id) == tag(other) && Violations::check(|v| v.id("id", &id)).is_ok();
     if is_valid { id } else { "job-{order-1}".into() }
 }

@@ -190,6 +190,9 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
         set_unless_zero(&mut policy.multiplier_percent, given.multiplier_percent);
         set_unless_zero(&mut policy.jitter_percent_plus_one, given.jitter_percent_plus_one);
         set_unless_zero(&mut policy.initial_backoff_ms, given.initial_backoff_ms);
+        if scheduler::record::default_settings().retry.is_some_and(|it| it.max_backoff_ms == policy.max_backoff_ms) {
+            policy.max_backoff_ms = policy.max_backoff_ms.max(given.initial_backoff_ms);
+        }
         set_unless_zero(&mut policy.max_backoff_ms, given.max_backoff_ms);
         let (initial, max) = (policy.initial_backoff_ms, policy.max_backoff_ms);
         v.require(initial <= max, "retry.initial_backoff", || {
@@ -317,6 +320,18 @@ mod tests {
             Err(Error::Invalid(found)) => found.into_iter().map(|one| one.field).collect(),
             other => panic!("{other:?}"),
         }
+    }
+
+    #[test]
+    fn a_long_initial_backoff_raises_only_the_default_maximum_of_a_topic() {
+        let update = |before: &TopicSettings, seconds| {
+            let initial_backoff = Some(prost_types::Duration { seconds, nanos: 0 });
+            let retry = Some(v1::RetryPolicy { initial_backoff, ..Default::default() });
+            topic_settings(before, &v1::TopicLimits { retry, ..Default::default() })
+        };
+        let raised = update(&scheduler::record::default_settings(), 300).unwrap();
+        assert_eq!(raised.retry.unwrap().max_backoff_ms, 300_000);
+        assert!(update(&raised, 301).is_err());
     }
 
     #[test]

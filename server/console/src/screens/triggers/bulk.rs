@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use node::error::Error;
 use node::wire::Retry;
-use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkSample, ListRequest, PreviewBulkRequest, TriggerState};
+use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkSample, PreviewBulkRequest, TriggerState};
 
 use super::{earlier_shifts, filter};
 use crate::calls::{reason, retry};
@@ -14,10 +14,11 @@ use crate::view::{Answer, Block, Cell, Line, Notice, Page, Section, Tone};
 
 const SAMPLES_SHOWN: usize = 5;
 const SHIFT_DAYS_MAX: u64 = 3_650;
-const ACTIONS: [(&str, BulkAction, &str, &str); 6] = [
+const ACTIONS: [(&str, BulkAction, &str, &str); 7] = [
     ("cancel", BulkAction::Cancel, "취소", "Cancel"),
     ("later", BulkAction::Shift, "미루기", "Shift to later"),
     ("earlier", BulkAction::Shift, "앞당기기", "Shift to earlier"),
+    ("abort", BulkAction::Abort, "중단 (발동된 작업 포함)", "Abort, including fired work"),
     ("skip", BulkAction::Skip, "중지된 토픽의 밀린 작업 건너뛰기", "Skip what is due in paused topics"),
     ("requeue", BulkAction::Requeue, "데드 레터 다시 실행", "Requeue dead letters"),
     ("drop", BulkAction::Drop, "데드 레터 폐기", "Drop dead letters"),
@@ -94,37 +95,36 @@ pub async fn show(cx: &Cx) -> Answer {
     Ok(Page::new(cx.t("일괄 변경", "Bulk change"), sections).into())
 }
 
-/// Returns a remark on the matching triggers that are too late to cancel or shift, if there may be any.
-async fn already_fired(cx: &Cx, change: &BulkChange) -> Result<Option<Line>, Error> {
-    if !matches!(change.action(), BulkAction::Cancel | BulkAction::Shift) {
-        return Ok(None);
-    } else if !cx.may("triggers") {
-        let text = cx.t(
-            "이미 발동된 트리거는 포함되지 않습니다. 중지하려면 운영자에게 요청하세요.",
-            "Triggers that have already fired are not included. An operator can stop them.",
-        );
-        return Ok(Some(text.to_owned().into()));
+/// Returns a remark on the matching triggers that will still run, with the way to stop them.
+fn left_pending(cx: &Cx, action: BulkAction, count: u64) -> Line {
+    let count = cx.triggers(count);
+    let text = if action == BulkAction::Skip {
+        tr!(
+            cx,
+            "차단되었거나 예정 시각 전인 {count}는 그대로 둡니다.",
+            "Blocked and future triggers are left alone: {count}."
+        )
+    } else {
+        tr!(cx, "이미 발동된 {count}는 그대로 둡니다.", "Triggers that have already fired are left alone: {count}.")
+    };
+    if !cx.may("triggers") {
+        return (text + cx.t(" 중단하려면 운영자에게 요청하세요.", " An operator can stop them.")).into();
     }
-    let mut filter = change.filter.clone().unwrap_or_default();
-    filter.states = vec![TriggerState::Fired.into()];
-    let fired = cx.part(ListRequest { filter: Some(filter), page_size: 1, ..Default::default() }).await?.triggers;
-    let text = cx.t(
-        "이미 발동되어 전달을 기다리는 트리거는 취소하거나 옮길 수 없습니다. 토픽을 중지한 뒤 건너뛰세요.",
-        "Some have already fired, so they cannot be cancelled or shifted. To stop them, pause their topic and skip them.",
-    );
-    let skip = [cx.kept(&["topic", "label", "from", "to"]), vec![("action", "skip")]].concat();
-    Ok((!fired.is_empty()).then(|| Line::new(text.into(), cx.link(cx.t("건너뛰기", "Skip"), "bulk", &skip))))
+    let abort = [cx.kept(&["topic", "label", "from", "to", "blocked"]), vec![("action", "abort")]].concat();
+    Line::new(text, cx.link(cx.t("모두 중단", "Abort all"), "bulk", &abort))
 }
 
 async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
     let mut request = PreviewBulkRequest { change: Some(change.clone()), ..Default::default() };
     let (mut topics, mut kept, mut first) = (BTreeMap::<String, u64>::new(), 0, Vec::<BulkSample>::new());
     let (mut debounced, mut series) = (0, 0);
+    let mut pending = 0;
     let (token, earlier) = loop {
         let page = retry(|| cx.part(request.clone())).await?;
         page.topics.into_iter().for_each(|(topic, count)| *topics.entry(topic).or_default() += count);
         kept += page.kept.saturating_sub(page.kept_debounced + page.kept_series);
         (debounced, series) = (debounced + page.kept_debounced, series + page.kept_series);
+        pending += page.left_pending;
         first.extend(page.first);
         first.sort_by_key(|sample| timestamp(sample.due));
         first.truncate(SAMPLES_SHOWN);
@@ -142,13 +142,16 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
     let (count, by) = (cx.triggers(total), jiff::SignedDuration::from_millis(millis(change.by) as i64));
     let mut lines: Vec<Line> =
         topics.iter().map(|(topic, count)| format!("{topic}: {}", cx.triggers(*count)).into()).collect();
-    lines.extend(already_fired(cx, &change).await?);
+    if change.action() == BulkAction::Skip {
+        pending += std::mem::take(&mut kept);
+    }
+    lines.extend((pending > 0).then(|| left_pending(cx, change.action(), pending)));
     if debounced > 0 {
         let count = cx.triggers(debounced);
         let text = tr!(
             cx,
-            "디바운스로 예약된 {count}는 그대로 둡니다. ID로 하나씩 취소할 수 있습니다.",
-            "{count} of debounced calls will be left alone. You can cancel each by its id."
+            "디바운스로 예약된 {count}는 그대로 둡니다. ID로 하나씩 중단할 수 있습니다.",
+            "{count} of debounced calls will be left alone. You can stop each by its id."
         );
         lines.push(text.into());
     }
@@ -160,10 +163,7 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
         );
         lines.push(text.into());
     }
-    if kept > 0 && change.action() == BulkAction::Skip {
-        let kept = cx.triggers(kept);
-        lines.push(tr!(cx, "차단된 {kept}는 그대로 둡니다.", "Blocked triggers are left alone: {kept}.").into());
-    } else if kept > 0 {
+    if kept > 0 {
         let kept = cx.triggers(kept);
         lines.push(
             tr!(
@@ -191,7 +191,7 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
     }
     let shifted =
         |sample: &BulkSample| moment(timestamp(sample.due)?.checked_add(if change.earlier { -by } else { by }).ok()?);
-    if matches!(change.action(), BulkAction::Cancel | BulkAction::Drop) {
+    if matches!(change.action(), BulkAction::Cancel | BulkAction::Abort | BulkAction::Drop) {
         let text =
             cx.t("이들에 의존하는 트리거가 있으면 함께 취소됩니다.", "Any triggers that depend on them are cancelled.");
         lines.push(text.to_owned().into());
@@ -218,6 +218,7 @@ async fn preview(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
     let button = match change.action() {
         BulkAction::Shift if !same.is_empty() => tr!(cx, "{count} 한 번 더 옮기기", "Shift {count} again"),
         BulkAction::Shift => tr!(cx, "{count} 옮기기", "Shift {count}"),
+        BulkAction::Abort => tr!(cx, "{count} 중단", "Abort {count}"),
         BulkAction::Skip => tr!(cx, "{count} 건너뛰기", "Skip {count}"),
         BulkAction::Requeue => tr!(cx, "{count} 다시 실행", "Requeue {count}"),
         BulkAction::Drop => tr!(cx, "{count} 폐기", "Drop {count}"),
@@ -255,6 +256,7 @@ pub async fn apply(cx: &Cx) -> Answer {
     let count = cx.triggers(page.changed_total.unwrap_or(changed));
     let mut notice = match action {
         BulkAction::Shift => tr!(cx, "{count}를 옮겼습니다.", "Shifted {count}."),
+        BulkAction::Abort => tr!(cx, "{count}를 중단했습니다.", "Aborted {count}."),
         BulkAction::Skip => tr!(cx, "{count}를 건너뛰었습니다.", "Skipped {count}."),
         BulkAction::Requeue => tr!(cx, "{count}를 다시 대기열에 넣었습니다.", "Requeued {count}."),
         BulkAction::Drop => tr!(cx, "{count}를 폐기했습니다.", "Dropped {count}."),

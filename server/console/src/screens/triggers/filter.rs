@@ -91,9 +91,9 @@ pub fn actions(cx: &Cx) -> &'static [&'static str] {
 fn actions_of(params: &[(&str, &str)]) -> &'static [&'static str] {
     let is_dead = DEAD_LETTER_PARAMS.iter().any(|name| !value(params, name).is_empty());
     match value(params, "state") {
-        "" | "UNSPECIFIED" if !is_dead => &["cancel", "later", "earlier", "skip", "requeue", "drop"],
-        // A skip takes both scheduled and fired triggers.
-        OPEN => &["cancel", "later", "earlier", "skip"],
+        "" | "UNSPECIFIED" if !is_dead => &["cancel", "later", "earlier", "abort", "skip", "requeue", "drop"],
+        // An abort and a skip take both scheduled and fired triggers.
+        OPEN => &["cancel", "later", "earlier", "abort", "skip"],
         "SCHEDULED" => &["cancel", "later", "earlier"],
         "" | "UNSPECIFIED" | DEAD_LETTERED => &["requeue", "drop"],
         _ => &[],

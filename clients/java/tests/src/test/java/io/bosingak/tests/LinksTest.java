@@ -90,6 +90,9 @@ class LinksTest {
         assertRejected("ignoreFailedDependencies", ScheduleBuilder::ignoreFailedDependencies);
         assertRejected("concurrency.strict", ScheduleBuilder::strict);
         assertRejected("concurrency.key", call -> call.concurrency("y"));
+        assertInvalid(
+                "concurrency.key",
+                () -> client.schedule("t").parent("p-{x}").concurrency("y").build());
         assertRejected("concurrency.limit", call -> call.concurrency("x", 0));
         assertRejected("concurrency.limit", call -> call.concurrency("x", 101));
         assertRejected("labels", call -> call.parent("p-{x}").label("parent", "own"));
