@@ -24,7 +24,7 @@ use crate::gifts::{SENDABLE, SOLAPI_TIMEOUT, until};
 use crate::providers::{self, Provider, Providers};
 
 pub const ISOLATED: &str = "a hung provider blocks only its own work";
-const SENT_ONCE: &str = checkers::gifts::PROMISES[3];
+pub(crate) const SENT_ONCE: &str = checkers::gifts::PROMISES[3];
 
 const NAMESPACE: &str = "hang";
 const EXECUTORS: [&str; 2] = ["hang-1", "hang-2"];

@@ -11,6 +11,7 @@
 //! - [`probes`], [`findings`]: the writes and the results of the checker of status and drain.
 //! - [`workload`], [`links`], [`gifts`], [`sales`]: the load.
 //! - [`providers`], [`hang`]: the providers that a run has, and the one that hangs.
+//! - [`review`]: gifts and orders that must recover without a person, or raise an alarm.
 //! - [`environment`]: the network, disk, clock and log of each node.
 //! - [`leftovers`]: the final check of the data directories.
 //! - [`sick_node`], [`sickness`]: a separate run, which bounds the pauses while one node is sick, and its faults.
@@ -29,6 +30,7 @@ pub mod nemesis;
 pub mod outcome;
 pub mod probes;
 pub mod providers;
+pub mod review;
 pub mod run;
 pub mod sales;
 pub mod sick_node;

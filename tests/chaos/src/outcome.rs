@@ -13,6 +13,7 @@ use crate::hang::ISOLATED;
 use crate::nemesis::Attempt;
 use crate::nemesis::overlap::Background;
 use crate::providers::Providers;
+use crate::review::{ALARMED, RECOVERS};
 use crate::sales;
 
 /// The counts for one fault or crash point.
@@ -202,7 +203,7 @@ impl fmt::Display for Outcome {
         }
         if let Some(verdict) = &self.verdict {
             let about_gifts = self.gifts.map_or(&[][..], |_| &checkers::gifts::PROMISES[..]);
-            let about_providers = self.gifts.map_or(&[][..], |_| &[SENDABLE, ISOLATED][..]);
+            let about_providers = self.gifts.map_or(&[][..], |_| &[SENDABLE, ISOLATED, RECOVERS, ALARMED][..]);
             let about_sales = self.sales.map_or(&[][..], |_| &sales::PROMISES[..]);
             let about_links = self.linked.map_or(&[][..], |_| &checkers::links::PROMISES[..]);
             for promise in [&PROMISES[..], about_links, about_gifts, about_providers, about_sales].concat() {

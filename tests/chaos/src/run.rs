@@ -27,6 +27,7 @@ use crate::nemesis::overlap::Background;
 use crate::nemesis::{Attempt, World};
 use crate::outcome::{Outcome, Tally};
 use crate::providers::Providers;
+use crate::review::Review;
 use crate::sales::{self, Sales, Selling};
 use crate::workload::Workload;
 
@@ -146,8 +147,12 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     // Gifts and sales need all members, because they advance the clock of each.
     let growth = Turn { fault: Fault::Grow, beside: None, stopped: None };
     let grown = if grows { inject_one(&mut world, growth, Instant::now(), &mut outcome).await } else { Ok(()) };
+    let mut review = None;
     let (sending, selling, hanging) = match &outcome.providers {
         Some(providers) if grown.is_ok() => {
+            let addresses = world.cluster.nodes().iter().map(|node| node.client).collect();
+            let logs = directory.path().join(gifts::RECORDS);
+            review = Some(Review::start(addresses, arguments.length(), &logs).await.map_err(review_failed)?);
             let (sending, selling, hanging) = open(&world.cluster, arguments, providers, directory.path()).await?;
             (Some(sending), Some(selling), Some(hanging))
         }
@@ -205,6 +210,12 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
                     Err(error) => outcome.stuck = Some(hang_failed(error).to_string()),
                 }
             }
+            if let Some(review) = review.take() {
+                match review.judge().await {
+                    Ok(violations) => verdict.violations.extend(violations),
+                    Err(error) => outcome.stuck = Some(review_failed(error).to_string()),
+                }
+            }
             outcome.verdict = Some(verdict);
             if outcome.stuck.is_some() {
                 // The next step stops the nodes.
@@ -250,6 +261,10 @@ async fn open(
         Hang::prepare(addresses, providers.clone(), &directory.join(gifts::RECORDS)).await.map_err(hang_failed)?;
     let sending = reserved.fall_due(arguments.seed).await?;
     Ok((sending, sales.open(arguments.seed, arguments.length()), tokio::spawn(hang.run())))
+}
+
+fn review_failed(error: anyhow::Error) -> Error {
+    Error(format!("manual review: {error:#}"))
 }
 
 fn hang_failed(error: anyhow::Error) -> Error {
