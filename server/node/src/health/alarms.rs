@@ -35,7 +35,9 @@ pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
                 survey.values().flatten().filter_map(|report| report.replica(group.partition)).any(|it| it.led);
         }
     } else {
-        alarms.extend(node.overdue_canaries().into_iter().map(|(partition, age)| canary(partition, age)));
+        // A partition without a leader has an alarm of its own.
+        let overdue = node.overdue_canaries().into_iter().filter(|(partition, _)| groups[*partition as usize].led);
+        alarms.extend(overdue.map(|(partition, age)| canary(partition, age)));
     }
     let members = node.raft().members();
     let unreachable = unreachable(node, survey);
@@ -111,7 +113,9 @@ pub fn own(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Ve
         }
     }
     let named = alarms.into_iter().map(|text| format!("node {}: {text}", node.raft().id()));
-    let named = named.chain(catching_up(node.raft().id(), groups)).chain(super::forwarding::alarms(node, unreachable));
+    // The alarm about an unfit disk also explains the lag.
+    let lag = catching_up(node.raft().id(), groups).filter(|_| node.fitness().cause() != Some(Cause::Disk));
+    let named = named.chain(lag).chain(super::forwarding::alarms(node, unreachable));
     // The alarm about an unfit node also explains the silence between it and the others.
     let is_explained =
         |id: &u64| unreachable.contains(id) || !node.fitness().is_fit() || node.fitness().cause_of(*id).is_some();

@@ -35,6 +35,8 @@ async fn a_node_without_a_majority_reports_that_nothing_fires() {
     })
     .await
     .unwrap();
+    let alarms = scene.cluster.status(1).await.unwrap().alarms;
+    assert_eq!(alarms.iter().filter(|alarm| alarm.starts_with("partition 1 ")).count(), 1, "{alarms:?}");
     scene.cluster.resume(2).unwrap();
     scene.cluster.resume(3).unwrap();
     wait::until("no canary to be overdue", PATIENCE, || async {

@@ -80,12 +80,12 @@ async fn a_node_that_is_stopped_under_load_logs_no_error() {
 async fn a_burst_is_paused_and_skipped(scene: &Scene) {
     // Each partition keeps more triggers than the 500 of one page of a bulk change.
     schedule(scene, "burst", 0..3_000, |_| in_ms(0) / 1_000 * 1_000).await;
-    let lines = [
-        "default/burst: 3000 due, and no executor",
-        "problem: default/burst: no executor",
-        "executor run --topic burst",
-    ];
-    expect(scene, "cluster status", 0, &lines).await;
+    let status = e2e::cli::bosingak(scene, &["cluster", "status"]).await.out;
+    for words in ["problem: default/burst: ", "no executor", "executor run --topic burst"] {
+        let lines = status.lines().filter(|line| line.contains("burst") && line.contains(words));
+        assert_eq!(lines.count(), 1, "{words}: {status}");
+    }
+    expect(scene, "cluster status -o json", 0, &["default/burst: 3000 due, and no executor"]).await;
     expect(scene, "trigger explain burst-7", 0, &["has been due since", "no executor is connected"]).await;
     // The executor completes 500 triggers and holds the rest, so the burst is partly done at the pause on any machine.
     let seen = AtomicU64::new(0);
