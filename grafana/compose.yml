@@ -1,5 +1,5 @@
-# Prometheus on http://127.0.0.1:9090 and Grafana on http://127.0.0.1:3000, for nodes that run on this machine:
-# `docker compose -f grafana/compose.yml up`. Both use the host's network, because trial nodes listen only on
+# Prometheus on port 9090, Alertmanager on 9093 and Grafana on 3000 of 127.0.0.1, for nodes that run on this machine:
+# `docker compose -f grafana/compose.yml up`. They use the host's network, because trial nodes listen only on
 # loopback. This needs Linux.
 services:
   prometheus:
@@ -13,6 +13,15 @@ services:
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ./rules:/etc/prometheus/rules:ro
       - prometheus:/prometheus
+  alertmanager:
+    image: prom/alertmanager:v0.27.0
+    network_mode: host
+    command:
+      - --config.file=/etc/alertmanager/alertmanager.yml
+      - --web.listen-address=127.0.0.1:9093
+      - --cluster.listen-address=
+    volumes:
+      - ./alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro
   grafana:
     image: grafana/grafana:11.2.0
     network_mode: host

@@ -8,6 +8,11 @@ global:
 rule_files:
   - rules/*.yml
 
+alerting:
+  alertmanagers:
+    - static_configs:
+        - targets: ["127.0.0.1:9093"]
+
 scrape_configs:
   - job_name: bosingak
     # Nodes report the same labels as their targets, so Prometheus must not rename them.

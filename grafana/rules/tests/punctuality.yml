@@ -48,22 +48,22 @@ tests:
       - eval_time: 90m
         alertname: BosingakLatenessBurn
         exp_alerts: []
-  - name: 'two bad minutes after a day of much work: critical while they last, and over soon after'
+  - name: 'five bad minutes after a day of much work: critical while they last, and over soon after'
     interval: 1m
     input_series:
-      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+200000x60 12001000+1000x268 12269000x1 12270000+1000x68'}
-      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x329 1000 2000x69'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+200000x60 12001000+1000x268 12269000x4 12270000+1000x65'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x329 1000+1000x4 5000x65'}
     alert_rule_test:
       - eval_time: 329m
         alertname: BosingakLatenessBurn
         exp_alerts: []
-      - eval_time: 334m
+      - eval_time: 335m
         alertname: BosingakLatenessBurn
         exp_alerts:
           - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
               summary: 'Many triggers of cluster c are late'
-              description: '3.333% of triggers were dispatched later than the target of their topic. At this rate, the monthly error budget of 0.1 % lasts five days or less.'
+              description: '8.333% of triggers were dispatched later than the target of their topic. At this rate, the monthly error budget of 0.1 % lasts five days or less.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
       - eval_time: 350m
         alertname: BosingakLatenessBurn
@@ -71,13 +71,28 @@ tests:
       - eval_time: 399m
         alertname: BosingakLatenessBurn
         exp_alerts: []
-  - name: 'one of only two triggers in an hour is late: no critical alert'
+  - name: 'a failover makes many triggers late at once: no critical alert'
     interval: 1m
     input_series:
-      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '5x60 6x60'}
-      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x60 1x60'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+100x20'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x4 500x15'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: BosingakLatenessBurn
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: BosingakLatenessBurn
+        exp_alerts: []
+  - name: 'one of only two triggers in an hour is late: no alert'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '5x60 6x70'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x60 1x70'}
     alert_rule_test:
       - eval_time: 64m
+        alertname: BosingakLatenessBurn
+        exp_alerts: []
+      - eval_time: 125m
         alertname: BosingakLatenessBurn
         exp_alerts: []
   - name: 'an idle cluster has no share of late triggers'
@@ -89,10 +104,12 @@ tests:
       - eval_time: 100m
         alertname: BosingakLatenessBurn
         exp_alerts: []
-  - name: 'partition 0 has a backlog; partition 1 has a long job; partition 2 is held back by its rate'
+  - name: 'mail has a backlog in two partitions; partition 1 has a long job; partition 2 is held back by its rate'
     interval: 1m
     input_series:
       - {series: 'bosingak_past_target_seconds{cluster="c", node="1", partition="0"}', values: '0 60+60x60'}
+      - {series: 'bosingak_topic_past_target_seconds{cluster="c", node="1", partition="0", namespace="shop", topic="mail"}', values: '_ 60+60x60'}
+      - {series: 'bosingak_topic_past_target_seconds{cluster="c", node="2", partition="3", namespace="shop", topic="mail"}', values: '_ 30+60x60'}
       - {series: 'bosingak_past_target_seconds{cluster="c", node="2", partition="0"}', values: '0x60'}
       - {series: 'bosingak_oldest_overdue_seconds{cluster="c", node="1", partition="1"}', values: '0+60x60'}
       - {series: 'bosingak_past_target_seconds{cluster="c", node="1", partition="1"}', values: '0x60'}
@@ -105,9 +122,9 @@ tests:
       - eval_time: 10m
         alertname: BosingakOldestOverdue
         exp_alerts:
-          - exp_labels: {cluster: 'c', partition: '0', severity: 'critical'}
+          - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'mail', severity: 'critical'}
             exp_annotations:
-              summary: 'Triggers are overdue in partition 0 of cluster c'
+              summary: 'shop/mail has overdue triggers in cluster c'
               description: 'The oldest trigger that is waiting for dispatch is 10m 0s past its target.'
               runbook_url: 'docs/runbooks/BosingakOldestOverdue.md'
   - name: 'canaries of partition 0 stop; partition 1 moved to node 2, and the stale value of node 1 is ignored'
@@ -129,9 +146,9 @@ tests:
       - eval_time: 12m
         alertname: BosingakCanaryStale
         exp_alerts:
-          - exp_labels: {cluster: 'c', node: '1', partition: '0', severity: 'critical'}
+          - exp_labels: {cluster: 'c', node: '1', severity: 'critical'}
             exp_annotations:
-              summary: 'Canaries of partition 0 of cluster c do not complete'
+              summary: 'Canaries on node 1 of cluster c do not complete'
               description: 'The newest completed canary (an end-to-end test trigger) was due 7m 0s ago, which is more than three intervals. Real triggers are probably late too.'
               runbook_url: 'docs/runbooks/BosingakCanaryStale.md'
   - name: 'the clock of partition 0 is held; a brief hold in partition 1 raises no alert'
@@ -147,9 +164,9 @@ tests:
       - eval_time: 10m
         alertname: BosingakClockHeld
         exp_alerts:
-          - exp_labels: {cluster: 'c', partition: '0', severity: 'critical'}
+          - exp_labels: {cluster: 'c', node: '1', severity: 'critical'}
             exp_annotations:
-              summary: 'The clock is held in partition 0 of cluster c'
+              summary: 'The clock is held on node 1 of cluster c'
               description: 'The clock of the leader jumped, and no majority confirms the new time. The partition ignores the jump, and rejects requests that have a delay with CLOCK_HELD.'
               runbook_url: 'docs/runbooks/BosingakClockHeld.md'
   - name: 'the clock of node 2 is 0.3 s behind; node 3 was too, but is down; node 4 is within bounds'

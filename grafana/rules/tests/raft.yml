@@ -19,10 +19,10 @@ tests:
       - eval_time: 12m
         alertname: BosingakNoLeader
         exp_alerts:
-          - exp_labels: {cluster: 'c', partition: '1', severity: 'critical'}
+          - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
-              summary: 'Partition 1 of cluster c has no leader'
-              description: 'Partition 1 of cluster c has had no leader for a minute. Its triggers do not fire, and cannot be scheduled, cancelled or completed. Nothing is lost, and they fire when there is a leader again.'
+              summary: 'Partitions of cluster c have no leader: 1'
+              description: 'Their triggers do not fire, and cannot be scheduled, cancelled or completed. Nothing is lost, and they fire when there is a leader again.'
               runbook_url: 'docs/runbooks/BosingakNoLeader.md'
   - name: 'partition 0 loses its leader permanently, partition 1 for one scrape'
     interval: 1m
@@ -38,10 +38,10 @@ tests:
       - eval_time: 14m
         alertname: BosingakNoLeader
         exp_alerts:
-          - exp_labels: {cluster: 'c', partition: '0', severity: 'critical'}
+          - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
-              summary: 'Partition 0 of cluster c has no leader'
-              description: 'Partition 0 of cluster c has had no leader for a minute. Its triggers do not fire, and cannot be scheduled, cancelled or completed. Nothing is lost, and they fire when there is a leader again.'
+              summary: 'Partitions of cluster c have no leader: 1'
+              description: 'Their triggers do not fire, and cannot be scheduled, cancelled or completed. Nothing is lost, and they fire when there is a leader again.'
               runbook_url: 'docs/runbooks/BosingakNoLeader.md'
   - name: 'terms of partition 0 go up every three minutes; partition 1 had one election; node 2 was restarted'
     interval: 1m
@@ -56,9 +56,9 @@ tests:
       - eval_time: 25m
         alertname: BosingakLeaderChanges
         exp_alerts:
-          - exp_labels: {cluster: 'c', partition: '0', severity: 'warning'}
+          - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
-              summary: 'Partition 0 of cluster c changes its leader often'
+              summary: 'A partition of cluster c changes its leader often'
               description: '5 elections within 15 minutes. Each delays triggers by about a second. The usual causes are a slow disk, a lack of CPU and an unreliable network.'
               runbook_url: 'docs/runbooks/BosingakLeaderChanges.md'
   - name: 'node 1 fails one proposal a minute; node 2 failed three when leadership moved'
@@ -149,7 +149,7 @@ tests:
               summary: 'Node 4 responds slowly to node 1 of cluster c'
               description: 'Either the 99th percentile of the round-trip time is above 150 ms, or more than half of the probes get no response within 400 ms.'
               runbook_url: 'docs/runbooks/BosingakPeerSlow.md'
-  - name: 'node 3 lags behind node 1, which leads; the stale value of the former leader, node 2, is ignored'
+  - name: 'node 3 lags behind node 1, which leads; node 4 is down; the stale value of the former leader, node 2, is ignored'
     interval: 1m
     input_series:
       - {series: 'bosingak_raft_is_leader{cluster="c", node="1", partition="0"}', values: '1x30'}
@@ -157,6 +157,8 @@ tests:
       - {series: 'bosingak_raft_follower_lag_entries{cluster="c", node="1", peer="3", partition="0"}', values: '0x5 5000x30'}
       - {series: 'bosingak_raft_follower_lag_entries{cluster="c", node="1", peer="2", partition="0"}', values: '3x30'}
       - {series: 'bosingak_raft_follower_lag_entries{cluster="c", node="2", peer="1", partition="0"}', values: '9000x30'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="c", node="1", peer="4", partition="0"}', values: '7000x30'}
+      - {series: 'up{cluster="c", job="bosingak", node="4"}', values: '0x30'}
     alert_rule_test:
       - eval_time: 5m
         alertname: BosingakFollowerLagging
@@ -164,10 +166,10 @@ tests:
       - eval_time: 15m
         alertname: BosingakFollowerLagging
         exp_alerts:
-          - exp_labels: {cluster: 'c', node: '1', peer: '3', partition: '0', severity: 'warning'}
+          - exp_labels: {cluster: 'c', node: '3', severity: 'warning'}
             exp_annotations:
-              summary: 'Node 3 lags in partition 0 of cluster c'
-              description: 'It is 5000 entries behind its leader, node 1. Until it has caught up, it cannot help to commit new writes.'
+              summary: 'Node 3 of cluster c lags behind its leaders'
+              description: 'It is up to 5000 entries behind. Until it has caught up, it cannot help to commit new writes.'
               runbook_url: 'docs/runbooks/BosingakFollowerLagging.md'
   - name: 'one replica is halted'
     interval: 1m
@@ -181,10 +183,10 @@ tests:
       - eval_time: 6m
         alertname: BosingakGroupHalted
         exp_alerts:
-          - exp_labels: {cluster: 'c', node: '1', partition: '2', severity: 'critical'}
+          - exp_labels: {cluster: 'c', node: '1', severity: 'critical'}
             exp_annotations:
-              summary: 'Partition 2 is halted on node 1 of cluster c'
-              description: 'The replica halted at a log entry or a row that it cannot process. It does not count towards a majority until it is repaired. Other replicas keep running.'
+              summary: 'Replicas have halted on node 1 of cluster c: 1'
+              description: 'A replica halted at a log entry or a row that it cannot process. It does not count towards a majority until it is repaired. Other replicas keep running.'
               runbook_url: 'docs/runbooks/BosingakGroupHalted.md'
   - name: 'a node loads 15 GB in the first quarter of an hour, and then no more'
     interval: 1m

@@ -66,10 +66,10 @@ tests:
       - eval_time: 35m
         alertname: BosingakMembersDown
         exp_alerts:
-          - exp_labels: {cluster: 'c', severity: 'warning'}
+          - exp_labels: {cluster: 'c', node: '3', severity: 'warning'}
             exp_annotations:
-              summary: 'Nodes of cluster c do not respond: 1'
-              description: '1 of the nodes could not be scraped for ten minutes. A partition keeps firing while a majority of its replicas is up, so one more failure may stop some.'
+              summary: 'Node 3 of cluster c does not respond'
+              description: 'It could not be scraped for ten minutes. A partition keeps firing while a majority of its replicas is up, so one more failure may stop some.'
               runbook_url: 'docs/runbooks/BosingakMembersDown.md'
   - name: 'a restart raises no alert'
     interval: 1m

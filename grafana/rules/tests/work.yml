@@ -6,7 +6,25 @@ group_eval_order:
   [bosingak-recorded-punctuality, bosingak-recorded-cluster, bosingak-targets, bosingak-raft, bosingak-punctuality, bosingak-work]
 evaluation_interval: 1m
 tests:
-  - name: 'a topic of partition 0 has no executor; in partition 1 executors are only busy'
+  - name: 'the worker of mail has stopped; that of video is busy with a job of another partition, and does not poll'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_topic_no_executor_triggers{cluster="c", node="1", partition="0", namespace="shop", topic="mail"}', values: '3x5'}
+      - {series: 'bosingak_topic_no_executor_triggers{cluster="c", node="2", partition="1", namespace="shop", topic="mail"}', values: '4x5'}
+      - {series: 'bosingak_topic_no_executor_triggers{cluster="c", node="1", partition="0", namespace="shop", topic="video"}', values: '9x5'}
+      - {series: 'bosingak_topic_in_flight_triggers{cluster="c", node="2", partition="1", namespace="shop", topic="video"}', values: '1x5'}
+      - {series: 'bosingak_waiting_triggers{cluster="c", node="1", partition="0", cause="no_executor"}', values: '12x5'}
+      - {series: 'bosingak_waiting_triggers{cluster="c", node="2", partition="1", cause="no_executor"}', values: '4x5'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: BosingakNoExecutor
+        exp_alerts:
+          - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'mail', severity: 'critical'}
+            exp_annotations:
+              summary: 'shop/mail has due work and no executor in cluster c'
+              description: '7 triggers are waiting until an executor connects.'
+              runbook_url: 'docs/runbooks/BosingakNoExecutor.md'
+  - name: 'release 0.4.0: a topic of partition 0 has no executor; in partition 1 executors are only busy'
     interval: 1m
     input_series:
       - {series: 'bosingak_waiting_triggers{cluster="c", node="1", partition="0", cause="no_executor"}', values: '0x5 3x30'}
@@ -20,10 +38,10 @@ tests:
       - eval_time: 10m
         alertname: BosingakNoExecutor
         exp_alerts:
-          - exp_labels: {cluster: 'c', partition: '0', severity: 'critical'}
+          - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
-              summary: 'Work is due in cluster c and has no executor'
-              description: 'In partition 0, at least 3 triggers have fired on topics that no executor subscribes to.'
+              summary: 'A topic has due work and no executor in cluster c'
+              description: '3 triggers are waiting until an executor connects.'
               runbook_url: 'docs/runbooks/BosingakNoExecutor.md'
   - name: 'the rate of sms stays too low while the leader of partition 0 moves; mail is paused for five minutes'
     interval: 1m
@@ -69,7 +87,7 @@ tests:
               summary: 'shop/mail has no executor in cluster c'
               description: '200 triggers are due within the hour, and will wait until an executor connects.'
               runbook_url: 'docs/runbooks/BosingakExecutorMissing.md'
-      - eval_time: 32m
+      - eval_time: 37m
         alertname: BosingakExecutorMissing
         exp_alerts: []
   - name: 'one lease in ten expires'

@@ -156,6 +156,28 @@ async fn overdue_and_waiting_include_triggers_that_the_dispatcher_has_not_read()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_gauges_of_alerts_name_their_topic() {
+    const NO_EXECUTOR: &str = "bosingak_topic_no_executor_triggers";
+    const IN_FLIGHT: &str = "bosingak_topic_in_flight_triggers";
+    const PAST_TARGET: &str = "bosingak_topic_past_target_seconds";
+    let one = One::start_with(|config| config.partitions = 1).await;
+    for (topic, seconds) in [("mail", 3_600), ("sms", 1)] {
+        let target = Some(prost_types::Duration { seconds, nanos: 0 });
+        let request = v1::SetTopicTargetRequest { name: topic.into(), target, ..Default::default() };
+        one.topics().set_topic_target(request).await.expect("set");
+    }
+    schedule(&one, "mail", 3, 0).await;
+    schedule(&one, "mail", 1, 30).await;
+    schedule(&one, "sms", 2, 0).await;
+    until(async || (sum(&one.metrics().await, PAST_TARGET, "sms") > 0.0).then_some(())).await;
+    shows(&one, &[(NO_EXECUTOR, "mail", 3.0), (NO_EXECUTOR, "sms", 2.0), (PAST_TARGET, "mail", 0.0)]).await;
+
+    let _work = Work::open(one.executor(), "worker", "mail", 0, Vec::new()).await;
+    shows(&one, &[(NO_EXECUTOR, "", 2.0), (IN_FLIGHT, "mail", 3.0), (IN_FLIGHT, "sms", 0.0)]).await;
+    one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn work_is_unserved_if_it_is_due_within_the_hour_and_its_topic_needs_an_executor() {
     const UNSERVED: &str = "bosingak_unserved_triggers";
     let one = One::start().await;

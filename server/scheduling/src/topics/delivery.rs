@@ -33,9 +33,20 @@ pub(super) struct Delivery {
     pub overdue: u64,
     /// Triggers that are due and not yet delivered, by cause.
     pub waiting: BTreeMap<Cause, u64>,
-    pub past_target: Option<Delay>,
-    /// Topics without an executor, each with its triggers that are due now or within the hour.
-    pub unserved: Vec<(Topic, u64)>,
+    pub topics: BTreeMap<TopicId, TopicDelivery>,
+}
+
+/// The delivery counts of one topic in a partition.
+#[derive(Debug, Default)]
+pub(super) struct TopicDelivery {
+    pub namespace: String,
+    pub name: String,
+    pub in_flight: u64,
+    /// Due triggers that wait because no executor is connected right now.
+    pub without_executor: u64,
+    /// Triggers that are due now or within the hour, unless the topic is [`served`].
+    pub unserved: u64,
+    pub past_target_ms: u64,
 }
 
 impl Delivery {
@@ -58,18 +69,39 @@ impl Delivery {
             executors: streams.len() + polls.len(),
             credit: executors().map(|session| u64::from(session.credit)).sum(),
             backlog: Backlog::of_partition(partition, status, now),
-            past_target: status.lanes.iter().map(|lane| backlog::past_target(partition, &standing, lane, now)).max(),
             ..Delivery::default()
         };
         let due = partition.read_snapshot(&snapshot, |rows| due_by_lane(rows, &status.lanes, &pending)).ok()?;
         let mut work = soon;
         for (lane, due) in due {
-            let is_held = topics.get(lane.lane.topic().0 as usize).is_some_and(Topic::is_held);
-            delivery.add(lane, due, is_held);
-            *work.entry(lane.lane.topic()).or_default() += due;
+            let Some(topic) = topics.get(lane.lane.topic().0 as usize) else { continue };
+            delivery.add(lane, due, topic.is_held());
+            *work.entry(topic.id).or_default() += due;
+            let counts = delivery.topic(topic);
+            counts.in_flight += lane.held as u64;
+            if lane.cause == Some(Cause::NoExecutor) {
+                counts.without_executor += due.saturating_sub(lane.held as u64);
+            }
+            let past_target = backlog::past_target(partition, &standing, lane, now);
+            counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
         }
-        delivery.unserved = unserved(&standing, &topics, &work);
+        let served = served(&standing);
+        for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(RESERVED)) {
+            if let Some(count) = work.get(&topic.id)
+                && !served.contains(&(&*topic.namespace, &*topic.name))
+            {
+                delivery.topic(topic).unserved = *count;
+            }
+        }
         Some(delivery)
+    }
+
+    fn topic(&mut self, topic: &Topic) -> &mut TopicDelivery {
+        self.topics.entry(topic.id).or_insert_with(|| TopicDelivery {
+            namespace: topic.namespace.clone(),
+            name: topic.name.clone(),
+            ..TopicDelivery::default()
+        })
     }
 
     /// Adds a lane with `due` triggers that have not ended. `is_held` is true under a pause or a rate limit.
@@ -116,16 +148,4 @@ pub(crate) fn served(standing: &Standing) -> HashSet<(&str, &str)> {
     let working = standing.status.lanes.iter().filter(|lane| lane.held > 0);
     served.extend(working.map(|lane| (&*lane.namespace, &*lane.topic)));
     served
-}
-
-/// Returns the topics that have work and need an executor for it.
-fn unserved(standing: &Standing, topics: &[Topic], work: &BTreeMap<TopicId, u64>) -> Vec<(Topic, u64)> {
-    let (served, mut unserved) = (served(standing), Vec::new());
-    for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(RESERVED)) {
-        let count = work.get(&topic.id).copied().unwrap_or(0);
-        if count > 0 && !served.contains(&(&*topic.namespace, &*topic.name)) {
-            unserved.push((topic.clone(), count));
-        }
-    }
-    unserved
 }

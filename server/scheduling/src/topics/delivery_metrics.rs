@@ -1,4 +1,4 @@
-//! Metrics of delivery, by partition. The leader reports the values and followers report zero.
+//! Metrics of delivery, by partition and by topic. The leader reports the values. Followers report zero, and no topics.
 //!
 //! A node reports nothing for a partition that has no leader or no replica here, or whose dispatcher on this node does
 //! not answer.
@@ -12,12 +12,12 @@ use node::{Node, metrics as m};
 use scheduler::dispatcher::Cause;
 use scheduler::time::{Delay, Timestamp};
 
-use super::delivery::Delivery;
+use super::delivery::{Delivery, TopicDelivery};
 use super::metrics::choose_names;
 
 /// A partition that takes longer is left out of this scrape.
 const WITHIN: Duration = Duration::from_secs(1);
-/// Topics without an executor that are reported by name, in each partition. The rest are added up as `other`.
+/// Topics that a gauge reports by name, in each partition. The rest are combined as `other`.
 const NAMED_MAX: usize = 50;
 
 const CAUSES: [(Cause, &str); 8] = [
@@ -30,6 +30,10 @@ const CAUSES: [(Cause, &str); 8] = [
     (Cause::Undecided, "undecided"),
     (Cause::Queued, "queued"),
 ];
+
+type TopicValue = fn(&TopicDelivery) -> u64;
+/// Combines the values of two topics that are not reported by name.
+type Combine = fn(u64, u64) -> u64;
 
 pub async fn delivery_metrics(page: &mut Page, node: &Node) {
     let now = node.clock().wall();
@@ -56,7 +60,7 @@ pub async fn delivery_metrics(page: &mut Page, node: &Node) {
         |it| seconds(it.backlog.oldest_waiting),
     );
     gauge(m::PAST_TARGET, "How far the oldest waiting trigger is past its topic's target. Labels: partition.", |it| {
-        seconds(it.past_target)
+        seconds(it.topics.values().map(|topic| Delay::from_millis(topic.past_target_ms)).max())
     });
 
     page.gauge(m::CAPACITY, "Further deliveries that the executors connected to this node can accept.");
@@ -70,13 +74,36 @@ pub async fn delivery_metrics(page: &mut Page, node: &Node) {
         }
     }
 
-    page.gauge(
+    let mut topic_gauge = |name: &'static str, help: &str, value: TopicValue, combine: Combine| {
+        page.gauge(name, &format!("{help} Labels: namespace, topic, partition."));
+        for (partition, delivery) in &all {
+            by_topic(page, *partition, delivery, value, combine);
+        }
+    };
+    topic_gauge(
         m::UNSERVED,
-        "Triggers due now or within an hour whose topic has no executor. Labels: namespace, topic, partition.",
+        "Triggers due now or within an hour whose topic has no executor.",
+        |topic| topic.unserved,
+        u64::saturating_add,
     );
-    for (partition, delivery) in all {
-        unserved(page, partition, delivery);
-    }
+    topic_gauge(
+        "bosingak_topic_no_executor_triggers",
+        "Due triggers for which no executor is connected.",
+        |topic| topic.without_executor,
+        u64::saturating_add,
+    );
+    topic_gauge(
+        "bosingak_topic_in_flight_triggers",
+        "Deliveries that executors hold under a lease.",
+        |topic| topic.in_flight,
+        u64::saturating_add,
+    );
+    topic_gauge(
+        "bosingak_topic_past_target_seconds",
+        "How far the oldest waiting trigger is past the target.",
+        |topic| topic.past_target_ms / 1_000,
+        u64::max,
+    );
 }
 
 async fn known(partition: &Partition, now: Timestamp) -> Option<(u32, Delivery)> {
@@ -88,14 +115,17 @@ async fn known(partition: &Partition, now: Timestamp) -> Option<(u32, Delivery)>
     Some((partition.number(), delivery))
 }
 
-fn unserved(page: &mut Page, partition: u32, delivery: Delivery) {
-    let sizes: Vec<_> = delivery.unserved.iter().map(|(it, count)| ((&*it.namespace, &*it.name), *count)).collect();
+/// Writes the current gauge for each topic of a partition whose value is not zero.
+fn by_topic(page: &mut Page, partition: u32, delivery: &Delivery, value: TopicValue, combine: Combine) {
+    let topics = delivery.topics.values().filter(|topic| value(topic) > 0);
+    let sizes: Vec<_> = topics.map(|topic| ((&*topic.namespace, &*topic.name), value(topic))).collect();
     let named = choose_names(sizes.clone(), NAMED_MAX);
-    let mut sums: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    let mut totals: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for (name, count) in sizes {
-        *sums.entry(if named.contains(&name) { name } else { ("other", "other") }).or_default() += count;
+        let total = totals.entry(if named.contains(&name) { name } else { ("other", "other") }).or_default();
+        *total = combine(*total, count);
     }
-    for ((namespace, topic), count) in sums {
+    for ((namespace, topic), count) in totals {
         let (namespace, topic) = (namespace.to_owned(), topic.to_owned());
         page.value(&[("namespace", namespace), ("topic", topic), ("partition", partition.to_string())], count as f64);
     }

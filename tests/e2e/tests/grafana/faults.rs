@@ -60,9 +60,8 @@ async fn real_faults_change_the_metrics_of_alerts() {
     assert!(seen.len() == 1 && seen[0]["metric"]["topic"] == "soon", "{seen:?}");
 
     scene.session(1).schedule(record::request("unserved-0", "unserved", in_ms(0))).await.unwrap();
-    let partition = harness::route::partition("default", "unserved-0", 4).to_string();
     let seen = prometheus.until("sight of unserved work", &nobody).await;
-    assert_eq!(seen[0]["metric"]["partition"], *partition, "{seen:?}");
+    assert!(seen.len() == 1 && seen[0]["metric"]["topic"] == "unserved", "{seen:?}");
     shows(&mut prometheus, &[("tonight: Topics without an executor", "== 2"), ("overview: Overdue", "== 1")]).await;
     shows(&mut prometheus, &[("tonight: Problems in 24 hours", "== 2")]).await;
     let not_ready = expression(&prometheus, "BosingakNotReady").await;
@@ -71,8 +70,7 @@ async fn real_faults_change_the_metrics_of_alerts() {
 
     let down = expression(&prometheus, "BosingakMembersDown").await;
     scene.cluster.kill(3).unwrap();
-    let seen = prometheus.until("sight of the dead node", &down).await;
-    assert_eq!(seen[0]["value"][1], "1", "{seen:?}");
+    prometheus.until("sight of the dead node", &format!(r#"({down}) and on (node) up{{node="3"}}"#)).await;
 
     // The last node cannot lead without a majority.
     let leaderless = expression(&prometheus, "BosingakNoLeader").await;

@@ -103,7 +103,7 @@ impl Prometheus {
     }
 }
 
-/// Returns the committed configuration with this cluster's addresses and shorter intervals.
+/// Returns the committed configuration with this cluster's addresses, shorter intervals and no Alertmanager.
 fn configuration(cluster: &Cluster) -> String {
     let mut text = tools::text("grafana/prometheus.yml");
     let mut replace = |from: &str, to: &str| {
@@ -111,6 +111,7 @@ fn configuration(cluster: &Cluster) -> String {
         text = text.replace(from, to);
     };
     replace(": 5s", ": 1s");
+    replace(r#"["127.0.0.1:9093"]"#, "[]");
     replace("rules/*.yml", &tools::file("grafana/rules/*.yml").display().to_string());
     for (node, port) in cluster.nodes().iter().zip([7302, 7312, 7322]) {
         replace(&format!("127.0.0.1:{port}"), &node.admin.to_string());

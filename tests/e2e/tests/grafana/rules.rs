@@ -1,4 +1,4 @@
-//! Checks the rules with `promtool`, and adds checks that it lacks.
+//! Checks the rules with `promtool` and `amtool`, and adds checks that they lack.
 
 use std::process::Command;
 
@@ -47,6 +47,29 @@ fn promtool_accepts_configuration_and_rules() {
     promtool(&["check", "config"], &["grafana/prometheus.yml".into()]);
     promtool(&["check", "rules"], &all_in("grafana/rules"));
     assert!(tools::text("grafana/prometheus.yml").contains("rules/*.yml"));
+}
+
+#[test]
+fn amtool_accepts_the_configuration_and_only_critical_alerts_page() {
+    let file = tools::file("grafana/alertmanager.yml");
+    let amtool = || Command::new(tools::find("amtool"));
+    tools::succeed(amtool().arg("check-config").arg(&file));
+    for (label, receiver) in [("severity=critical", "on-call"), ("severity=warning", "same-day")] {
+        let printed = tools::succeed(amtool().args(["config", "routes", "test", label, "--config.file"]).arg(&file));
+        assert_eq!(printed.trim(), receiver);
+    }
+}
+
+/// Alertmanager accepts a misspelled name, which then matches nothing.
+#[test]
+fn inhibitions_name_existing_alerts() {
+    let alerts = alerts();
+    for matcher in tools::text("grafana/alertmanager.yml").split("\"Bosingak").skip(1) {
+        let (names, _) = matcher.split_once('"').unwrap();
+        for name in names.trim_matches(['(', ')']).split('|') {
+            assert!(alerts.iter().any(|alert| alert.name == format!("Bosingak{name}")), "{name}");
+        }
+    }
 }
 
 /// Fails if a threshold, a `for` duration or the text of an annotation changes without its unit test.
@@ -115,7 +138,7 @@ fn every_alert_is_described() {
 fn compose_mounts_existing_files() {
     let compose = tools::text("grafana/compose.yml");
     let mounts: Vec<&str> = compose.lines().filter_map(|line| line.trim().strip_prefix("- ./")).collect();
-    assert_eq!(mounts.len(), 4, "{mounts:?}");
+    assert_eq!(mounts.len(), 5, "{mounts:?}");
     for mount in mounts {
         let here = mount.split(':').next().unwrap_or("");
         assert!(tools::file(&format!("grafana/{here}")).exists(), "{here} is mounted and not there");

@@ -19,7 +19,7 @@ pub fn of(expression: &str) -> Vec<String> {
         let is_metric = matches!(name, "up" | "ALERTS")
             || name.starts_with("bosingak_")
             || name.starts_with("process_")
-            || name.contains(':');
+            || name.contains(":bosingak_");
         if !is_metric {
             continue;
         }
@@ -33,7 +33,6 @@ pub fn of(expression: &str) -> Vec<String> {
 /// Fails if labels are cut off, or if a name inside a string is taken for a metric.
 #[test]
 fn selectors_are_found() {
-    let expression =
-        r#"sum by (cluster) (rate(bosingak_x_total{a="b", c=~"up|d"}[5m])) > 2 * cluster:y:sum and up == 1"#;
-    assert_eq!(of(expression), [r#"bosingak_x_total{a="b", c=~"up|d"}"#, "cluster:y:sum", "up"]);
+    let expression = r#"sum by (cluster) (rate(bosingak_x_total{a="b", c=~"up|d"}[5m:30s])) > 2 * cluster:bosingak_y:sum and up == 1"#;
+    assert_eq!(of(expression), [r#"bosingak_x_total{a="b", c=~"up|d"}"#, "cluster:bosingak_y:sum", "up"]);
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// The variable that names a directory with `prometheus` and `promtool`.
+/// The variable that names a directory with `prometheus`, `promtool` and `amtool`.
 const WHERE: &str = "BOSINGAK_PROMETHEUS";
 
 /// Returns the full path of a file in this repository.
@@ -27,7 +27,7 @@ pub fn names(directory: &str, ending: &str) -> Vec<String> {
     names
 }
 
-/// Finds `prometheus` or `promtool`, and panics if it is missing.
+/// Finds `prometheus`, `promtool` or `amtool`, and panics if it is missing.
 pub fn find(name: &str) -> PathBuf {
     let mut places = Vec::from_iter(std::env::var_os(WHERE).map(PathBuf::from));
     // ./dev installs them next to the target directory.
