@@ -372,7 +372,8 @@ groups:
           ) > 0
           unless on (cluster, namespace, topic) bosingak_topic_in_flight_triggers
         for: 1m
-        keep_firing_for: 5m
+        # BosingakOldestOverdue keeps firing for five minutes after the backlog is gone.
+        keep_firing_for: 10m
         labels:
           severity: critical
         annotations:

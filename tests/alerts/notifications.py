@@ -15,8 +15,8 @@ from processes import TOPIC, Cluster, Machine, Monitoring, wait_until
 
 # The slowest effects fire after 15 minutes.
 FAULT_SECONDS = 17 * 60
-# A cause keeps firing for five minutes, and an effect that outlasts it would notify then.
-RECOVERY_SECONDS = 7 * 60
+# A cause keeps firing for up to ten minutes, and an effect that outlasts it would notify then.
+RECOVERY_SECONDS = 12 * 60
 JOBS_PER_SECOND = 4
 CAMPAIGN_JOBS = 1_000
 # The receiver and some labels of each notification, by cluster.
