@@ -24,6 +24,7 @@ import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
 import java.util.function.Function;
 import javax.net.ssl.SSLHandshakeException;
 import org.jspecify.annotations.Nullable;
@@ -45,6 +46,7 @@ public final class Transport {
     private volatile @Nullable HttpClient http;
     private final @Nullable Function<Request, Map<String, Object>> responder;
     private final AtomicInteger current;
+    private volatile Consumer<Request> beforeSend = request -> {};
 
     public Transport(Access access, Duration timeout) {
         this.access = access;
@@ -75,6 +77,11 @@ public final class Transport {
         if (timedOut.equals(http)) {
             http = newHttpClient();
         }
+    }
+
+    /** Replaces the action that precedes each request, on the caller's thread. */
+    public void beforeSend(Consumer<Request> action) {
+        beforeSend = action;
     }
 
     public Duration timeout() {
@@ -114,6 +121,7 @@ public final class Transport {
         byte[] body = request.body() == null ? new byte[0] : request.body().getBytes(UTF_8);
         // The node would close the connection during the upload, which looks like a node failure.
         Checks.require(body.length <= BODY_BYTES_MAX, "body", "at most 1 MiB", body.length);
+        beforeSend.accept(request);
         if (responder != null) {
             return new Response(0, responder.apply(request), "");
         }

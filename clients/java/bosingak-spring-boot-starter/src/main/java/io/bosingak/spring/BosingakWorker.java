@@ -93,6 +93,9 @@ public final class BosingakWorker
         if (running) {
             return;
         }
+        if (settings != null && !ready) {
+            settings.storeOnFirstUse();
+        }
         running = true;
         startPolling();
     }

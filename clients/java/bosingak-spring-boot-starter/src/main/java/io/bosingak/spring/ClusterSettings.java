@@ -3,6 +3,7 @@ package io.bosingak.spring;
 import io.bosingak.Bosingak;
 import io.bosingak.SeriesBuilder;
 import io.bosingak.error.BosingakException;
+import io.bosingak.internal.Request;
 import io.bosingak.model.Series;
 import java.util.List;
 import java.util.function.Consumer;
@@ -58,13 +59,26 @@ final class ClusterSettings {
         return environment.getProperty("spring.application.name", "");
     }
 
+    /** A runner precedes {@link #start}, and may run a new series or override a setting. */
+    void storeOnFirstUse() {
+        String series = Request.path(client.namespace(), "series");
+        String topics = Request.path(client.namespace(), "topics/");
+        client.transport().beforeSend(request -> {
+            boolean isOwnCall = Thread.holdsLock(this);
+            String path = request.path();
+            if (!isOwnCall && (path.startsWith(series) || path.startsWith(topics))) {
+                checkAndPut();
+            }
+        });
+    }
+
     /** Throws if the server rejects a series. If the cluster is unavailable, it keeps trying in the background. */
     void start() {
+        client.transport().beforeSend(request -> {});
         if (finished || (application.isEmpty() && policies.isEmpty())) {
             return;
         }
-        // An invalid rule fails the start, so it must be found before anything is stored.
-        if (!forEachSeries(Definition::checkRule) || !put()) {
+        if (!checkAndPut()) {
             LOG.warn("The cluster is unavailable; series and retry policies will be stored when it returns");
         }
         background = new Thread(this::finish, "bosingak-series");
@@ -73,6 +87,7 @@ final class ClusterSettings {
     }
 
     void stop() {
+        client.transport().beforeSend(request -> {});
         if (background != null) {
             background.interrupt();
         }
@@ -96,6 +111,11 @@ final class ClusterSettings {
             LOG.error("A series was rejected", e);
             rejection = e;
         }
+    }
+
+    /** An invalid rule fails the start, so it must be found before anything is stored. */
+    private synchronized boolean checkAndPut() {
+        return stored || (forEachSeries(Definition::checkRule) && put());
     }
 
     /** Returns false if the cluster is unavailable. */

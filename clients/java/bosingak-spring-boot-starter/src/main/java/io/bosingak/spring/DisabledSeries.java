@@ -23,8 +23,8 @@ final class DisabledSeries {
     private static final Logger LOG = LoggerFactory.getLogger(DisabledSeries.class);
 
     private static final String LABEL = "method-disabled";
-    // A younger job may only have waited for a deploy of the instances that have the method on.
-    private static final Duration WAIT_MAX = Duration.ofHours(1);
+    // A younger job may only have waited through an outage of the instances that have the method on.
+    private static final Duration WAIT_MAX = Duration.ofDays(1);
 
     private DisabledSeries() {}
 
@@ -58,7 +58,12 @@ final class DisabledSeries {
                     && job.labels().containsKey(LABEL)
                     && job.due().plus(WAIT_MAX).isBefore(now(client))) {
                 client.abort(id);
-                LOG.warn("{} is aborted, because its @Recurring method was off when it was due", id);
+                LOG.warn(
+                        "{} is aborted, because its @Recurring method was off. To make up for it, run: "
+                                + "bosingak series run-now {} --namespace {}",
+                        id,
+                        series.id(),
+                        client.namespace());
             }
         } catch (BosingakException e) {
             // The job has ended, or another instance has aborted it.

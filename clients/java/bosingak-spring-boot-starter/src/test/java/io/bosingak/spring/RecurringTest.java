@@ -101,6 +101,28 @@ class RecurringTest {
         }
     }
 
+    record SeriesRunner(Bosingak client) implements ApplicationRunner {
+        @Recurring(id = "warm-up", every = "24h")
+        void warmUp(Delivery delivery) {
+            RUNS.add(delivery);
+        }
+
+        @Override
+        public void run(ApplicationArguments arguments) {
+            client.call("POST", "series/shop.warm-up/run-now", null);
+        }
+    }
+
+    record TopicRunner(Bosingak client) implements ApplicationRunner {
+        @TriggerHandler(topic = "overridden", maxAttempts = 9, backoff = "7s")
+        void handle() {}
+
+        @Override
+        public void run(ApplicationArguments arguments) {
+            client.call("PATCH", "topics/overridden", Map.of("limits", Map.of("retry", Map.of("maxAttempts", 3))));
+        }
+    }
+
     static class RejectedRule {
         @TriggerHandler(topic = "unready", maxAttempts = 9)
         void handle() {}
@@ -249,8 +271,17 @@ class RecurringTest {
         });
     }
 
+    @Test
+    void aRunnerCanUseANewSeriesAndOverrideAPolicy() {
+        start(SeriesRunner.class);
+        await().until(() -> RUNS.size() == 1);
+        start(TopicRunner.class);
+        assertThat(bosingak.call("GET", "topics/overridden", null).toString())
+                .contains("maxAttempts=3", "initialBackoff=7s");
+    }
+
     @ParameterizedTest
-    @CsvSource({"true, 120, 0", "true, 5, 1", "false, 4000, 1"})
+    @CsvSource({"true, 1500, 0", "true, 1380, 1", "false, 4000, 1"})
     void aWaitingOccurrenceRunsUnlessItsMethodHasBeenOff(boolean wasOff, int minutesLate, int runs) {
         start(Job.class, "every=24h").close();
         if (wasOff) {
