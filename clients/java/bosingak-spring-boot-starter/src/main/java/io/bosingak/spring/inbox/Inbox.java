@@ -37,6 +37,7 @@ final class Inbox implements Deduplicator, AutoCloseable {
             TransactionSettings defaults = TransactionSettings.defaults(beans, name);
             if (declared == null) {
                 IsolationWatcher.install(beans);
+                TemplateWatcher.install(beans);
                 RequiredIsolation isolation = new RequiredIsolation(database, defaults);
                 return (delivery, handler) -> isolation.run(handler, required -> attempt(delivery, required));
             }

@@ -7,6 +7,7 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 import java.lang.reflect.Method;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.BeanFactory;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
 import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.interceptor.TransactionAttributeSource;
@@ -45,14 +46,16 @@ final class IsolationWatcher implements TransactionAttributeSource {
     @Override
     public @Nullable TransactionAttribute getTransactionAttribute(Method method, @Nullable Class<?> type) {
         TransactionAttribute attribute = source.getTransactionAttribute(method, type);
-        if (attribute != null && attribute.getIsolationLevel() != ISOLATION_DEFAULT && joins(attribute)) {
+        if (attribute != null && losesIsolation(attribute)) {
             RequiredIsolation.require(attribute.getIsolationLevel(), method);
         }
         return attribute;
     }
 
-    private static boolean joins(TransactionAttribute attribute) {
-        return attribute.getPropagationBehavior() != PROPAGATION_REQUIRES_NEW
-                && attribute.getPropagationBehavior() != PROPAGATION_NOT_SUPPORTED;
+    /** Returns whether it has an isolation, and joins a running transaction. */
+    static boolean losesIsolation(TransactionDefinition definition) {
+        return definition.getIsolationLevel() != ISOLATION_DEFAULT
+                && definition.getPropagationBehavior() != PROPAGATION_REQUIRES_NEW
+                && definition.getPropagationBehavior() != PROPAGATION_NOT_SUPPORTED;
     }
 }

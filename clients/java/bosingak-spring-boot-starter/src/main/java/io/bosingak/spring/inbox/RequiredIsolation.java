@@ -3,7 +3,7 @@ package io.bosingak.spring.inbox;
 import io.bosingak.spring.jdbc.Database;
 import io.bosingak.worker.Delivery;
 import io.bosingak.worker.Handler;
-import java.lang.reflect.Method;
+import java.lang.reflect.Member;
 import java.sql.Connection;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
@@ -12,7 +12,6 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
-import org.springframework.util.ClassUtils;
 
 /**
  * Learns the isolation of a handler that declares no transaction, from the methods that it calls. A running transaction
@@ -31,11 +30,11 @@ final class RequiredIsolation {
         this.defaults = defaults;
     }
 
-    /** Throws if the method would join a handler's transaction whose isolation is weaker than this level. */
-    static void require(int level, Method method) {
+    /** Throws if a method or template would join a handler's transaction whose isolation is weaker than this level. */
+    static void require(int level, Member origin) {
         Run run = CURRENT.get();
         if (run != null) {
-            run.require(level, method);
+            run.require(level, origin);
         }
     }
 
@@ -77,11 +76,11 @@ final class RequiredIsolation {
             }
         }
 
-        void require(int needed, Method method) {
+        void require(int needed, Member origin) {
             String transaction = TransactionSynchronizationManager.getCurrentTransactionName();
             if (needed > level && defaults.definition().getName().equals(transaction) && needed > actualLevel()) {
                 learned.accumulateAndGet(needed, Math::max);
-                tooWeak = new TooWeakException(method);
+                tooWeak = new TooWeakException(origin);
                 throw tooWeak;
             }
         }
@@ -94,8 +93,8 @@ final class RequiredIsolation {
     private static final class TooWeakException extends RuntimeException {
         private static final long serialVersionUID = 1;
 
-        TooWeakException(Method method) {
-            super(ClassUtils.getQualifiedMethodName(method) + " needs a stronger isolation");
+        TooWeakException(Member origin) {
+            super(origin.getDeclaringClass().getName() + "." + origin.getName() + " needs a stronger isolation");
         }
     }
 }

@@ -42,6 +42,7 @@ import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.transaction.CannotCreateTransactionException;
+import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.transaction.annotation.Isolation;
@@ -49,6 +50,7 @@ import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** The inbox's transaction has the attributes of the handler method, and the same place among its advice. */
 @ExtendWith(OutputCaptureExtension.class)
@@ -62,7 +64,13 @@ class InboxTransactionTest {
             deployment.jdbc.execute("CREATE TABLE wallet (id VARCHAR(40) PRIMARY KEY, balance BIGINT NOT NULL)");
             Instance instance = deployment
                     .set("limit", "600")
-                    .start(Beans.class, Wallets.class, Handlers.class, Qualified.class, Scoped.class);
+                    .start(
+                            Beans.class,
+                            Wallets.class,
+                            Handlers.class,
+                            Qualified.class,
+                            Scoped.class,
+                            Programmatic.class);
             Wallets wallets = instance.bean(Wallets.class);
 
             checkWarnings(output);
@@ -146,9 +154,11 @@ class InboxTransactionTest {
     }
 
     private static void checkCallsAndCallbacks(Deployment deployment, Wallets wallets) {
-        assertThat(run(deployment, "facade", 1).state()).isEqualTo(State.COMPLETED);
-        assertThat(wallets.transactions.get("facade")).startsWith("serializable");
-        assertThat(balance(deployment, "facade")).isEqualTo(1000);
+        for (String topic : List.of("facade", "template")) {
+            assertThat(run(deployment, topic, 1).state()).isEqualTo(State.COMPLETED);
+            assertThat(wallets.transactions.get(topic)).startsWith("serializable");
+            assertThat(balance(deployment, topic)).isEqualTo(1000);
+        }
 
         assertThat(run(deployment, "callback", 1).lastError()).contains("has ended the handler's transaction");
         assertThat(run(deployment, "failing-callback", 2).state()).isEqualTo(State.DEAD_LETTERED);
@@ -480,6 +490,23 @@ class InboxTransactionTest {
         @TriggerHandler(topic = "scoped", deduplicate = true)
         void run(Delivery delivery) {
             wallets.describeTransaction(delivery);
+        }
+    }
+
+    static class Programmatic {
+        private final Wallets wallets;
+        private final TransactionTemplate serializable;
+
+        Programmatic(Wallets wallets, PlatformTransactionManager transactionManager) {
+            this.wallets = wallets;
+            serializable = new TransactionTemplate(transactionManager);
+            serializable.setIsolationLevel(Isolation.SERIALIZABLE.value());
+        }
+
+        @TriggerHandler(topic = "template", deduplicate = true)
+        void template(Delivery delivery) {
+            wallets.add(delivery);
+            serializable.executeWithoutResult(status -> wallets.describeTransaction(delivery));
         }
     }
 }
