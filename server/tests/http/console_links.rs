@@ -158,7 +158,7 @@ async fn a_strict_dead_letter_is_named_as_the_cause_and_raises_no_lateness_alarm
     let expected = "default/last is 24 hours past its due time; see `bosingak trigger explain -n default '{k}-3'`";
     assert!(matches!(&warnings[..], [only] if only.ends_with(expected)), "{warnings:?}");
     // The console shares a response between requests for a moment.
-    until(async || scene.page("tonight", &[]).await.contains("blocked, with an unknown start").then_some(())).await;
+    until(async || scene.page("tonight", &[]).await.contains("blocked, the oldest for 1 day").then_some(())).await;
 
     // The age moves on to the next trigger, and the series end with the last one.
     scene.post("dead-letters/{k}-2/requeue", json!({})).await;

@@ -59,6 +59,7 @@ pub(super) struct Load {
     pub waiting: u64,
     pub waiting_ms: u64,
     pub blocked: u64,
+    pub blocked_ms: u64,
     pub failed: u64,
     pub blocking: u64,
     /// The numbers of partitions with work in which the topic has an executor, and has none.
@@ -135,6 +136,7 @@ fn sum(parts: Vec<TopicPart>) -> (Load, Vec<Alike>) {
         load.running += part.running;
         (load.waiting, load.waiting_ms) = (load.waiting + part.waiting, load.waiting_ms.max(part.waiting_ms));
         load.blocked += part.blocked;
+        load.blocked_ms = load.blocked_ms.max(part.blocked_ms);
         load.failed += part.failed;
         load.blocking += part.blocking;
         classes |= part.classes;

@@ -21,6 +21,8 @@ const TURNAROUND_MS: f64 = 10.0;
 const ATTEMPTS_MIN: u64 = 3;
 /// Failures are a doubt from one in this many attempts.
 const FAILING_ONE_IN: u64 = 10;
+/// Work that is blocked this far past its due time is a problem.
+const BLOCKED_MS: u64 = 86_400_000;
 /// A worker may pause this long between two polls.
 const POLL_PAUSE_MS: u64 = 600_000;
 /// Work waits this long for a busy executor before another one gets it.
@@ -126,6 +128,14 @@ impl<'a> Judged<'a> {
         (kind != Kind::SlowExecutors && self.shown? >= KEPT_UP * per_second).then_some(per_second)
     }
 
+    /// Returns the handlers to set aside for it: those that its limit allows, or one for each job of unknown length.
+    fn reserved_handlers(&self) -> f64 {
+        match self.shown {
+            Some(_) => self.held_to().map_or(0.0, |per_second| (per_second * self.slow_run_ms() / 1e3).ceil()),
+            None => (self.count - self.load.repeats + self.load.running) as f64,
+        }
+    }
+
     fn flow(&self, gate: Gate, running: u64) -> Flow<'a> {
         let most = self.count - self.load.repeats + running;
         Flow { cells: &self.load.cells, gate, target_ms: self.load.target_ms, running, most }
@@ -153,11 +163,7 @@ impl<'a> Judged<'a> {
         if let Some(finding) = self.sure_delay() {
             found.push((true, finding));
         } else if self.stopped_by().is_none() && load.waiting_ms > load.target_ms {
-            let at = moment(now.saturating_sub(load.waiting_ms));
-            found.push((
-                true,
-                Finding { at, late_by: length(load.waiting_ms as f64), ..self.finding(Kind::Late, load.waiting) },
-            ));
+            found.push((true, self.overdue(Kind::Late, load.waiting, load.waiting_ms)));
         } else if found.is_empty() {
             found.extend(self.possible_delay(crowded).map(|finding| (false, finding)));
         }
@@ -173,7 +179,8 @@ impl<'a> Judged<'a> {
             found.push((true, self.finding(Kind::DeadLetter, load.blocking)));
         }
         if load.blocked > 0 {
-            found.push((false, self.finding(Kind::Blocked, load.blocked)));
+            let is_stuck = load.blocked_ms >= BLOCKED_MS.max(load.target_ms);
+            found.push((is_stuck, self.overdue(Kind::Blocked, load.blocked, load.blocked_ms)));
         }
         if load.lacks_dates {
             found.push((false, self.finding(Kind::Unavailable, 0)));
@@ -227,6 +234,11 @@ impl<'a> Judged<'a> {
         };
         let late_by = length(missed.late_ms).filter(|_| missed.late_ms < UNKNOWN_MS);
         Some(Finding { at: moment(missed.at), late_by, limit, ..self.finding(kind, missed.count) })
+    }
+
+    fn overdue(&self, kind: Kind, count: u64, by_ms: u64) -> Finding {
+        let at = moment(self.night.now.saturating_sub(by_ms));
+        Finding { at, late_by: length(by_ms as f64), ..self.finding(kind, count) }
     }
 
     fn finding(&self, kind: Kind, count: u64) -> Finding {
@@ -323,10 +335,13 @@ fn groups<'a>(topics: &'a [Judged<'a>]) -> Vec<Vec<&'a Judged<'a>>> {
 fn crowded(group: &[&Judged<'_>], now: u64) -> Vec<Option<Missed>> {
     // Shards may send all deliveries to the smallest executor.
     let slots = f64::from(*group.iter().flat_map(|topic| topic.load.executors.values()).min().unwrap_or(&1));
-    // A topic that its limit holds back forms no queue at the executors, but occupies some of their slots.
-    let taken: f64 = group.iter().filter_map(|topic| Some((topic.held_to()? * topic.slow_run_ms() / 1e3).ceil())).sum();
+    // A topic forms no queue at the executors if they can spare the handlers that it may occupy.
+    let taken: f64 = group.iter().map(|topic| topic.reserved_handlers()).sum();
     let left = if taken < slots { slots - taken } else { slots };
     let flows = group.iter().map(|topic| {
+        if topic.shown.is_none() && taken < slots {
+            return Flow { most: 0, ..topic.flow(Gate { slots: left, cost_ms: 0.0, run_ms: 0.0 }, 0) };
+        }
         let cost_ms = topic.shown.map_or(UNKNOWN_MS, |shown| 1e3 / shown * MARGIN * slots / left);
         let run_ms = topic.slow_run_ms() + if topic.load.executors.len() > 1 { STALL_MS } else { 0.0 };
         let flow = topic.flow(Gate { slots: left, cost_ms, run_ms }, topic.load.running);
@@ -407,6 +422,25 @@ mod tests {
     fn only_the_work_that_has_a_handler_needs_no_speed() {
         let readiness = |count| verdict([("mail", load("w", None, [(60_000, count)]))]).readiness();
         assert_eq!([4, 5].map(readiness), [Readiness::Ready, Readiness::Uncertain]);
+    }
+
+    #[test]
+    fn a_job_of_unknown_length_takes_one_handler_from_the_other_topics() {
+        let doubts = |reports, orders| {
+            let orders = load("w", Some((100.0, false)), (1..=60).map(|minute| (minute * 60_000, orders)));
+            verdict([("orders", orders), ("report", load("w", None, [(60_000, reports)]))]).doubts.len()
+        };
+        assert_eq!(doubts(1, 40), 0);
+        assert_eq!(doubts(3, 40), 2, "one handler is too few for the orders, and the reports may wait behind them");
+        assert_eq!(doubts(4, 1), 2);
+    }
+
+    #[test]
+    fn work_that_is_blocked_for_a_day_is_a_problem() {
+        let problems =
+            |blocked_ms| verdict([("sync", Load { blocked: 1, blocked_ms, ..load("w", None, []) })]).problems;
+        assert_eq!(problems(BLOCKED_MS - 1), []);
+        assert_eq!(problems(BLOCKED_MS)[0].kind(), Kind::Blocked);
     }
 
     #[test]

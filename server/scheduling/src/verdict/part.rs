@@ -83,7 +83,6 @@ pub(super) struct TopicPart {
     /// The blocked triggers that are due in the next 24 hours or before, and for how long the oldest has been due.
     #[prost(uint64, tag = "13")]
     pub blocked: u64,
-    /// Only nodes of release 0.4.0 read it.
     #[prost(uint64, tag = "14")]
     pub blocked_ms: u64,
     /// Also true for a worker between two polls.

@@ -26,6 +26,7 @@ pub(super) fn of(finding: &Finding, is_sure: bool) -> String {
         Kind::UnknownSpeed => format!("the executors have not shown that they are fast enough, so {late}"),
         Kind::Late => format!("{count} due, the oldest has waited {by}, past its target of {target}"),
         Kind::Failing => format!("{count} of its latest attempts failed. {error}"),
+        Kind::Blocked if is_sure => format!("{work} blocked, the oldest for {by} past its due time"),
         Kind::Blocked => format!("{work} blocked, with an unknown start"),
         Kind::DeadLetter => format!("other triggers wait for {count} of its dead letters"),
         Kind::Unavailable | Kind::Unspecified => "the dates of some of its series could not be calculated".to_owned(),

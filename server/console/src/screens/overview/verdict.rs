@@ -197,11 +197,14 @@ fn line(cx: &Cx, finding: &Finding, is_sure: bool) -> Line {
             cx.link(cx.t("데드 레터", "Dead letters"), "dead-letters", &params[..2]),
         ),
         Kind::Blocked => (
-            tr!(
-                cx,
-                "{name}: {work}가 차단되어 시작 시각을 알 수 없습니다.",
-                "{name} has {work} blocked, with an unknown start."
-            ),
+            match is_sure {
+                true => {
+                    tr!(cx, "{name}: {work} 차단, 최대 {by} 지연.", "{name} has {work} blocked, the oldest for {by}.")
+                }
+                false => {
+                    tr!(cx, "{name}: {work} 차단, 시작 시각 미정.", "{name} has {work} blocked, with an unknown start.")
+                }
+            },
             cx.link(cx.t("트리거 보기", "Show triggers"), "triggers", &params),
         ),
         Kind::Unavailable | Kind::Unspecified if topic.is_empty() => (

@@ -11,8 +11,8 @@ use scheduler::dispatcher::{ErrorCount, Minute};
 const OUTCOMES_MS: u64 = 15 * Minute::MS;
 /// The period that shows the speed: two nights.
 const SPEED_MS: u64 = 50 * 60 * Minute::MS;
-/// This many completions in minutes without a failure replace all earlier failures.
-const RECOVERED_AFTER: u64 = 3;
+/// This many newer attempts replace earlier failures if none fails, and earlier run times if they are slower.
+const REPLACED_AFTER: u64 = 3;
 /// The run time is that of the latest minutes with at least this many attempts.
 const RUN_TIME_ATTEMPTS: u64 = 1_000;
 /// The number of minutes with full executors from which the speed is calculated.
@@ -102,13 +102,17 @@ impl Summary {
     }
 
     pub fn into_recent(self) -> Recent {
-        let Summary { ended, run_ms, .. } = self;
+        let mut latest = Minute::default();
+        latest_outcomes(&self.evidence).for_each(|minute| latest.add(minute.clone()));
+        let is_slower =
+            latest.ended >= REPLACED_AFTER && latest.run_ms / latest.ended > self.run_ms / self.ended.max(1);
+        let (ended, run_ms) = if is_slower { (latest.ended, latest.run_ms) } else { (self.ended, self.run_ms) };
         let error = self.errors.into_iter().max_by_key(|error| (error.count, error.last_ms));
         Recent {
             ended,
             run_ms,
-            completed: latest_outcomes(&self.evidence).map(|minute| minute.completed).sum(),
-            failed: latest_outcomes(&self.evidence).map(|minute| minute.failed).sum(),
+            completed: latest.completed,
+            failed: latest.failed,
             error: error.unwrap_or_default().error,
             speed: speed(period(&self.evidence, SPEED_MS), run_ms as f64 / ended.max(1) as f64),
         }
@@ -125,7 +129,7 @@ fn period(minutes: &[Minute], length_ms: u64) -> &[Minute] {
 fn latest_outcomes(minutes: &[Minute]) -> impl Iterator<Item = &Minute> {
     let minutes = period(minutes, OUTCOMES_MS).iter().rev().filter(|minute| minute.completed + minute.failed > 0);
     let faultless = minutes.clone().take_while(|minute| minute.failed == 0);
-    let has_recovered = faultless.map(|minute| minute.completed).sum::<u64>() >= RECOVERED_AFTER;
+    let has_recovered = faultless.map(|minute| minute.completed).sum::<u64>() >= REPLACED_AFTER;
     minutes.take_while(move |minute| !has_recovered || minute.failed == 0)
 }
 
@@ -178,8 +182,8 @@ fn measure(minutes: &[&Minute], mut counted_ms: u64, recent_run_ms: f64, is_limi
     let speed = Speed { per_second, is_limit, handlers };
     let run_ms = (run_ms as f64 / attempts.max(1) as f64).max(1.0);
     (attempts > 0).then(|| match recent_run_ms > RUN_MS_MIN.max(run_ms * 2.0) {
-        // The handlers have become slower since.
-        true => Speed { per_second: per_second * run_ms / recent_run_ms, is_limit: false, ..speed },
+        // The handlers have become slower since, so only the speed of one is known.
+        true => Speed { per_second: 1_000.0 / recent_run_ms, is_limit: false, ..speed },
         false => speed,
     })
 }

@@ -75,12 +75,21 @@ fn last_night_counts_until_newer_work_contradicts_it() {
     burst(&nodes, 24 * HOUR, 3_000, (30, 100), false);
     assert_speed(&nodes, 25 * HOUR, 300.0, false);
     burst(&nodes, 25 * HOUR, 3_000, (1, 1_000), false);
-    assert_speed(&nodes, 26 * HOUR, 30.0, false);
+    assert_speed(&nodes, 26 * HOUR, 1.0, false);
     burst(&nodes, 26 * HOUR, 1_000, (2, 1_000), true);
     assert_speed(&nodes, 27 * HOUR, 2.0, true);
     assert_speed(&nodes, 200 * HOUR, 2.0, true);
     burst(&nodes, 200 * HOUR, 1, (1, 1_000), false);
     assert_speed(&nodes, 201 * HOUR, 1.0, false);
+}
+
+#[test]
+fn a_few_slow_jobs_replace_many_earlier_fast_ones() {
+    let nodes = nodes();
+    burst(&nodes, 0, 2_000, (10, 20), true);
+    burst(&nodes[2..], HOUR, 3, (1, 10_000), false);
+    assert_speed(&nodes, 2 * HOUR, 0.1, false);
+    assert_eq!(recent(&nodes, 2 * HOUR).run_ms, 30_000);
 }
 
 #[test]
