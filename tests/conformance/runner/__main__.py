@@ -59,15 +59,34 @@ async def run_scenario(scenario, namespace, cluster, drivers):
     return failures
 
 
+async def run_with_stable_leaders(
+    scenario: scenarios.Scenario, namespace: str, cluster: Cluster, drivers: list[Driver]
+) -> dict[str, str]:
+    """Like `run_scenario`, but the drivers that have failed run it once more if a leader has changed meanwhile."""
+    terms = await cluster.terms()
+    failures = await run_scenario(scenario, namespace, cluster, drivers)
+    if not failures or await cluster.terms() == terms:
+        return failures
+    print(f"repeating after a change of leader: {scenario.name}", flush=True)
+    print_failures(failures)
+    failed = [driver for driver in drivers if driver.name in failures]
+    return await run_scenario(scenario, f"{namespace}-again", cluster, failed)
+
+
+def print_failures(failures: dict[str, str]) -> None:
+    for name, failure in failures.items():
+        print(f"     {name}, {failure}", flush=True)
+
+
 async def run_lane(queue, cluster, drivers):
     """Runs scenarios from an iterator that lanes share. Prints their results, and returns the number of failures."""
     failed = 0
     for number, scenario in queue:
         start = time.monotonic()
-        failures = await run_scenario(scenario, f"s{number}", cluster, drivers)
+        run = run_with_stable_leaders if scenario.needs_stable_leaders else run_scenario
+        failures = await run(scenario, f"s{number}", cluster, drivers)
         print(f"{'FAIL' if failures else 'ok':4} {time.monotonic() - start:5.1f} s  {scenario.name}", flush=True)
-        for name, failure in failures.items():
-            print(f"     {name}, {failure}", flush=True)
+        print_failures(failures)
         failed += len(failures)
     return failed
 

@@ -89,6 +89,10 @@ class Cluster:
         await self.start(NODES)
         await until(lambda: self._run("bosingak", f"--access={self.access}", "namespace", "resume", "*"))
 
+    async def terms(self) -> list[str]:
+        """Returns the term of each partition. Every change of leader raises one."""
+        return [partition["term"] for partition in (await self.call("GET", "/v1/cluster"))["partitions"]]
+
     async def call(self, method, path, body=None):
         """Makes an idempotent call to a running node, and retries it while the cluster is unavailable."""
         status, answer = await until(lambda: self._request(min(self._processes), method, path, body))

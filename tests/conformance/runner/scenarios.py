@@ -50,6 +50,7 @@ class Scenario:
     steps: list[Step]
     drivers: set[str]
     shared_namespace: bool
+    needs_stable_leaders: bool
 
     def runs_with(self, drivers):
         """Drivers that share a namespace work together, so none of them may be missing."""
@@ -71,8 +72,8 @@ def load():
     return scenarios
 
 
-def _read(name, steps, difference=(), shared_namespace=False):
-    scenario = Scenario(name, [Step(fields) for fields in steps], set(DRIVERS), shared_namespace)
+def _read(name, steps, difference=(), shared_namespace=False, needs_stable_leaders=False):
+    scenario = Scenario(name, [Step(fields) for fields in steps], set(DRIVERS), shared_namespace, needs_stable_leaders)
     if not any(step.do == "client.work" for step in scenario.steps):
         scenario.drivers -= ONLY_WORKERS
     for one in difference:

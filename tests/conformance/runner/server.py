@@ -53,9 +53,10 @@ class Server:
         return {"ids": ids}
 
     async def take(self):
-        """Polls like a worker that then crashes, and returns the ids that it has received."""
-        poll = {"executor": "crashes", "topics": [TOPIC], "max": 1, "wait": "1s"}
-        return {"ids": [one["id"] for one in (await self._call("POST", "work/poll", poll))["deliveries"]]}
+        """Polls like a worker that then crashes, and returns the result of `list`. Repeat it until leases expire."""
+        poll = {"executor": "crashes", "topics": [TOPIC], "max": 1, "wait": "0.5s"}
+        await self._call("POST", "work/poll", poll)
+        return await self.list()
 
     async def retry_now(self, id):
         await self._call("POST", f"triggers/{quote(id, safe='')}/retry-now", {"requestId": uuid.uuid4().hex})
@@ -82,6 +83,7 @@ class Server:
         return {
             "ids": [trigger["id"] for trigger in triggers],
             "triggers": {trigger["id"]: trigger for trigger in triggers},
+            "leases": sum(trigger["delivered"] for trigger in triggers),
             "states": dict(Counter(trigger["state"] for trigger in triggers)),
             "attempts": dict(Counter(str(trigger["attempt"]) for trigger in triggers)),
         }
