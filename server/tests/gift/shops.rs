@@ -1,5 +1,7 @@
 //! Shops and their terminals. Numeric codes need an authenticated terminal, which may guess wrong ten times an hour.
 
+use proto::admin::v1::ListAuditRequest;
+use proto::admin::v1::audit_service_client::AuditServiceClient;
 use proto::gift::v1 as gift;
 use proto::gift::v1::GiftState;
 use proto::product::v1 as product;
@@ -296,4 +298,11 @@ async fn a_till_returns_its_own_redemption_and_learns_nothing_about_other_numeri
         assert_eq!(answer.voucher.map(|voucher| voucher.state()), Some(VoucherState::Issued));
     }
     assert_eq!(reason(world.gifts().redeem_gift(by("till-any.s", redemption)).await).1, "USE_RETURNED");
+
+    until(async || {
+        let mut audit = AuditServiceClient::new(world.one.channel.clone());
+        let listed = audit.list_audit(by("root.s", ListAuditRequest::default())).await.expect("listed").into_inner();
+        listed.entries.into_iter().find(|entry| entry.key_id == "till-any" && entry.subject.ends_with("gift_id=g"))
+    })
+    .await;
 }

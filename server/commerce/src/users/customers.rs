@@ -47,6 +47,10 @@ impl Customers for UserHandler {
         self.sales.voucher_hash(namespace, code)
     }
 
+    fn gift_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
+        Ok(crate::gift::code_hash(self.node.gift_vault()?, namespace, &rpc::codes::read(code)?.text))
+    }
+
     fn sale_settings(&self, sale: proto::sale::v1::Sale) -> Option<proto::sale::v1::Sale> {
         crate::sale::normalized(sale, self.node.zones())
     }

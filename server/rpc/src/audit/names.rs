@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use domain::sale;
+use domain::{gift, sale};
 use node::call::Call;
 use node::cluster::at::Query;
 use node::error::Error;
@@ -28,14 +28,15 @@ impl AuditLog {
         }
     }
 
-    /// Adds the voucher that a request names by its code to the entry's subject.
+    /// Adds the voucher or gift that a request names by its code to the entry's subject.
     pub(super) async fn name_voucher(&self, entry: &mut AuditEntry, request: &DynamicMessage, call: Call) {
         let Some((namespace, code)) = field_of(request, "bosingak.sale.", &["code"]) else { return };
         let (Ok(read), Ok(hash)) = (crate::codes::read(&code), self.customers.voucher_hash(&namespace, &code)) else {
             return;
         };
         let partition = self.node.partition_of_slot(read.slot);
-        let query = VoucherQuery { namespace, hash };
+        let Ok(gift_hash) = self.customers.gift_hash(&namespace, &code) else { return };
+        let query = VoucherQuery { namespace, hash, gift_hash };
         let find = || self.node.at(partition, &query, Call::within(FIND_WITHIN.min(call.left() / 4)));
         let mut found = find().await;
         if found.as_ref().is_ok_and(String::is_empty) {
@@ -50,7 +51,7 @@ impl AuditLog {
     }
 }
 
-/// Asks for the words that identify a voucher. They are empty if there is no such voucher.
+/// Asks for the words that identify a voucher or a gift. They are empty if neither has the code.
 #[derive(prost::Message)]
 pub(super) struct VoucherQuery {
     #[prost(string, tag = "1")]
@@ -58,6 +59,9 @@ pub(super) struct VoucherQuery {
     /// The hash of its code.
     #[prost(bytes = "bytes", tag = "2")]
     hash: Bytes,
+    /// The hash that the code has if it is that of a gift.
+    #[prost(bytes = "bytes", tag = "3")]
+    gift_hash: Bytes,
 }
 
 impl Query for VoucherQuery {
@@ -65,6 +69,9 @@ impl Query for VoucherQuery {
     type Response = String;
 
     async fn run(&self, replica: &Replica) -> Result<String, Error> {
+        if let Some(gift) = replica.find_local(|rows| gift::by_code(rows, &self.namespace, &self.gift_hash))? {
+            return Ok(format!("gift_id={}", gift.id));
+        }
         let found = replica.find_local(|rows| match sale::voucher(rows, &self.namespace, &self.hash)? {
             None => sale::FoundVoucher::of_replaced_code(rows, &self.namespace, &self.hash),
             found => Ok(found),

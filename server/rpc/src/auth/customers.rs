@@ -31,6 +31,9 @@ pub trait Customers: Send + Sync {
     /// Returns the hash under which a voucher code is stored.
     fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error>;
 
+    /// Returns the hash under which a gift code is stored.
+    fn gift_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error>;
+
     /// Returns the settings of a sale with all defaults and without counters, or `None` if they are invalid.
     fn sale_settings(&self, sale: proto::sale::v1::Sale) -> Option<proto::sale::v1::Sale>;
 
