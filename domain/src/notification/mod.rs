@@ -21,7 +21,6 @@ pub(crate) use redact::{Current, redact};
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
-use scheduler::time::Timestamp;
 
 use crate::base::context::Context;
 use crate::base::triggers::{self, Planned, Purpose};
@@ -29,6 +28,7 @@ use crate::base::triggers::{self, Planned, Purpose};
 /// The payload of a notification's trigger. It has the same encoding as `bosingak.notification.v1.Notice`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Notice {
+    /// The id of the gift. For an order in manual review: the id of its payment.
     #[prost(string, tag = "1")]
     pub gift: String,
     #[prost(enumeration = "News", tag = "2")]
@@ -96,27 +96,29 @@ pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, Domain
     let reader = notice.to.as_ref().unwrap_or(&nobody);
     let way = |channel: Channel| Way { channel: channel.into(), address: mask::address(reader, channel) };
     let ways = notice.channels().map(way).collect();
-    let now: Timestamp = cx.now();
     let (number, left_out) = (cx.generation().number(), cx.left_out());
-    triggers::plan(
-        cx,
-        Planned {
-            subject: &notice.gift,
-            purpose: Purpose::Notify,
-            topic: first.topic(),
-            due: now,
-            local: None,
-            payload: notice.payload(),
-            class: Class::Low,
-            retry: notice.news().retry(),
-        },
-    )?;
+    plan_trigger(cx, notice, first)?;
     if cx.left_out() > left_out {
         return Ok(false);
     }
     let to = mask::name(&reader.name);
     let holder = if cx.has_level_0_2() { notice.holder } else { 0 };
-    let (news, at) = (notice.news, now.as_millis());
+    let (news, at) = (notice.news, cx.now().as_millis());
     record::keep(cx, &notice.gift, Notification { number, news, at, to, ways, holder, ..Notification::default() })?;
     Ok(true)
+}
+
+/// Schedules the trigger of a notification in the topic of `channel`, without storing a record of it.
+pub(crate) fn plan_trigger(cx: &mut Context, notice: &Notice, channel: Channel) -> Result<(), DomainError> {
+    let planned = Planned {
+        subject: &notice.gift,
+        purpose: Purpose::Notify,
+        topic: channel.topic(),
+        due: cx.now(),
+        local: None,
+        payload: notice.payload(),
+        class: Class::Low,
+        retry: notice.news().retry(),
+    };
+    triggers::plan(cx, planned).map(drop)
 }

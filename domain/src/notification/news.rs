@@ -26,7 +26,7 @@ pub enum News {
     Arrived = 7,
     /// To the recipient: the gift expires soon.
     ExpiresSoon = 8,
-    /// To the operators: a gift needs manual review.
+    /// To the operators: a gift or an order needs manual review.
     Attention = 9,
     /// To the sender: a payment that was still open when the reservation returned has been declined.
     Declined = 10,

@@ -1,11 +1,13 @@
 //! Orders with a price: holds, payments, cancellations and refunds.
 
+use domain::notification::{News, Notice};
 use domain::payment::{Ask, Outcome, PayWork, PaymentState, RefundOutcome, Resolve, Settle, SettleRefund};
 use domain::sale::{self, CancelOrder, CloseSale, Item, Kind, Order, OrderState, PayOrder};
 use domain::triggers::Purpose;
 use domain::{Answered, Kind as Asked, Reason, Refusal};
 use prost::Message;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
 use crate::world::*;
 
@@ -317,6 +319,28 @@ fn a_payment_that_cannot_be_settled_needs_manual_review() {
     world.now += 5_000;
     provider(&mut world, Purpose::Query, Outcome::Captured, PRICE);
     assert_eq!(world.order("order-1").state(), OrderState::Completed);
+}
+
+#[test]
+fn operators_are_notified_of_an_order_in_review_from_level_5_on() {
+    for (level, expected) in [(LEVEL_0_4, 0), (LEVEL_0_5, 1)] {
+        let mut world = World::at_level(level);
+        world.put(vec![product(1)]).expect("put");
+        world.now = OPENS;
+        world.place(order("order-1", "kim")).expect("placed");
+        capture(&mut world, "order-1");
+        cancel(&mut world, "order-1").expect("cancelled");
+        refund(&mut world, RefundOutcome::Refused);
+        let due = world.due(Purpose::Notify);
+        assert_eq!(due.len(), expected);
+        for work in due {
+            assert_eq!(work.topic, "notify.operator");
+            let notice = Notice::decode(&work.payload[..]).expect("a notice");
+            assert_eq!((notice.gift.as_str(), notice.news()), ("spring=order-1", News::Attention));
+            world.fail(&work);
+        }
+        assert!(world.due(Purpose::Notify).is_empty(), "a dead letter causes no further notification");
+    }
 }
 
 #[test]

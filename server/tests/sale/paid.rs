@@ -130,6 +130,7 @@ async fn unpaid_orders_expire_and_an_operator_resolves_unknown_payments() {
     });
     let waiting = waiting.await;
     assert_eq!((waiting.len(), &waiting[0]["id"]), (1, &json!("order-3")), "{waiting:?}");
+    until(async || world.script.lock().news.contains_key("spring=order-3").then_some(())).await;
     world.until_review_alarms(&["orders of namespace default need manual review: 1 waiting"]).await;
     world.one.stop().await;
 }

@@ -2,6 +2,7 @@
 
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
+use scheduler::upgrade::LEVEL_0_5;
 
 use super::order_record::{Order, OrderState};
 use super::transition::{self, add_event, change_state, save, wrong_state};
@@ -13,6 +14,7 @@ use crate::base::refusal::Refusal;
 use crate::base::triggers::{Named, Purpose};
 use crate::base::{keys, subject};
 use crate::ledger::{self, Account};
+use crate::notification::{self, Channel, News, Notice};
 use crate::payment::{self, Outcome, Payment, PaymentState};
 use crate::sale::command::{Answer, EndOrder};
 
@@ -98,6 +100,16 @@ impl payment::Owner for Orders {
 
     fn needs_attention(&self, cx: &mut Context, id: &str, why: &str) -> Result<(), DomainError> {
         let mut order = find(cx, id)?;
+        if !order.attention && cx.level() >= LEVEL_0_5 {
+            let notice = Notice {
+                gift: id.to_owned(),
+                news: News::Attention.into(),
+                channels: vec![Channel::Operator.into()],
+                reason: why.to_owned(),
+                ..Notice::default()
+            };
+            notification::plan_trigger(cx, &notice, Channel::Operator)?;
+        }
         order.attention = true;
         cx.put_raw(&keys::order_attention(cx.namespace(), &order.sale, &order.id), &[])?;
         add_event(cx, &mut order, why);

@@ -93,6 +93,9 @@ fn events(run: &mut Run, orders: &[Order]) {
             continue;
         }
         run.world.done(&work, None);
+        if work.topic == "notify.operator" {
+            continue;
+        }
         let event: Value = serde_json::from_slice(&work.payload).expect("JSON");
         let id = subject::order_of(&named.subject).expect("of a sale").1.to_owned();
         found.push((id.clone(), event["event"].as_str().expect("a name").to_owned()));

@@ -59,6 +59,9 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
             let body = format!("{greeting}, you have a gift you have not used yet.\n\nGift: {what}{until}");
             ("Your gift expires soon".to_owned(), body, "See the gift")
         }
+        Subject::Attention if facts.is_about_order() => {
+            ("An order needs attention".to_owned(), format!("Order {}: {}", facts.gift, facts.reason), "")
+        }
         Subject::Attention => {
             let reason = or(&facts.reason, "no reason known");
             ("A gift needs attention".to_owned(), format!("Gift {}: {reason}", facts.gift), "")

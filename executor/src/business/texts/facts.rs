@@ -118,6 +118,11 @@ impl Facts {
         }
     }
 
+    /// Returns whether `gift` holds the id of an order's payment, `SALE=ORDER`. No gift's id has that form.
+    pub(super) fn is_about_order(&self) -> bool {
+        self.gift.contains('=')
+    }
+
     /// Returns the value of one of the template fields.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
         Some(match name {

@@ -57,6 +57,9 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
             let body = format!("{greeting}아직 쓰지 않은 선물이 있어요.\n\n상품: {what}{until}");
             ("선물의 사용 기한이 다가와요".to_owned(), body, "선물 보기")
         }
+        Subject::Attention if facts.is_about_order() => {
+            ("확인이 필요한 주문이 있습니다".to_owned(), format!("주문 {}: {}", facts.gift, facts.reason), "")
+        }
         Subject::Attention => {
             let body = format!("선물 {}: {}", facts.gift, or(&facts.reason, "까닭을 알 수 없음"));
             ("확인이 필요한 선물이 있습니다".to_owned(), body, "")

@@ -41,7 +41,7 @@ pub enum Subject {
     Arrived,
     /// To the recipient: the gift expires soon.
     ExpiresSoon,
-    /// To the operators: a gift needs manual review.
+    /// To the operators: a gift or an order needs manual review.
     Attention,
     /// To the sender: the payment was declined.
     Declined,

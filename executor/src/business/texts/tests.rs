@@ -131,6 +131,19 @@ fn customers_read_the_name_of_the_seller_and_no_other() {
 }
 
 #[test]
+fn operators_read_whether_a_gift_or_an_order_needs_review() {
+    for (id, language, expected) in [
+        ("gift-1", Language::English, "Gift gift-1: "),
+        ("bell=order-1", Language::English, "Order bell=order-1: "),
+        ("bell=order-1", Language::Korean, "주문 bell=order-1: "),
+    ] {
+        let facts = Facts::of_notice(&Notice { gift: id.into(), ..notice("김") }, language);
+        let body = words(Subject::Attention, &facts, language, Channel::Operator).body;
+        assert!(body.starts_with(expected), "{body}");
+    }
+}
+
+#[test]
 fn a_withdrawal_names_the_gift_and_fits_a_text_message() {
     for language in LANGUAGES {
         let long = withdrawal(&Facts::of_notice(&notice("김보신"), language), language, Channel::Email);

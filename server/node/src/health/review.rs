@@ -1,4 +1,4 @@
-//! Reports the gifts and orders that need manual review, in alarms, alerts and metrics.
+//! Reports the gifts and orders that need manual review, in alarms and metrics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,35 +16,18 @@ const RECORDS_MAX: usize = 10_000;
 /// The most namespaces of a list in a node's health report, which must stay small.
 const NAMESPACES_MAX: usize = 64;
 
-/// The number of records in the whole cluster, by list and namespace.
-#[derive(Debug, Default)]
-pub struct Reviews(BTreeMap<(ReviewList, String), u64>);
-
-impl Reviews {
-    pub fn of(survey: &Survey) -> Reviews {
-        let mut totals = BTreeMap::new();
-        for report in survey.values().flatten() {
-            let lists = [(ReviewList::Gifts, &report.gifts_in_review), (ReviewList::Orders, &report.orders_in_review)];
-            for (list, counts) in lists {
-                for (namespace, count) in counts {
-                    *totals.entry((list, namespace.clone())).or_default() += count;
-                }
+/// Returns an alarm for each list and namespace, with its number of records in the whole cluster.
+pub fn alarms(survey: &Survey) -> Vec<String> {
+    let mut totals: BTreeMap<_, u64> = BTreeMap::new();
+    for report in survey.values().flatten() {
+        let lists = [(ReviewList::Gifts, &report.gifts_in_review), (ReviewList::Orders, &report.orders_in_review)];
+        for (list, counts) in lists {
+            for (namespace, count) in counts {
+                *totals.entry((list, namespace)).or_default() += count;
             }
         }
-        Reviews(totals)
     }
-
-    pub fn alarms(&self) -> Vec<String> {
-        self.0.iter().map(|((list, namespace), count)| alarm(*list, namespace, *count)).collect()
-    }
-
-    /// Returns the kind and the text of an alert for each list that has grown. An old case thus hides no new one.
-    pub(super) fn alerts_since(&self, earlier: &Reviews) -> Vec<(String, String)> {
-        let grown = self.0.iter().filter(|(key, count)| earlier.0.get(key) < Some(count));
-        grown
-            .map(|((list, namespace), count)| (format!("{list:?} {namespace}"), alarm(*list, namespace, *count)))
-            .collect()
-    }
+    totals.into_iter().map(|((list, namespace), count)| alarm(list, namespace, count)).collect()
 }
 
 fn alarm(list: ReviewList, namespace: &str, count: u64) -> String {
@@ -101,19 +84,12 @@ mod tests {
     use super::*;
     use crate::health::report::Report;
 
-    /// Returns the reviews of a cluster whose nodes have these numbers of orders.
-    fn orders(counts: &[u64]) -> Reviews {
-        let report = |count| Report { orders_in_review: [("shop".to_owned(), count)].into(), ..Report::default() };
-        Reviews::of(&(1..).zip(counts).map(|(node, count)| (node, Ok(report(*count)))).collect())
-    }
-
     #[test]
-    fn all_nodes_share_one_alarm_and_only_growth_raises_an_alert() {
-        let now = orders(&[10, 20]);
+    fn all_nodes_share_one_alarm() {
+        let report = |count| Report { orders_in_review: [("shop".to_owned(), count)].into(), ..Report::default() };
+        let survey = Survey::from([(1, Ok(report(10))), (2, Ok(report(20)))]);
         let text =
             "orders of namespace shop need manual review: 30 waiting; run `bosingak -n shop order list --attention`";
-        assert_eq!(now.alarms(), [text]);
-        let earlier: [&[u64]; 4] = [&[], &[29], &[30], &[31]];
-        assert_eq!(earlier.map(|counts| now.alerts_since(&orders(counts)).len()), [1, 1, 0, 0]);
+        assert_eq!(alarms(&survey), [text]);
     }
 }

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::episodes::Episodes;
-use super::review::Reviews;
-use super::{alarms, placement, report, warnings};
+use super::{alarms, placement, report, review, warnings};
 use crate::node::Node;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -18,7 +17,6 @@ const ALERT_AFTER: Duration = Duration::from_secs(30);
 pub async fn run(node: Node) {
     let (mut logged, mut warned) = (Episodes::new(LOG_AFTER, LOG_AFTER), Episodes::new(LOG_AFTER, LOG_AFTER));
     let mut alerted = Episodes::new(ALERT_AFTER, LOG_AFTER);
-    let mut alerted_reviews = Reviews::default();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let mut survey = report::survey(&node, report::PATIENT).await;
@@ -28,9 +26,9 @@ pub async fn run(node: Node) {
         // The other nodes log their own alarms.
         let others = survey.values_mut().flatten().filter(|report| report.node != node.raft().id());
         others.for_each(|report| report.alarms.clear());
-        let (alarms, now) = (alarms::of_cluster(&node, &survey), Instant::now());
-        let reviews = Reviews::of(&survey);
-        let changes = logged.update(&[alarms.clone(), reviews.alarms()].concat(), now);
+        let alarms = [alarms::of_cluster(&node, &survey), review::alarms(&survey)].concat();
+        let now = Instant::now();
+        let changes = logged.update(&alarms, now);
         changes.started.iter().for_each(|text| tracing::warn!("alarm: {text}"));
         changes.ended.iter().for_each(|text| tracing::info!("an alarm has ended: {text}"));
 
@@ -43,13 +41,5 @@ pub async fn run(node: Node) {
         // Alarms that differ only in numbers are one kind of alert.
         let kinds: BTreeMap<_, _> = lasting.iter().map(|text| (text.replace(char::is_numeric, ""), text)).collect();
         kinds.iter().for_each(|(kind, text)| crate::alerts::raise(kind, text));
-
-        // All nodes know the same reviews, so only one sends their alerts.
-        if is_alerting && node.partitions()[0].leads() {
-            reviews.alerts_since(&alerted_reviews).iter().for_each(|(kind, text)| crate::alerts::raise(kind, text));
-            alerted_reviews = reviews;
-        } else {
-            alerted_reviews = Reviews::default();
-        }
     }
 }

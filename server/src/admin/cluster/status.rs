@@ -5,7 +5,7 @@ use node::cluster::fitness::Cause;
 use node::error::Error;
 use node::health::alarms;
 use node::health::report::{self, Survey};
-use node::health::review::Reviews;
+use node::health::review;
 use node::leadership::dispatch::Standing;
 use node::metrics::lateness;
 use node::partition::Partition;
@@ -95,7 +95,7 @@ impl Anywhere<v1::StatusRequest> for AdminHandler {
             ]
             .concat(),
             alarms: alarms::of_cluster(&self.node, &survey),
-            review_alarms: Reviews::of(&survey).alarms(),
+            review_alarms: review::alarms(&survey),
             executors,
             remote_executors,
             executor_partitions,
