@@ -13,6 +13,8 @@ const OUTCOMES_MS: u64 = 15 * Minute::MS;
 const SPEED_MS: u64 = 50 * 60 * Minute::MS;
 /// This many newer attempts replace earlier failures if none fails, and earlier run times if they are slower.
 const REPLACED_AFTER: u64 = 3;
+/// The number of failures that the retries of one trigger can explain.
+const FAILURES_PER_TRIGGER: u64 = 10;
 /// The run time is that of the latest minutes with at least this many attempts.
 const RUN_TIME_ATTEMPTS: u64 = 1_000;
 /// The number of minutes with full executors from which the speed is calculated.
@@ -111,7 +113,7 @@ impl Summary {
         Recent {
             ended,
             run_ms,
-            completed: latest.completed,
+            completed: if has_begun_to_fail(&self.evidence) { 0 } else { latest.completed },
             failed: latest.failed,
             error: error.unwrap_or_default().error,
             speed: speed(period(&self.evidence, SPEED_MS), run_ms as f64 / ended.max(1) as f64),
@@ -131,6 +133,14 @@ fn latest_outcomes(minutes: &[Minute]) -> impl Iterator<Item = &Minute> {
     let faultless = minutes.clone().take_while(|minute| minute.failed == 0);
     let has_recovered = faultless.map(|minute| minute.completed).sum::<u64>() >= REPLACED_AFTER;
     minutes.take_while(move |minute| !has_recovered || minute.failed == 0)
+}
+
+/// Returns whether the failures since the last success are too many to be the retries of a few bad triggers.
+fn has_begun_to_fail(minutes: &[Minute]) -> bool {
+    let has_no_success = |minute: &&Minute| minute.completed == 0;
+    let since: u64 = latest_outcomes(minutes).take_while(has_no_success).map(|minute| minute.failed).sum();
+    let before: u64 = latest_outcomes(minutes).skip_while(has_no_success).map(|minute| minute.failed).sum();
+    since >= (before + REPLACED_AFTER) * FAILURES_PER_TRIGGER
 }
 
 /// Returns the starts of the minutes that are evidence: the busiest ones, the latest ones with full executors, and

@@ -111,6 +111,17 @@ fn failures_last_until_successes_on_any_node_replace_them() {
 }
 
 #[test]
+fn failures_replace_successes_unless_they_can_be_retries() {
+    for (failed_before, failed_since, completed) in [(0, 50, 0), (0, 10, 600), (6, 50, 600)] {
+        let nodes = nodes();
+        burst(&nodes, 0, 600, (1, 10), false);
+        (0..failed_before).for_each(|_| fail(&nodes[0], "mail", 0, "rejected"));
+        (0..failed_since).for_each(|_| fail(&nodes[1], "mail", 300_000, "rejected"));
+        assert_eq!(recent(&nodes, HOUR).completed, completed, "{failed_before}, then {failed_since} failures");
+    }
+}
+
+#[test]
 fn a_frequent_error_is_found_among_different_ones_and_expires() {
     let nodes = [History::new(at(0))];
     burst(&nodes, 0, 10, (1, 10), true);
