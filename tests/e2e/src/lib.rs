@@ -58,9 +58,7 @@ impl Scene {
     /// `directory`, which must exist as long as the nodes run.
     pub async fn three_with_key(directory: &Path) -> Result<Self> {
         let key = rig::write_key(directory).map_err(|error| harness::Error::new(error.to_string()))?;
-        let settings =
-            vec![("gift.key_file".to_owned(), format!("{key:?}")), ("wallet.enabled".to_owned(), "true".to_owned())];
-        Self::with(Options { settings, ..Options::default() }).await
+        Self::with(Options::default().with("gift.key_file", &format!("{key:?}")).with("wallet.enabled", "true")).await
     }
 
     /// Starts a cluster with the given options.

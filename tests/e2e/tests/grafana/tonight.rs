@@ -28,11 +28,10 @@ fn shows(panel: &str, number: usize) -> String {
 async fn gifts_are_due_and_then_sent_or_failed() {
     let count = std::env::var("TONIGHT_GIFTS").map_or(30, |text| text.parse().unwrap());
     let directory = tempfile::tempdir().unwrap();
-    let settings = vec![
-        ("gift.key_file".to_owned(), format!("{:?}", rig::write_key(directory.path()).unwrap())),
-        ("clock.behind".to_owned(), format!("\"{}s\"", BEHIND.as_secs())),
-    ];
-    let scene = Scene::with(harness::cluster::Options { settings, ..Default::default() }).await.unwrap();
+    let options = harness::cluster::Options::default()
+        .with("gift.key_file", &format!("{:?}", rig::write_key(directory.path()).unwrap()))
+        .with("clock.behind", &format!("\"{}s\"", BEHIND.as_secs()));
+    let scene = Scene::with(options).await.unwrap();
     let addresses = scene.cluster.nodes().iter().map(|node| node.client).collect();
     let world = World::around(addresses, &rig::Options::default()).await.unwrap();
     let due = Timestamp::from_second(Timestamp::now().as_second()).unwrap() - BEHIND + UNTIL_MIDNIGHT;
