@@ -6,8 +6,8 @@ receivers:
 
 route:
   receiver: same-day
-  # One notification lists all topics or nodes that have the same alert.
-  group_by: [cluster, alertname]
+  # One notification lists all nodes, or all topics of a namespace, that have the same alert.
+  group_by: [cluster, namespace, alertname]
   # An effect may fire shortly before its cause.
   group_wait: 45s
   repeat_interval: 12h
@@ -59,13 +59,19 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "Bosingak(NoExecutor|OldestOverdue)"']
     target_matchers: ['alertname = "BosingakSeriesSkipping"']
     equal: [cluster, namespace]
-  - source_matchers: ['alertname =~ "Bosingak(NoExecutor|OldestOverdue)"']
-    target_matchers: ['alertname =~ "Bosingak(LatenessBurn|LeaseExpiryStorm)"']
-    equal: [cluster]
 
   # Providers and sales
-  - source_matchers: ['alertname = "BosingakChannelRefuses"']
-    target_matchers: ['alertname = "BosingakWorkFails"', 'topic =~ "(gift|notify)[.].+"']
+  - source_matchers: ['alertname = "BosingakChannelRefuses"', 'channel =~ "kakao|sms"']
+    target_matchers: ['alertname = "BosingakWorkFails"', 'topic =~ "gift[.]send|notify[.](kakao|sms)"']
+    equal: [cluster]
+  - source_matchers: ['alertname = "BosingakChannelRefuses"', 'channel = "email"']
+    target_matchers: ['alertname = "BosingakWorkFails"', 'topic = "notify.email"']
+    equal: [cluster]
+  - source_matchers: ['alertname = "BosingakChannelRefuses"', 'channel = "push"']
+    target_matchers: ['alertname = "BosingakWorkFails"', 'topic = "notify.push"']
+    equal: [cluster]
+  - source_matchers: ['alertname = "BosingakChannelRefuses"', 'channel = "operator"']
+    target_matchers: ['alertname = "BosingakWorkFails"', 'topic = "notify.operator"']
     equal: [cluster]
   - source_matchers: ['alertname = "BosingakPaymentsStuck"']
     target_matchers: ['alertname = "BosingakWorkFails"', 'topic =~ "payment[.].+"']

@@ -246,8 +246,9 @@ groups:
   - name: bosingak-punctuality
     rules:
       # Multi-window, multi-burn-rate: the long window shows that it is significant, the short one that it continues.
-      # A failover makes many triggers late at once, and is over before anyone can act. So the last part requires
-      # new misses in three of the last ten half-minutes.
+      # A failover makes many triggers late at once, and is over before anyone can act. So the third part requires
+      # new misses in three of the last ten half-minutes. A topic that has its own alert explains the misses, but only
+      # if it runs: an abandoned one must not hide them.
       - alert: BosingakLatenessBurn
         expr: >-
           (
@@ -259,6 +260,10 @@ groups:
           and on (cluster) count_over_time(group by (cluster) (
             bosingak_target_triggers_total{result="missed"} > bosingak_target_triggers_total{result="missed"} offset 30s
           )[5m:30s]) >= 3
+          unless on (cluster) (
+            ALERTS{alertname=~"BosingakNoExecutor|BosingakOldestOverdue", alertstate="firing"}
+            and on (cluster, namespace, topic) changes(cluster_topic:bosingak_completed_triggers:sum[5m]) > 0
+          )
         for: 2m
         labels:
           severity: critical
@@ -418,7 +423,8 @@ groups:
           sum by (cluster) (rate(bosingak_lease_expired_total[5m]))
           > 0.05 * sum by (cluster) (rate(bosingak_deliveries_total[5m]))
           and on (cluster) sum by (cluster) (increase(bosingak_lease_expired_total[5m])) > 10
-        for: 5m
+        # The leases of one stopped worker leave the range before this.
+        for: 10m
         labels:
           severity: warning
         annotations:

@@ -50,6 +50,8 @@ def cause_and_repair_faults(machine: Machine) -> Monitoring:
     killed.nodes[2].process.kill()
     hung.nodes[2].set_disk(hangs=True)
     time.sleep(FAULT_SECONDS)
+    alarms = hung.alarms()
+    assert not any("node 3 is catching up" in alarm for alarm in alarms), f"the disk explains the lag: {alarms}"
 
     print(time.strftime("%T"), "the faults end", flush=True)
     stopped.start_worker("--print")

@@ -126,6 +126,9 @@ class Cluster:
     def partitions(self) -> list[dict[str, Any]]:
         return list(json.loads(call(self.address, "/v1/cluster"))["partitions"])
 
+    def alarms(self) -> list[str]:
+        return list(json.loads(call(self.address, "/v1/cluster"))["alarms"])
+
     def leaders(self) -> set[int]:
         return {int(partition["leader"]) for partition in self.partitions()}
 

@@ -25,6 +25,26 @@ tests:
               summary: 'More triggers of cluster c are late than allowed'
               description: '2% of triggers were dispatched later than the target of their topic. At this rate, the monthly error budget of 0.1 % lasts less than a month.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
+  - name: 'an overdue topic explains late triggers only once it runs'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+980x15'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0+20x15'}
+      - {series: 'bosingak_topic_past_target_seconds{cluster="c", namespace="shop", topic="mail"}', values: '600x15'}
+      - {series: 'bosingak_topic_completed_total{cluster="c", namespace="shop", topic="mail"}', values: '0x10 20+20x4'}
+      - {series: 'bosingak_topic_completed_total{cluster="c", namespace="shop", topic="push"}', values: '0+980x15'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: BosingakLatenessBurn
+        exp_alerts:
+          - exp_labels: {cluster: 'c', severity: 'critical'}
+            exp_annotations:
+              summary: 'Many triggers of cluster c are late'
+              description: '2% of triggers were dispatched later than the target of their topic. At this rate, the monthly error budget of 0.1 % lasts five days or less.'
+              runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
+      - eval_time: 15m
+        alertname: BosingakLatenessBurn
+        exp_alerts: []
   - name: '0.4 % of triggers are late: only a warning'
     interval: 1m
     input_series:

@@ -119,6 +119,15 @@ tests:
       - eval_time: 20m
         alertname: BosingakLeaseExpiryStorm
         exp_alerts: []
+  - name: 'the only executor stopped: its leases expire within two minutes'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_lease_expired_total{cluster="c", node="1"}', values: '0 0 50 100 150x10'}
+      - {series: 'bosingak_deliveries_total{cluster="c", node="1"}', values: '150x14'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: BosingakLeaseExpiryStorm
+        exp_alerts: []
   - name: 'a few leases expire among few deliveries: no storm'
     interval: 1m
     input_series:

@@ -72,6 +72,20 @@ fn inhibitions_name_existing_alerts() {
     }
 }
 
+/// An abandoned topic or an unused channel may have a silenced alert for weeks, and that still inhibits.
+#[test]
+fn a_topic_or_a_channel_does_not_inhibit_the_whole_cluster() {
+    for rule in tools::text("grafana/alertmanager.yml").split("- source_matchers:").skip(1) {
+        let (source, rest) = rule.split_once('\n').unwrap();
+        if ["Executor", "OldestOverdue", "WorkFails"].iter().any(|name| source.contains(name)) {
+            assert!(rest.contains("equal: [cluster, namespace"), "{rule}");
+        }
+        if source.contains("ChannelRefuses") {
+            assert!(source.contains("'channel ="), "{rule}");
+        }
+    }
+}
+
 /// Fails if a threshold, a `for` duration or the text of an annotation changes without its unit test.
 #[test]
 fn promtool_passes_the_unit_tests_of_alerts() {
