@@ -37,7 +37,7 @@ pub fn defect(text: &str) -> Option<Message> {
         || text.strip_prefix("Err:5").is_some_and(|code| code.len() == 2 && is_digits(code));
     if text == NOT_CALCULATED {
         Some(message!(
-            "the formula has no result: open the file in a spreadsheet and save it",
+            "the formula has no result: open the file in Excel and save it",
             "수식의 계산 결과가 저장되어 있지 않습니다. 파일을 Excel에서 열어 다시 저장하세요.",
         ))
     } else if is_error {
