@@ -400,9 +400,11 @@ fn alternating(number: u64, after_s: u64) -> Value {
 async fn a_half_applied_shift_has_kept_the_order_of_a_key_with_two_topics() {
     let one = &World::without_executors(|config| config.partitions = 1).await.one;
     schedule_all(&one.channel, (0..600).map(|number| alternating(number, 3_600))).await;
-    for earlier in [true, false] {
+    // A shift to later times leaves the rows in another order than that of the key.
+    for earlier in [false, true, false, false] {
         let mut shift = Bulk::preview_shift(one, BulkAction::Shift, earlier, of_key("k")).await;
-        for _ in 0..2 {
+        // The jobs fill two pages, and a shift to later times moves the holder in a third.
+        for _ in 0..if earlier { 1 } else { 2 } {
             shift.apply_first_changes().await;
             let mut dues = Vec::new();
             for number in [0, 1, 2, 450, 451, 598, 599] {
@@ -412,6 +414,23 @@ async fn a_half_applied_shift_has_kept_the_order_of_a_key_with_two_topics() {
         }
         assert_eq!(shift.apply().await.1, Some(600));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_gets_its_slot_during_a_shift_into_the_past_keeps_it() {
+    let one = &World::without_executors(|config| config.partitions = 1).await.one;
+    let job = |number: u64| {
+        let mut job = keyed("k", number, 30);
+        job["labels"] = json!({ "page": (number / 500).to_string() });
+        job
+    };
+    schedule_all(&one.channel, (0..503).map(job)).await;
+    let mut shift = Bulk::preview_shift(one, BulkAction::Shift, true, of_key("k")).await;
+    shift.apply_first_changes().await;
+    let first_page = v1::TriggerFilter { labels: [("page".to_owned(), "0".to_owned())].into(), ..Default::default() };
+    Bulk::preview(one, BulkAction::Abort, first_page).await.apply().await;
+    assert_eq!(shift.apply().await, (3, Some(503)));
+    assert_eq!(one.get("{k}502").await.blocked.unwrap().key_holders, ["{k}500"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use leader::entry::Commands;
 use node::call::Call;
 use node::error::Error;
@@ -11,13 +12,13 @@ use proto::v1;
 use rpc::calls::Anywhere;
 use scheduler::command::Abort;
 use scheduler::dispatcher::Cause;
-use scheduler::read::{self, Cursor, TriggerView};
+use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal, Reply};
 use tokio::sync::oneshot;
 
 use super::passes::{Pass, needs_passes, without_awaited};
 use super::plan::{Action, Plan, Verdict};
-use super::token::Token;
+use super::token::{Token, encode_cursor};
 use super::total::{self, Tally};
 use super::{BulkHandler, shifts};
 
@@ -85,11 +86,11 @@ impl BulkHandler {
             let query = total::recount_query(plan);
             let page = partition.read(|rows| read::list(rows, &query, at.cursor())).await?;
             tally.add_recounted(page.items.iter().filter(|view| total::shows_change(plan, view, &mark)).count() as u64);
-            (v1::ApplyBulkResponse::default(), page.next)
+            (v1::ApplyBulkResponse::default(), page.next.map(encode_cursor))
         } else {
             let is_linked = || partition.read_local(|rows| needs_passes(rows, plan));
             if at.pass() == Pass::Only && at.after.is_empty() && is_linked()? {
-                at.set_pass(Pass::First);
+                at.set_pass(partition.read(|rows| Pass::opening(rows, plan)).await?);
             }
             let (answer, cursor) = self.change_page(plan, partition, &mut at).await?;
             at.has_changed |= answer.changed > 0;
@@ -125,18 +126,18 @@ impl BulkHandler {
         plan: &Plan,
         partition: &Replica,
         at: &mut Token,
-    ) -> Result<(v1::ApplyBulkResponse, Option<Cursor>), Error> {
+    ) -> Result<(v1::ApplyBulkResponse, Option<Bytes>), Error> {
         let pass = at.pass();
-        let mut page = partition.read(|rows| pass.read_page(rows, plan, at.cursor())).await?;
+        let (items, mut next) = partition.read(|rows| pass.read_page(rows, plan, &at.after)).await?;
         if pass.goes_backwards(plan) {
-            if page.next.is_some() && at.postpone_page() {
-                return Ok((v1::ApplyBulkResponse::default(), page.next));
+            if next.is_some() && at.postpone_page() {
+                return Ok((v1::ApplyBulkResponse::default(), next));
             }
-            page.next = at.previous_page();
+            next = at.previous_page();
         }
         let (mut answer, mark) = (v1::ApplyBulkResponse::default(), &at.marks[at.partition as usize]);
         let mut views = Vec::new();
-        for view in page.items {
+        for view in items {
             match plan.judge(&view, mark) {
                 Verdict::Change if pass.includes(plan, &view) => views.push(view),
                 Verdict::Fired => answer.fired += u64::from(pass.counts_fired()),
@@ -169,7 +170,7 @@ impl BulkHandler {
                 _ => answer.changed += 1,
             }
         }
-        Ok((answer, page.next))
+        Ok((answer, next))
     }
 
     /// Waits until the dispatcher has stopped delivering these triggers. Returns for each whether an executor holds it.

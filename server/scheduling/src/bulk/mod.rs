@@ -8,6 +8,7 @@ mod apply;
 mod passes;
 mod plan;
 mod preview;
+mod queues;
 mod shifts;
 mod token;
 mod total;

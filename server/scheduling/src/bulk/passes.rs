@@ -4,18 +4,20 @@
 //! changes the triggers that others would release. Triggers also move between lanes, and so past the cursor, which the
 //! last passes make up for. No trigger is changed twice, because a change gives it a generation after the mark.
 //!
-//! The jobs of a key can start while the change runs. They keep their order, because the passes merge all topics by
-//! time: forwards if the change lets jobs start sooner, and otherwise backwards.
+//! The jobs of a key can start while the change runs. They keep their order, because the passes follow it across all
+//! topics: forwards if the change lets jobs start sooner, and otherwise backwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use scheduler::lane::{Class, LaneId, Position};
-use scheduler::read::{self, Cursor, ListQuery, Obstacles, Page, TriggerView};
+use bytes::Bytes;
+use scheduler::lane::{Class, LaneId};
+use scheduler::read::{self, Cursor, ListQuery, Obstacles, TriggerView};
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
 
 use super::plan::{Action, Plan, Verdict};
-use super::token::Mark;
+use super::queues;
+use super::token::{Mark, encode_cursor};
 
 /// The most rows that a page reads.
 const ROWS_MAX: usize = 20_000;
@@ -32,37 +34,63 @@ pub(super) enum Pass {
     Main = 2,
     /// Looks for triggers that have moved, until it finds none.
     Repeat = 3,
+    /// Shifts jobs along the queues of their keys, before `First`. A shift to later times leaves the holders.
+    Queues = 4,
 }
 
 impl Pass {
+    /// Returns the pass that begins a change of linked triggers. One page is sorted as a whole, so only a larger shift
+    /// has to read the queues.
+    pub fn opening(rows: &dyn Read, plan: &Plan) -> Result<Pass, StoreError> {
+        let is_large_shift = matches!(plan.action, Action::Shift(_))
+            && read::list_by_time(rows, &plan.query, None, ROWS_MAX)?.next.is_some();
+        Ok(if is_large_shift { Pass::Queues } else { Pass::First })
+    }
+
     /// Returns whether it counts the triggers that have fired. Exactly one pass does.
     pub fn counts_fired(self) -> bool {
         matches!(self, Pass::Only | Pass::Main)
     }
 
     pub fn goes_backwards(self, plan: &Plan) -> bool {
-        self == Pass::First && !plan.shifts_earlier()
+        matches!(self, Pass::Queues | Pass::First) && !plan.shifts_earlier()
     }
 
-    pub fn read_page(self, rows: &dyn Read, plan: &Plan, after: Option<Cursor>) -> Result<Page, StoreError> {
+    /// Returns the triggers of a page, and the cursor of the next one.
+    pub fn read_page(
+        self,
+        rows: &dyn Read,
+        plan: &Plan,
+        cursor: &[u8],
+    ) -> Result<(Vec<TriggerView>, Option<Bytes>), StoreError> {
+        if self == Pass::Queues {
+            return queues::read_page(rows, plan, cursor);
+        }
+        let after = Cursor::from_bytes(cursor);
         let query = ListQuery { blocked: plan.query.blocked || self.goes_backwards(plan), ..plan.query.clone() };
         if self == Pass::Only && plan.action != Action::Requeue {
-            return read::list(rows, &query, after);
+            return read::list(rows, &query, after).map(|page| (page.items, page.next.map(encode_cursor)));
         }
         // A cursor from a node of release 0.4.0 is in the order of lanes, so the pass begins again.
         let after = after.filter(|after| after.lane == LaneId::default()).map(|after| after.position);
         let mut page = read::list_by_time(rows, &query, after, ROWS_MAX)?;
         page.items.sort_by_key(|view| Some(view.content.as_ref()?.links.as_ref()?.place()));
-        Ok(Page { items: page.items, next: page.next.map(cursor_in_time) })
+        Ok((page.items, page.next.map(|position| encode_cursor(Cursor { lane: LaneId::default(), position }))))
     }
 
     pub fn includes(self, plan: &Plan, view: &TriggerView) -> bool {
-        self != Pass::First || (view.lane.class() == Class::Blocked) != plan.shifts_earlier()
+        let is_blocked = view.lane.class() == Class::Blocked;
+        match self {
+            Pass::Queues => is_blocked || plan.shifts_earlier(),
+            Pass::First => is_blocked != plan.shifts_earlier(),
+            Pass::Only | Pass::Main | Pass::Repeat => true,
+        }
     }
 
     /// Returns the pass that follows this one, given whether it has changed a trigger, and whether any is blocked now.
     pub fn next(self, plan: &Plan, has_changed: bool, has_blocked: bool) -> Option<Pass> {
         match self {
+            Pass::Queues => Some(Pass::First),
             Pass::First if has_changed && has_blocked && plan.stops() => Some(Pass::First),
             Pass::First => Some(Pass::Main),
             Pass::Only => has_blocked.then_some(Pass::Repeat),
@@ -70,11 +98,6 @@ impl Pass {
             Pass::Repeat => has_changed.then_some(Pass::Repeat),
         }
     }
-}
-
-/// Returns the cursor of a list that merges all lanes.
-pub(super) fn cursor_in_time(position: Position) -> Cursor {
-    Cursor { lane: LaneId::default(), position }
 }
 
 /// Removes the triggers of a page that a selected trigger outside it waits for, directly or through others. Cancelling
@@ -85,10 +108,7 @@ pub(super) fn without_awaited(
     mark: &Mark,
     mut views: Vec<TriggerView>,
 ) -> Result<Vec<TriggerView>, StoreError> {
-    let is_selected = |view: &TriggerView| {
-        let has_topic = plan.query.topic.as_ref().is_none_or(|topic| *topic == view.topic);
-        has_topic && plan.query.matches(view) && plan.judge(view, mark) == Verdict::Change
-    };
+    let is_selected = |view: &TriggerView| plan.matches(view) && plan.judge(view, mark) == Verdict::Change;
     // The obstacles of the selected triggers that were read, and for each of them the triggers that it waits for.
     let mut obstacles: BTreeMap<&str, _> = views.iter().map(|view| (&view.id[..], view.blocked.clone())).collect();
     let mut awaited: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

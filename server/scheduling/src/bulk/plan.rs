@@ -125,6 +125,11 @@ impl Plan {
         }
     }
 
+    /// Returns whether a trigger of the namespace matches the filter.
+    pub fn matches(&self, view: &TriggerView) -> bool {
+        self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.query.matches(view)
+    }
+
     pub fn judge(&self, view: &TriggerView, mark: &Mark) -> Verdict {
         let is_open = matches!(view.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
         let is_owned = view.id.starts_with(RESERVED) && !view.id.starts_with(domain::series::WORK_PREFIX);

@@ -8,7 +8,7 @@ use rpc::calls::Anywhere;
 use scheduler::read::{self, ListQuery, TriggerView};
 
 use super::plan::{Action, Plan, Verdict};
-use super::token::{Mark, Token};
+use super::token::{Mark, Token, encode_cursor};
 use super::{BulkHandler, shifts};
 
 /// The number of sample triggers in a preview.
@@ -92,7 +92,7 @@ impl BulkHandler {
         if let Some(counted) = &mut at.marks[at.partition as usize].counted {
             *counted = counted.saturating_add(answer.first.len() as u64);
         }
-        answer.next_page_token = at.next(page.next, self.node.config().partitions);
+        answer.next_page_token = at.next(page.next.map(encode_cursor), self.node.config().partitions);
         if answer.next_page_token.is_empty() {
             answer.token = Token { digest: at.digest, marks: at.marks, ..Token::default() }.text();
             answer.earlier_shifts = shifts::earlier(&self.node, partition, plan, at.oldest, call).await?;

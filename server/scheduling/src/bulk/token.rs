@@ -3,10 +3,9 @@
 use bytes::Bytes;
 use node::error::Error;
 use prost::Message;
-use scheduler::lane::Position;
 use scheduler::read::Cursor;
 
-use super::passes::{Pass, cursor_in_time};
+use super::passes::Pass;
 use super::plan::Plan;
 use super::total::Tally;
 
@@ -62,6 +61,10 @@ pub(super) struct Token {
     pub is_returning: bool,
 }
 
+pub(super) fn encode_cursor(cursor: Cursor) -> Bytes {
+    cursor.to_bytes().to_vec().into()
+}
+
 impl Token {
     /// Parses a token, which must belong to this plan. An empty text means the first page.
     pub fn read(field: &str, text: &str, plan: &Plan) -> Result<Token, Error> {
@@ -96,16 +99,16 @@ impl Token {
     }
 
     /// Returns the cursor of the page before the current one, in a backward pass.
-    pub fn previous_page(&mut self) -> Option<Cursor> {
+    pub fn previous_page(&mut self) -> Option<Bytes> {
         let previous = self.postponed.pop();
         self.is_returning = previous.is_some();
-        previous.map(|after| Cursor::from_bytes(&after).unwrap_or(cursor_in_time(Position::MIN)))
+        previous
     }
 
     /// Returns the token of the next page, or an empty string after the last page.
-    pub fn next(&self, cursor: Option<Cursor>, partitions: u32) -> String {
+    pub fn next(&self, cursor: Option<Bytes>, partitions: u32) -> String {
         let partition = self.partition + u32::from(cursor.is_none());
-        let after = cursor.map(|cursor| cursor.to_bytes().to_vec().into()).unwrap_or_default();
+        let after = cursor.unwrap_or_default();
         if partition < partitions { Token { partition, after, ..self.clone() }.text() } else { String::new() }
     }
 }

@@ -1,0 +1,59 @@
+//! Reads the jobs of concurrency keys in the order in which they get their slots.
+//!
+//! Lists cannot give that order: within one due time, they sort by the last change, and a key sorts by arrival.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use scheduler::keys;
+use scheduler::read::{self, TriggerView};
+use scheduler::record::links::{self, Queued};
+use scheduler::store::{Read, StoreError};
+
+use super::plan::Plan;
+
+/// The size of the jobs at which a page ends early.
+const PAGE_BYTES: usize = 4 << 20;
+
+/// Returns a page of the matching jobs of keys that have a queue, and the cursor of the next page. A key's part of each
+/// page begins with its holders, because those may have left the queue since the last page.
+pub(super) fn read_page(
+    rows: &dyn Read,
+    plan: &Plan,
+    cursor: &[u8],
+) -> Result<(Vec<TriggerView>, Option<Bytes>), StoreError> {
+    let namespace = &plan.query.namespace;
+    let mut views = Vec::new();
+    let mut bytes = 0;
+    let mut last_holders = Vec::new();
+    for (count, (row_key, row)) in queue_rows(rows, cursor, plan.query.limit + 1)?.into_iter().enumerate() {
+        if count.max(views.len()) >= plan.query.limit || bytes >= PAGE_BYTES {
+            return Ok((views, Some(row_key)));
+        }
+        if row.namespace != *namespace {
+            continue;
+        }
+        let Some(job) = read::get(rows, namespace, &row.member.id)?.filter(|job| plan.matches(job)) else { continue };
+        if let Some(obstacles) = job.blocked.as_ref().filter(|obstacles| obstacles.key_holders != last_holders) {
+            last_holders.clone_from(&obstacles.key_holders);
+            for id in &last_holders {
+                views.extend(read::get(rows, namespace, id)?.filter(|holder| plan.matches(holder)));
+            }
+        }
+        bytes += job.weight();
+        views.push(job);
+    }
+    Ok((views, None))
+}
+
+/// Returns rows of the queues with their keys. An empty cursor, or that of a list, means the first row.
+fn queue_rows(rows: &dyn Read, cursor: &[u8], limit: usize) -> Result<Vec<(Bytes, Queued)>, StoreError> {
+    let table: &[u8] = &[keys::KEY_QUEUE];
+    let from = if cursor.starts_with(table) { cursor } else { table };
+    let mut found = Vec::new();
+    rows.scan(from, &[keys::KEY_QUEUE + 1], &mut |key, value| {
+        found.push(links::decode::<Queued>(value).map(|row| (Bytes::copy_from_slice(key), row)));
+        if found.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    found.into_iter().collect()
+}
