@@ -97,6 +97,8 @@ pub(super) fn old_tables(golden: &mut Golden) {
     golden.value("history-with-output", history, |row| encode_history("c", row), |kept| decode_history(&kept).unwrap());
     let child = History { parent: "p".into(), ..History::default() };
     golden.value("history-of-child", child, |row| encode_history("c", row), |kept| decode_history(&kept).unwrap());
+    let parent = History { first_generation: 4_097, ..History::default() };
+    golden.value("history-of-parent", parent, |row| encode_history("p", row), |kept| decode_history(&kept).unwrap());
     let mut relinked = links::TriggerLinks { relinked_generation: 4_100, ..Default::default() };
     relinked.dependents.push(relinked.as_dependent("d"));
     row(golden, "links-relinked", relinked);

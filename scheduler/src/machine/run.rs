@@ -85,8 +85,8 @@ impl ApplyContext<'_, '_> {
                     continue;
                 };
                 if let Some(links) = linked.remove(&position) {
-                    // Lists find the children of a parent by their history rows, which a run does not have.
-                    if !links.parent.is_empty() && self.level >= LEVEL_0_5 {
+                    // Lists match children with their parent by history rows, which a run does not have.
+                    if (!links.parent.is_empty() || links.children.is_some()) && self.level >= LEVEL_0_5 {
                         self.complete(single_success(&namespace, &id, success), None)?;
                         continue;
                     }

@@ -80,7 +80,8 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
         _ if !ENDED.iter().any(|state| query.has_state(*state)) => None,
         [] => Some(Position::MIN),
         [label] if label.key == PARENT_LABEL => get(store, &query.namespace, &label.value)?.map(|parent| {
-            let first = parent.content.and_then(|content| content.links).map_or(0, |links| links.first_generation);
+            let links = parent.content.and_then(|content| content.links);
+            let first = links.map_or(parent.former_first_generation, |links| links.first_generation);
             Position { due: parent.created, generation: Generation::from_number(first) }
         }),
         _ => None,

@@ -52,6 +52,8 @@ pub struct TriggerView {
     pub output: Bytes,
     /// The parent of a child that has ended. Otherwise empty.
     pub former_parent: String,
+    /// The first generation of a parent that has ended. Otherwise 0.
+    pub former_first_generation: u64,
     /// Set if it is in the blocked lane.
     pub blocked: Option<Obstacles>,
     /// Set for a parent that has not ended.
@@ -76,7 +78,13 @@ impl TriggerView {
 
     /// Adds the content of its history row.
     pub(super) fn with_history(self, history: History) -> Self {
-        TriggerView { output: history.output, last_error: history.error, former_parent: history.parent, ..self }
+        TriggerView {
+            output: history.output,
+            last_error: history.error,
+            former_parent: history.parent,
+            former_first_generation: history.first_generation,
+            ..self
+        }
     }
 }
 
@@ -201,6 +209,7 @@ pub(super) fn assemble(
         receipt,
         output: Bytes::new(),
         former_parent: String::new(),
+        former_first_generation: 0,
         blocked: None,
         child_counts: None,
         blocks_others: false,

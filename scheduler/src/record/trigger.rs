@@ -82,6 +82,9 @@ pub struct History {
     /// The id of its parent, or empty. Since feature level 5.
     #[prost(string, tag = "3")]
     pub parent: String,
+    /// The first generation of a parent, or 0. Older children belong to an earlier parent. Since feature level 5.
+    #[prost(uint64, tag = "4")]
+    pub first_generation: u64,
 }
 
 impl Trigger {

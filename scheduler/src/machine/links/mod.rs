@@ -27,6 +27,7 @@ use crate::record::links::{Dependency, TriggerLinks};
 use crate::record::{History, IdRecord, Stage, Trigger, corrupt, decode_links};
 use crate::reply::{Outcome, Refusal};
 use crate::store::{Read, StoreError};
+use crate::time::Timestamp;
 use crate::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
 use super::{ApplyContext, Stop};
@@ -75,6 +76,7 @@ impl ApplyContext<'_, '_> {
         record: &IdRecord,
         command: &mut Schedule,
         payload: &[u8],
+        due: Timestamp,
     ) -> Result<Option<Box<TriggerLinks>>, Stop> {
         let given = command.links.take().filter(|_| self.level >= LEVEL_0_4).unwrap_or_default();
         let stored = self.links_of(record)?;
@@ -84,6 +86,7 @@ impl ApplyContext<'_, '_> {
         }
         let Some(mut links) = stored else { return Ok(None) };
         self.withdraw(record, &links)?;
+        self.move_place(&mut links, due);
         if self.level >= LEVEL_0_5 {
             self.rebind(&command.namespace, &command.id, &mut links)?;
         }
@@ -92,6 +95,25 @@ impl ApplyContext<'_, '_> {
         }
         dependencies::fit_outputs(payload, &mut links.dependencies);
         Ok(Some(links))
+    }
+
+    /// Gives a withdrawn trigger the place of a future due time in its key.
+    pub(super) fn move_place(&self, links: &mut TriggerLinks, due: Timestamp) {
+        if links.concurrency.is_some() && due > self.now {
+            links.key_due = due.as_millis();
+        }
+    }
+
+    /// Like [`move_place`](Self::move_place), for a bulk shift between two times in milliseconds. A time in the past
+    /// counts too, because each page of a shift has its own present.
+    pub(super) fn shift_place(&self, links: &mut TriggerLinks, from: u64, to: u64) {
+        if is_strict(links) && self.level >= LEVEL_0_5 {
+            // An earlier repair may have left its place before its due time. Only a strict key may wait for such a job.
+            links.key_due = links.key_due.saturating_add(to).saturating_sub(from);
+        } else {
+            links.key_due = links.key_due.saturating_sub(from.saturating_sub(to));
+            self.move_place(links, Timestamp::from_millis(to));
+        }
     }
 
     /// Inserts the row of a new generation at the place that `record` names, or blocks it and updates `record`.
@@ -114,8 +136,7 @@ impl ApplyContext<'_, '_> {
         links.class = record.lane.class() as u32;
         if links.concurrency.is_some() {
             // A trigger that was already due keeps its place if it is made due now.
-            let due = record.position.due.as_millis();
-            links.key_due = if record.position.due > self.now { due } else { links.key_due.min(due) };
+            links.key_due = links.key_due.min(record.position.due.as_millis());
         }
         let namespace = self.namespace_of(record.lane)?;
         if links.waits_for_triggers() || !self.join_key(&namespace, id, links)? {
@@ -172,6 +193,7 @@ impl ApplyContext<'_, '_> {
         self.count_linked(record.lane.topic(), -1);
         if self.level >= LEVEL_0_5 {
             history.parent.clone_from(&links.parent);
+            history.first_generation = links.children.as_ref().map_or(0, |_| links.first_generation);
         }
         let result = Dependency::ended(id.to_owned(), outcome, history.output.clone());
         self.detach(&self.namespace_of(record.lane)?, *links, record.stage, result)

@@ -76,7 +76,7 @@ impl ApplyContext<'_, '_> {
         trigger.links = if restarts {
             self.link(&mut command, &trigger.payload)?
         } else {
-            self.relink(&record, &mut command, &trigger.payload)?
+            self.relink(&record, &mut command, &trigger.payload, due.due)?
         };
         if let (Some(old), Some(links)) = (slot_holder, &mut trigger.links) {
             self.inherit_slot(&command, &old, links, due.due)?;

@@ -70,10 +70,10 @@ impl ApplyContext<'_, '_> {
         if let Some(links) = &mut trigger.links {
             self.withdraw(&record, links)?;
             if is_shift && let When::At(asked) = when {
-                // Each page of a shift has its own present, which would order the key by topic. A future time replaces
-                // this place.
                 let own_due = position.due.as_millis().saturating_sub(trigger.blocked_ms);
-                links.key_due = links.key_due.saturating_sub(own_due.saturating_sub(asked));
+                self.shift_place(links, own_due, asked);
+            } else {
+                self.move_place(links, due.due);
             }
         }
         self.remove_row(record.lane, position);

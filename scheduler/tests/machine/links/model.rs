@@ -231,9 +231,14 @@ impl Model {
 
     /// Gives a job a new due time and generation.
     pub fn move_to(&mut self, at: usize, due: u64, generation: Generation) {
+        let key_due = if due > self.now { due } else { self.jobs[at].key_due };
+        self.move_with_place(at, due, key_due, generation);
+    }
+
+    fn move_with_place(&mut self, at: usize, due: u64, key_due: u64, generation: Generation) {
         self.leave_key(at);
         let (now, job) = (self.now, &mut self.jobs[at]);
-        job.key_due = if due > now { due } else { job.key_due.min(now) };
+        job.key_due = key_due.min(due.max(now));
         (job.state, job.generation, job.own_due, job.due) = (State::Blocked, generation, due.max(now), due.max(now));
         job.requested_due = due;
         self.go_on(at, now);
@@ -252,9 +257,14 @@ impl Model {
         }
     }
 
-    /// Like `move_to`, but a move into the past takes the job as far ahead in its key.
+    /// Like `move_to`, but a move into the past takes the job as far ahead in its key. In a strict key, every move
+    /// is relative.
     pub fn shift_to(&mut self, at: usize, due: u64, generation: Generation) {
         let job = &mut self.jobs[at];
+        if job.key().is_some_and(|key| key.strict) {
+            let key_due = (job.key_due + due).saturating_sub(job.own_due);
+            return self.move_with_place(at, due, key_due, generation);
+        }
         job.key_due = job.key_due.saturating_sub(job.own_due.saturating_sub(due));
         self.move_to(at, due, generation);
     }

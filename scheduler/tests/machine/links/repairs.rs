@@ -80,6 +80,17 @@ fn a_corrected_dead_letter_keeps_its_place_in_a_strict_key() {
 }
 
 #[test]
+fn a_shift_after_a_requeue_keeps_the_order_of_a_strict_key() {
+    let mut linked = Linked::with(["a", "b"].map(|id| new(id, keyed("k", 1, true))));
+    linked.fail("a");
+    linked.pass(5_000);
+    linked.all([pause(1, true), requeue("a")]);
+    let shifts = ["b", "a"].map(|id| shift(id, linked.get(id).due.as_millis() + DAY));
+    linked.all(shifts);
+    assert_eq!(linked.states("a b"), "Scheduled Blocked");
+}
+
+#[test]
 fn a_parent_lists_its_ended_children_but_not_those_of_its_predecessor() {
     let mut linked = Linked::with([new("p", parent(false)), new("old", child_of("p")), tomorrow("a", child_of("p"))]);
     linked.all([cancel("p"), restart("p", parent(false)), plain("other")]);
@@ -88,10 +99,16 @@ fn a_parent_lists_its_ended_children_but_not_those_of_its_predecessor() {
     let b = linked.get("b");
     linked.all([run(b.lane.number(), &[b.position]), abort("c"), close("p")]);
     assert_eq!(linked.get("p").child_counts.unwrap().completed, 2);
-    let children = |states| {
+    let children = |linked: &Linked, states| {
         let labels = vec![Label { key: "parent".into(), value: "p".into() }];
         list(&linked.partition, ListQuery { states, labels, ..ListQuery::default() })
     };
-    assert_eq!(children(vec![Outcome::Completed]), ["a", "b"]);
-    assert_eq!(children(Vec::new()), ["a", "b", "c"]);
+    assert_eq!(children(&linked, vec![Outcome::Completed]), ["a", "b"]);
+    assert_eq!(children(&linked, Vec::new()), ["a", "b", "c"]);
+
+    linked.pass(1);
+    let p = linked.get("p");
+    linked.all([run(p.lane.number(), &[p.position])]);
+    assert_eq!(linked.state("p"), "Completed");
+    assert_eq!(children(&linked, Vec::new()), ["a", "b", "c"]);
 }
