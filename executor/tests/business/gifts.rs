@@ -136,7 +136,7 @@ async fn channels_without_template_address_or_provider_are_skipped() {
     world.cluster.add("english", Party { language: "en".into(), ..person() });
     assert_eq!(sent_by(&world.send("english", 1, 1).await), Channel::Sms);
     assert_eq!(world.cluster.gift("english").rejected[0].error, "NO_TEMPLATE");
-    assert!(world.inbox(PHONE)[0].body.starts_with("[Bosingak] "), "{}", world.inbox(PHONE)[0].body);
+    assert!(world.inbox(PHONE)[0].body.starts_with("박선물 sent you"), "{}", world.inbox(PHONE)[0].body);
     // A Kakao id that no directory has resolved to a number is not an address.
     world.cluster.add("kakao", Party { kakao: "kim".into(), ..correspondent() });
     assert_eq!(sent_by(&world.send("kakao", 1, 1).await), Channel::Email);
