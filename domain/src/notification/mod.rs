@@ -103,7 +103,8 @@ pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, Domain
     }
     let to = mask::name(&reader.name);
     let holder = if cx.has_level_0_2() { notice.holder } else { 0 };
-    let (news, at) = (notice.news, cx.now().as_millis());
+    let news = notice.news;
+    let at = cx.now().as_millis();
     record::keep(cx, &notice.gift, Notification { number, news, at, to, ways, holder, ..Notification::default() })?;
     Ok(true)
 }

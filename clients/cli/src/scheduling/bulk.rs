@@ -25,7 +25,7 @@ pub enum Verb {
     Cancel(Options),
     /// Stops triggers, whether they wait, retry or run.
     ///
-    /// Those that have not fired are cancelled, and running handlers are signalled. Debounced triggers, the timers of
+    /// It cancels triggers that have not fired, and tells running handlers to stop. Debounced triggers, the timers of
     /// series, and the triggers of gifts and orders are left out.
     Abort(Options),
     /// Shifts the due time of triggers that have not fired.

@@ -179,14 +179,16 @@ fn speed(minutes: &[Minute], run_ms: f64) -> Option<Speed> {
 
 /// Returns the speed of some minutes. The time until `counted_ms` belongs to earlier attempts.
 fn measure(minutes: &[&Minute], mut counted_ms: u64, recent_run_ms: f64, is_limit: bool) -> Option<Speed> {
-    let (mut attempts, mut run_ms, mut busy_ms, mut handlers) = (0, 0, 0, 0);
+    let attempts: u64 = minutes.iter().map(|minute| minute.ended).sum();
+    let run_ms: u64 = minutes.iter().map(|minute| minute.run_ms).sum();
+    let handlers = minutes.last()?.handlers;
+    let mut busy_ms = 0;
     for minute in minutes {
         let first_ms = minute.first_ms.max(counted_ms);
         // Both are upper bounds: one includes the gaps between attempts, and the other rounds up to seconds.
         let by_seconds = minute.start_ms.saturating_sub(first_ms) + u64::from(minute.busy_seconds.count_ones()) * 1_000;
         busy_ms += minute.last_ms.saturating_sub(first_ms).min(by_seconds);
-        (attempts, run_ms, counted_ms) = (attempts + minute.ended, run_ms + minute.run_ms, minute.last_ms);
-        handlers = minute.handlers;
+        counted_ms = minute.last_ms;
     }
     let per_second = attempts as f64 * 1_000.0 / busy_ms.max(1) as f64;
     let speed = Speed { per_second, is_limit, handlers };
